@@ -24,9 +24,9 @@ impl Random {
         self.number() % bound
     }
 
-    /// An index in `0..length`. The length must be positive.
+    /// An index in `0..length`, or 0 if that range is empty.
     pub fn index(&mut self, length: usize) -> usize {
-        usize::try_from(self.below(length as u64)).expect("it is less than a usize")
+        usize::try_from(self.below(length.max(1) as u64)).expect("it is less than a usize")
     }
 
     /// True once in so many times, on average.

@@ -6,33 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use test_kit::Random;
+
 use crate::effects::Role;
 use crate::input::Input;
 use crate::membership::{Learner, Membership};
 use crate::raft::Raft;
 use crate::testing::Cluster;
 use crate::types::{Config, Index, NodeId, Tag};
-
-/// SplitMix64: enough randomness for a walk, in five lines.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound.max(1) as u64).expect("below a usize")
-    }
-
-    fn one_in(&mut self, chance: usize) -> bool {
-        self.below(chance) == 0
-    }
-}
 
 /// What can happen. How often each does is drawn anew for every walk, and some never do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -106,12 +87,12 @@ struct Walker {
 
 impl Walker {
     fn new(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let founders = if random.one_in(3) { 5 } else { 3 };
         let weights = KINDS
             .iter()
             .map(|&(kind, weight, optional)| {
-                let scaled = weight * (1 + random.below(3));
+                let scaled = weight * (1 + random.index(3));
                 (kind, if optional && random.one_in(3) { 0 } else { scaled })
             })
             .collect();
@@ -135,7 +116,7 @@ impl Walker {
     }
 
     fn any_member(&mut self) -> NodeId {
-        let position = self.random.below(self.cluster.members.len());
+        let position = self.random.index(self.cluster.members.len());
         *self.cluster.members.keys().nth(position).expect("within the members")
     }
 
@@ -146,7 +127,7 @@ impl Walker {
 
     fn pick(&mut self) -> Kind {
         let total = self.weights.iter().map(|(_, weight)| weight).sum();
-        let mut draw = self.random.below(total);
+        let mut draw = self.random.index(total);
         for &(kind, weight) in &self.weights {
             if draw < weight {
                 return kind;
@@ -169,17 +150,17 @@ impl Walker {
         match kind {
             Kind::Deliver => self.deliver(0),
             Kind::Reorder => {
-                let position = self.random.below(self.cluster.wire.len());
+                let position = self.random.index(self.cluster.wire.len());
                 self.deliver(position);
             }
             Kind::Duplicate => {
-                let position = self.random.below(self.cluster.wire.len());
+                let position = self.random.index(self.cluster.wire.len());
                 if let Some(envelope) = self.cluster.wire.get(position).cloned() {
                     self.cluster.wire.push_back(envelope);
                 }
             }
             Kind::Lose => {
-                let position = self.random.below(self.cluster.wire.len());
+                let position = self.random.index(self.cluster.wire.len());
                 self.cluster.wire.remove(position);
             }
             Kind::Write => drop(self.cluster.write(id)),
@@ -195,13 +176,13 @@ impl Walker {
             Kind::Restart => drop(self.cluster.restart(id)),
             Kind::Compact => {
                 let applied = self.cluster.members[&id].applied;
-                let upto = Index(applied.0.saturating_sub(self.random.next() % 3));
+                let upto = Index(applied.0.saturating_sub(self.random.below(3)));
                 self.cluster.compact(id, upto);
             }
             Kind::Forget => {
                 // The word of a leader that was replaced may be late.
                 let leaders = self.leaders();
-                if let Some(&leader) = leaders.get(self.random.below(leaders.len())) {
+                if let Some(&leader) = leaders.get(self.random.index(leaders.len())) {
                     self.cluster.forget(id, leader);
                     let ahead = |raft: &Raft<String>| raft.held_from() > raft.status().base.index;
                     if self.cluster.is_running(id) && ahead(self.cluster.raft(id)) {
@@ -281,7 +262,7 @@ impl Walker {
         let mut target = self.cluster.raft(id).status().membership;
         target.outgoing.clear();
         let member = self.any_member();
-        match self.random.below(5) {
+        match self.random.index(5) {
             0 if !target.voters.contains(&member) => {
                 target.learners.insert(member, Learner { promote: self.random.one_in(2) });
             }
@@ -306,7 +287,7 @@ impl Walker {
     }
 
     fn crash(&mut self, id: NodeId) {
-        let survive = self.random.below(self.cluster.members[&id].disk.pending() + 1);
+        let survive = self.random.index(self.cluster.members[&id].disk.pending() + 1);
         self.cluster.crash(id, survive);
         self.count("crash");
         for other in self.cluster.members.keys().copied().collect::<Vec<_>>() {
@@ -332,13 +313,13 @@ impl Walker {
         let disk = &mut self.cluster.members.get_mut(&id).expect("it was picked").disk;
         let (base, lost) = (disk.durable().base.last.index, disk.durable().entries.len());
         if lost > 0 {
-            disk.damage(Index(base.0 + 1 + self.random.below(lost) as u64));
+            disk.damage(Index(base.0 + 1 + self.random.index(lost) as u64));
             self.count("damaged disk");
         }
     }
 
     fn snapshot(&mut self, arrives: bool) {
-        let position = self.random.below(self.cluster.snapshots.len());
+        let position = self.random.index(self.cluster.snapshots.len());
         if let Some((installed, _)) = self.cluster.deliver_snapshot(position, arrives)
             && installed.installed.is_some()
         {

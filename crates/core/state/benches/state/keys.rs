@@ -3,28 +3,7 @@
 //! Knows no map. Keys lie one behind the other in the order in which they are used, so that a figure shows what a map
 //! costs and not what fetching its argument does.
 
-/// SplitMix64: the same numbers in every run.
-pub(crate) struct Numbers(pub(crate) u64);
-
-impl Numbers {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub(crate) fn below(&mut self, limit: usize) -> usize {
-        usize::try_from(self.next() % limit as u64).expect("it is below a usize")
-    }
-
-    fn shuffle<T>(&mut self, items: &mut [T]) {
-        for end in (1..items.len()).rev() {
-            items.swap(end, self.below(end + 1));
-        }
-    }
-}
+use test_kit::Random;
 
 /// Keys in the order of their use.
 pub(crate) struct Keys {
@@ -65,7 +44,10 @@ impl Keys {
     /// The same keys in another order.
     pub(crate) fn shuffled(&self, seed: u64) -> Keys {
         let mut order: Vec<usize> = (0..self.len()).collect();
-        Numbers(seed).shuffle(&mut order);
+        let mut numbers = Random::new(seed);
+        for end in (1..order.len()).rev() {
+            order.swap(end, numbers.index(end + 1));
+        }
         Keys::new(order.into_iter().map(|index| self.get(index)))
     }
 }
@@ -99,18 +81,18 @@ pub(crate) fn paths(count: usize) -> Keys {
         "cache",
     ];
     const LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-    let mut numbers = Numbers(1);
-    let text = |numbers: &mut Numbers, length: usize| -> String {
-        (0..length).map(|_| char::from(LETTERS[numbers.below(LETTERS.len())])).collect()
+    let mut numbers = Random::new(1);
+    let text = |numbers: &mut Random, length: usize| -> String {
+        (0..length).map(|_| char::from(LETTERS[numbers.index(LETTERS.len())])).collect()
     };
     // Each application runs in some hundreds of generations, each with some instances.
     let hashes: Vec<String> = (0..count / 40 + 1).map(|_| text(&mut numbers, 10)).collect();
     let mut keys = std::collections::BTreeSet::new();
     while keys.len() < count {
-        let kind = KINDS[numbers.below(KINDS.len())];
-        let application = APPLICATIONS[numbers.below(APPLICATIONS.len())];
-        let namespace = numbers.below(200);
-        let hash = &hashes[numbers.below(hashes.len())];
+        let kind = KINDS[numbers.index(KINDS.len())];
+        let application = APPLICATIONS[numbers.index(APPLICATIONS.len())];
+        let namespace = numbers.index(200);
+        let hash = &hashes[numbers.index(hashes.len())];
         let end = text(&mut numbers, 5);
         keys.insert(format!("/registry/{kind}/team-{namespace:03}/{application}-{hash}-{end}").into_bytes());
     }
@@ -119,12 +101,12 @@ pub(crate) fn paths(count: usize) -> Keys {
 
 /// Keys of 16 random bytes.
 pub(crate) fn random(count: usize) -> Keys {
-    let mut numbers = Numbers(2);
+    let mut numbers = Random::new(2);
     let keys: Vec<[u8; 16]> = (0..count)
         .map(|_| {
             let mut key = [0; 16];
-            key[..8].copy_from_slice(&numbers.next().to_be_bytes());
-            key[8..].copy_from_slice(&numbers.next().to_be_bytes());
+            key[..8].copy_from_slice(&numbers.number().to_be_bytes());
+            key[8..].copy_from_slice(&numbers.number().to_be_bytes());
             key
         })
         .collect();

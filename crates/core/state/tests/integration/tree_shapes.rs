@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, ThreadId};
 
 use conclave_state::tree::{Tree, Value};
+use test_kit::Random;
 
 /// How long the long key is at whose every byte another key parts from it.
 const DEEP: usize = 8 * 1024;
@@ -236,11 +237,8 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
 #[test]
 fn crowds_come_and_go() {
     for (seed, bytes, longest) in [(1u64, 256, 2), (2, 256, 3), (3, 40, 4), (4, 3, 12), (5, 256, 1)] {
-        let mut numbers = seed;
-        let mut below = |limit: usize| {
-            numbers = numbers.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            usize::try_from(numbers >> 33).expect("it fits") % limit
-        };
+        let mut random = Random::new(seed);
+        let mut below = |limit: usize| random.index(limit);
         let mut tree = Tree::new();
         let mut oracle = BTreeMap::new();
         for step in 0..30_000 {

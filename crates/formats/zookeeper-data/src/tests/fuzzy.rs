@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use test_kit::Random;
+
 use super::{collected, list, scratch};
 use crate::change::ChangingNode;
 use crate::collect::Collector;
@@ -16,24 +18,14 @@ const SEEDS: u64 = 3000;
 const CHANGES: u64 = 40;
 const SESSIONS: usize = 3;
 
-/// Numbers from a seed.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % limit
-    }
-}
-
 /// A transaction as a server would log it: it is possible in this tree, and has absolute counters.
 fn possible(random: &mut Random, tree: &DataTree, zxid: u64, is_old: bool) -> Transaction {
     // A new session has an ID that none had before.
-    let drawn = usize::try_from(random.below(1 + SESSIONS as u64)).unwrap();
+    let drawn = random.index(1 + SESSIONS);
     let session = tree.sessions.keys().nth(drawn).copied().unwrap_or(1000 + zxid.cast_signed());
     let names = ["/a", "/b", "/a/a", "/a/b", "/b/a", "/a/a/a"];
-    let path = names[usize::try_from(random.below(names.len() as u64)).unwrap()].to_owned();
-    let access = list(["one", "two", "three"][usize::try_from(random.below(3)).unwrap()]);
+    let path = random.pick(&names).to_owned();
+    let access = list(random.pick(&["one", "two", "three"]));
     let is_session = tree.sessions.contains_key(&session);
     let has_children = tree.nodes.keys().any(|child| parent(child) == path);
     let above = tree.nodes.get(parent(&path)).filter(|above| above.numbers.owner == 0);
@@ -94,7 +86,7 @@ fn collector_of(snapshot: &DataTree) -> Collector {
 #[test]
 fn the_replay_of_a_fuzzy_snapshot_leads_to_the_tree_of_the_server() {
     for seed in 0..SEEDS {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         // Before 3.6, the end of a session does not name its nodes.
         let is_old = seed % 2 == 0;
         let mut server = DataTree::new();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use test_kit::Random;
 use tokio::sync::{Notify, mpsc};
 
 use super::Outcome::{Answered, Refused, Unanswered};
@@ -242,7 +243,7 @@ struct Model {
 /// Random events, with results that come late and in any order.
 struct Simulation {
     seed: u64,
-    random: u64,
+    random: Random,
     policy: Policy,
     cluster: Cluster,
     models: [Model; 3],
@@ -263,17 +264,11 @@ impl Simulation {
         };
         let (cluster, models) = (Cluster::new(policy), [(); 3].map(|()| Model { connections: 1, ..Model::default() }));
         let (probes, findings) = (Vec::new(), Vec::new());
-        Simulation { seed, random: seed, policy, cluster, models, examinations: 0, probes, findings }
-    }
-
-    /// The high bits of a linear congruential generator, with Knuth's constants.
-    fn below(&mut self, limit: usize) -> usize {
-        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.random >> 33).unwrap() % limit
+        Simulation { seed, random: Random::new(seed), policy, cluster, models, examinations: 0, probes, findings }
     }
 
     fn step(&mut self) {
-        let (key, event) = (self.below(3), self.below(60));
+        let (key, event) = (self.random.index(3), self.random.index(60));
         self.examinations += 1;
         let (model, cluster) = (&mut self.models[key], &mut self.cluster);
         match event {
@@ -304,12 +299,12 @@ impl Simulation {
 
     /// Passes some time, one result and one poll.
     fn work(&mut self) {
-        let pause = INTERVAL * u32::try_from(self.below(3)).unwrap();
+        let pause = INTERVAL * u32::try_from(self.random.index(3)).unwrap();
         self.cluster.now += pause;
         if !self.probes.is_empty() {
-            let place = self.below(self.probes.len());
+            let place = self.random.index(self.probes.len());
             let (probe, number) = self.probes.swap_remove(place);
-            let outcome = [Refused, Refused, Refused, Unanswered, Unanswered, Answered][self.below(6)];
+            let outcome = [Refused, Refused, Refused, Unanswered, Unanswered, Answered][self.random.index(6)];
             self.cluster.reply(&probe, outcome);
             if let Some((.., results)) = self.models[probe.key].open.as_mut().filter(|open| open.1 == number) {
                 results.push(outcome);

@@ -18,21 +18,20 @@ pub(crate) struct Case {
     pub(crate) seed: u64,
 }
 
-/// The generator SplitMix64.
+/// Random choices for a world.
 #[derive(Clone)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(test_kit::Random);
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Random {
-        Random(seed)
+        Random(test_kit::Random::new(seed))
     }
 
     /// A number from `low` to `high`, both included.
     pub(crate) fn between(&mut self, low: u32, high: u32) -> u32 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        low + (mixed >> 32) as u32 % (high - low + 1)
+        let number = self.0.number();
+        // The high half, without the last step of SplitMix64. Other bits would give each seed another world.
+        low + ((number >> 32) as u32 ^ (number >> 63) as u32) % (high - low + 1)
     }
 
     pub(crate) fn percent(&mut self, percent: u32) -> bool {

@@ -51,7 +51,7 @@ fn whatever_comes_as_a_message_is_read_or_refused_within_bounds() {
             let _ = Request::decode(bytes);
             let _ = decode_reply::<TxnRequest>(Bytes::copy_from_slice(bytes));
             let body = bytes.get(1..).unwrap_or_default();
-            let _ = DynamicMessage::decode(inputs[random.below(inputs.len())].clone(), body);
+            let _ = DynamicMessage::decode(inputs[random.index(inputs.len())].clone(), body);
             read_as!(body, RangeRequest PutRequest DeleteRangeRequest TxnRequest CompactionRequest);
             read_as!(body, LeaseGrantRequest LeaseKeepAliveRequest LeaseTimeToLiveRequest WatchRequest AlarmRequest);
             read_as!(body, AuthUserAddRequest AuthRoleGrantPermissionRequest MemberAddRequest AuthenticateRequest);
@@ -68,7 +68,7 @@ fn whatever_comes_in_frames_is_read_or_refused_within_bounds() {
     const LIMIT: usize = 4096;
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     whatever_comes("frames", 4000, (BYTES_ALWAYS, BYTES_PER_BYTE), |random, bytes| {
-        let piece = 1 + random.below(2000);
+        let piece = 1 + random.index(2000);
         let pieces: Vec<Result<Bytes, std::io::Error>> =
             bytes.chunks(piece).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
         let body = Body::from_stream(tokio_stream::iter(pieces));

@@ -9,6 +9,8 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+use test_kit::Random;
+
 /// No input is longer.
 pub(crate) const INPUT_BYTES: usize = 16 * 1024;
 
@@ -24,27 +26,6 @@ const EDGES: [&[u8]; 8] = [
     b"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01",
 ];
 
-/// A source of numbers (SplitMix64).
-pub(crate) struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    /// A number below `bound`.
-    pub(crate) fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % (bound.max(1) as u64)).expect("it is below a usize")
-    }
-
-    fn byte(&mut self) -> u8 {
-        u8::try_from(self.below(256)).expect("a byte")
-    }
-}
-
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).map_or(otherwise, |text| text.parse().expect("a number"))
 }
@@ -59,34 +40,34 @@ fn corpus(folder: &str) -> Vec<Vec<u8>> {
 }
 
 fn mutate(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
-    let mut bytes = corpus[random.below(corpus.len())].clone();
-    for _ in 0..=random.below(4) {
-        let at = random.below(bytes.len() + 1);
-        match random.below(9) {
+    let mut bytes = corpus[random.index(corpus.len())].clone();
+    for _ in 0..=random.index(4) {
+        let at = random.index(bytes.len() + 1);
+        match random.index(9) {
             0 => bytes.truncate(at),
-            1 if at < bytes.len() => bytes[at] ^= 1 << random.below(8),
-            2 if at < bytes.len() => bytes[at] = random.byte(),
+            1 if at < bytes.len() => bytes[at] ^= 1 << random.index(8),
+            2 if at < bytes.len() => bytes[at] = random.bytes(1)[0],
             3 => {
-                let end = (at + random.below(3)).min(bytes.len());
-                bytes.splice(at..end, EDGES[random.below(EDGES.len())].iter().copied());
+                let end = (at + random.index(3)).min(bytes.len());
+                bytes.splice(at..end, EDGES[random.index(EDGES.len())].iter().copied());
             }
             4 => {
-                let other = &corpus[random.below(corpus.len())];
-                let from = random.below(other.len());
+                let other = &corpus[random.index(corpus.len())];
+                let from = random.index(other.len());
                 bytes.splice(at..at, other[from..].iter().copied());
             }
             5 => {
-                let filler = vec![random.byte(); random.below(INPUT_BYTES)];
+                let filler = vec![random.bytes(1)[0]; random.index(INPUT_BYTES)];
                 bytes.splice(at..at, filler);
             }
             // The same two bytes again and again: the smallest fields there are.
             6 => {
-                let pair = [random.byte(), 0];
-                bytes.extend(pair.iter().copied().cycle().take(random.below(INPUT_BYTES)));
+                let pair = [random.bytes(1)[0], 0];
+                bytes.extend(pair.iter().copied().cycle().take(random.index(INPUT_BYTES)));
             }
             // Everything as a field of something larger.
             7 => {
-                let mut outer = vec![u8::try_from(1 + random.below(15)).expect("a small field") << 3 | 2];
+                let mut outer = vec![u8::try_from(1 + random.index(15)).expect("a small field") << 3 | 2];
                 prost::encode_length_delimiter(bytes.len(), &mut outer).expect("a vector grows");
                 bytes.splice(0..0, outer);
             }
@@ -107,7 +88,7 @@ pub(crate) fn whatever_comes(
 ) {
     let corpus = corpus(folder);
     let seed = number("CONCLAVE_FUZZ_SEED", 1);
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     for round in 0..number("CONCLAVE_FUZZ_ROUNDS", rounds) {
         let whole = usize::try_from(round).ok().and_then(|round| corpus.get(round).cloned());
         let bytes = whole.unwrap_or_else(|| mutate(&mut random, &corpus));

@@ -5,6 +5,8 @@
 use std::fs;
 use std::path::Path;
 
+use test_kit::Random;
+
 use super::tests::read_all;
 use super::{Frames, OpCode, Reader, RequestHeader};
 use crate::command::Command;
@@ -25,45 +27,29 @@ fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).map_or(otherwise, |text| text.parse().expect("a number"))
 }
 
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % (bound.max(1) as u64)).expect("it is below a usize")
-    }
-}
-
 /// Numbers at the edges of what lengths can be.
 const EDGES: [i32; 9] = [0, 1, -1, -2, i32::MAX, i32::MIN, 0xffff, 0x10000, 0x0fff_ffff];
 
 fn mutate(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
-    let mut bytes = corpus[random.below(corpus.len())].clone();
-    for _ in 0..=random.below(4) {
-        let at = random.below(bytes.len());
-        match random.below(7) {
+    let mut bytes = corpus[random.index(corpus.len())].clone();
+    for _ in 0..=random.index(4) {
+        let at = random.index(bytes.len());
+        match random.index(7) {
             0 => bytes.truncate(at),
-            1 if !bytes.is_empty() => bytes[at] ^= 1 << random.below(8),
-            2 if !bytes.is_empty() => bytes[at] = u8::try_from(random.below(256)).expect("a byte"),
+            1 if !bytes.is_empty() => bytes[at] ^= 1 << random.index(8),
+            2 if !bytes.is_empty() => bytes[at] = u8::try_from(random.index(256)).expect("a byte"),
             3 => {
-                let edge = EDGES[random.below(EDGES.len())].to_be_bytes();
+                let edge = EDGES[random.index(EDGES.len())].to_be_bytes();
                 let end = (at + 4).min(bytes.len());
                 bytes.splice(at..end, edge);
             }
             4 => {
-                let other = &corpus[random.below(corpus.len())];
-                let from = random.below(other.len());
+                let other = &corpus[random.index(corpus.len())];
+                let from = random.index(other.len());
                 bytes.splice(at..at, other[from..].iter().copied());
             }
             5 => {
-                let filler = vec![u8::try_from(random.below(256)).expect("a byte"); random.below(2 * LIMIT)];
+                let filler = vec![u8::try_from(random.index(256)).expect("a byte"); random.index(2 * LIMIT)];
                 bytes.splice(at..at, filler);
             }
             _ => bytes.extend_from_within(at..),
@@ -104,7 +90,7 @@ fn whatever_comes_is_read_or_refused_within_bounds() {
     let corpus: Vec<Vec<u8>> = files.iter().map(|file| fs::read(file).unwrap()).collect();
     assert!(corpus.len() > 30, "the corpus is there");
     let seed = number("CONCLAVE_FUZZ_SEED", 1);
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     for round in 0..number("CONCLAVE_FUZZ_ROUNDS", ROUNDS as u64) {
         // The corpus as it is first, then what becomes of it.
         let whole = usize::try_from(round).ok().and_then(|round| corpus.get(round).cloned());

@@ -13,6 +13,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use conclave_state::tree::{Tree, Value};
+use test_kit::Random;
 
 /// How many snapshots are held at most.
 const HELD: usize = 24;
@@ -105,7 +106,7 @@ type Held = (Tree<Counted>, Oracle);
 
 /// One walk.
 struct Walk {
-    numbers: u64,
+    random: Random,
     /// Which kinds of keys this walk likes.
     taste: u64,
     tree: Tree<Counted>,
@@ -123,7 +124,7 @@ pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
     let (dropper, dropped) = sync_channel::<Tree<Counted>>(WAITING);
     let thread: JoinHandle<()> = std::thread::spawn(move || dropped.into_iter().for_each(drop));
     let mut walk = Walk {
-        numbers: seed,
+        random: Random::new(seed),
         taste: 0,
         tree: Tree::new(),
         present: BTreeMap::new(),
@@ -133,7 +134,7 @@ pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
         dropper,
         counts: Counts::default(),
     };
-    walk.taste = walk.number();
+    walk.taste = walk.random.number();
     for step in 0..steps {
         // It grows, and it shrinks, with some of either all the time.
         let growing = (step / (2 * keys as u64)).is_multiple_of(2) && walk.present.len() < keys;
@@ -148,48 +149,38 @@ pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
 }
 
 impl Walk {
-    /// SplitMix64.
-    fn number(&mut self) -> u64 {
-        self.numbers = self.numbers.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.numbers;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        usize::try_from(self.number() % limit.max(1) as u64).expect("it is below a usize")
-    }
-
     fn key(&mut self) -> Vec<u8> {
         const FEW: [u8; 6] = [0, 1, b'a', b'b', 0xfe, 0xff];
-        let few = |walk: &mut Walk, length: usize| -> Vec<u8> { (0..length).map(|_| FEW[walk.below(6)]).collect() };
+        let few =
+            |walk: &mut Walk, length: usize| -> Vec<u8> { (0..length).map(|_| FEW[walk.random.index(6)]).collect() };
         let any = |walk: &mut Walk, length: usize| -> Vec<u8> {
-            (0..length).map(|_| u8::try_from(walk.below(256)).expect("it is a byte")).collect()
+            (0..length).map(|_| u8::try_from(walk.random.index(256)).expect("it is a byte")).collect()
         };
         // Half of a walk's keys are of the one kind that it likes.
-        let kind = if self.below(2) == 0 { self.taste } else { self.number() };
+        let kind = if self.random.index(2) == 0 { self.taste } else { self.random.number() };
         match kind % 6 {
             0 => {
-                let length = self.below(9);
+                let length = self.random.index(9);
                 few(self, length)
             }
             1 => {
-                let length = self.below(4);
+                let length = self.random.index(4);
                 any(self, length)
             }
             2 => {
-                let length = [0, 12, 15, 17, 23, 24, 40, 206, 208, 215, 430][self.below(11)];
-                let end = self.below(4);
+                let length = [0, 12, 15, 17, 23, 24, 40, 206, 208, 215, 430][self.random.index(11)];
+                let end = self.random.index(4);
                 [vec![b'p'; length], few(self, end)].concat()
             }
             3 => {
-                let start = self.below(3);
-                let length = self.below(300);
+                let start = self.random.index(3);
+                let length = self.random.index(300);
                 [any(self, start), vec![0xff; length]].concat()
             }
             4 => any(self, 16),
-            _ => format!("/registry/pods/team-{:02}/web-{}", self.below(40), self.below(5000)).into_bytes(),
+            _ => {
+                format!("/registry/pods/team-{:02}/web-{}", self.random.index(40), self.random.index(5000)).into_bytes()
+            }
         }
     }
 
@@ -201,13 +192,13 @@ impl Walk {
     }
 
     fn step(&mut self, growing: bool) {
-        match self.below(200) {
+        match self.random.index(200) {
             0..=1 => self.hold(),
             2..=3 => self.let_go(),
             4 => self.go_back(),
             5 => self.branch(),
             6..=8 => self.range(),
-            9 if self.below(20) == 0 => self.compare_all(),
+            9 if self.random.index(20) == 0 => self.compare_all(),
             choice if (choice < 130) == growing => {
                 let key = self.key();
                 self.insert(key);
@@ -215,7 +206,7 @@ impl Walk {
             // What is there is written over or goes.
             _ => {
                 let Some(key) = self.known() else { return };
-                if self.below(3) == 0 { self.insert(key) } else { self.remove(&key) }
+                if self.random.index(3) == 0 { self.insert(key) } else { self.remove(&key) }
             }
         }
         self.counts.most_keys = self.counts.most_keys.max(self.present.len());
@@ -223,7 +214,7 @@ impl Walk {
 
     fn insert(&mut self, key: Vec<u8>) {
         self.counts.inserts += 1;
-        let number = self.number();
+        let number = self.random.number();
         let before = self.tree.insert(&key, Counted::new(number, &self.alive)).map(|value| value.number);
         self.oracle.insert(key.clone(), number);
         assert_eq!(before, self.present.insert(key, number));
@@ -250,21 +241,21 @@ impl Walk {
         if self.held.is_empty() {
             return;
         }
-        let index = self.below(self.held.len());
+        let index = self.random.index(self.held.len());
         let (tree, oracle) = self.held.swap_remove(index);
         assert_eq!(tree.len(), oracle.len());
-        if self.below(2) == 0 {
+        if self.random.index(2) == 0 {
             self.dropper.send(tree).expect("the thread drops until this walk ends");
         }
     }
 
     /// A snapshot takes the place of the present.
     fn go_back(&mut self) {
-        if self.held.is_empty() || self.below(4) != 0 {
+        if self.held.is_empty() || self.random.index(4) != 0 {
             return;
         }
         self.counts.returns += 1;
-        let index = self.below(self.held.len());
+        let index = self.random.index(self.held.len());
         let (tree, oracle) = self.held[index].clone();
         self.difference(&tree, &oracle);
         self.present = oracle.iter().map(|(key, number)| (key.clone(), *number)).collect();
@@ -277,11 +268,11 @@ impl Walk {
             return;
         }
         self.counts.branches += 1;
-        let index = self.below(self.held.len());
+        let index = self.random.index(self.held.len());
         let (mut tree, mut oracle) = self.held.swap_remove(index);
-        for _ in 0..self.below(20) {
-            let (key, number) = (self.key(), self.number());
-            if self.below(3) == 0 {
+        for _ in 0..self.random.index(20) {
+            let (key, number) = (self.key(), self.random.number());
+            if self.random.index(3) == 0 {
                 assert_eq!(tree.remove(&key).map(|value| value.number), oracle.remove(&key));
             } else {
                 let before = tree.insert(&key, Counted::new(number, &self.alive));

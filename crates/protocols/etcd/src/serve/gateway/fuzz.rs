@@ -21,7 +21,7 @@ fn whatever_comes_as_json_is_read_or_refused_within_bounds() {
     let pool = DescriptorPool::decode(DESCRIPTIONS).unwrap();
     let methods: Vec<_> = pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()).collect();
     whatever_comes("json", 4000, (BYTES_ALWAYS, BYTES_PER_BYTE), |random, bytes| {
-        let input = methods[random.below(methods.len())].input();
+        let input = methods[random.index(methods.len())].input();
         if let Ok(message) = json::read(&input, bytes) {
             // The library is the reference for the text.
             let (mut expected, options) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true));
@@ -30,7 +30,7 @@ fn whatever_comes_as_json_is_read_or_refused_within_bounds() {
             assert_eq!(json::write(&input, &message, [""; 2]).unwrap(), expected);
         }
         let mut splitter = Splitter::new(VALUE_BYTES);
-        for piece in bytes.chunks(1 + random.below(3000)) {
+        for piece in bytes.chunks(1 + random.index(3000)) {
             let Ok(values) = splitter.push(piece) else { break };
             for value in values {
                 let _ = json::read(&input, &value);

@@ -2,10 +2,11 @@
 //! and what waits in it stays within its bounds.
 
 use prost::Message;
+use test_kit::Random;
 
 use super::tests::{Bench, LIMITS};
 use super::*;
-use crate::fuzz::{Random, whatever_comes};
+use crate::fuzz::whatever_comes;
 use crate::wire::etcdserverpb::WatchRequest;
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 
@@ -19,13 +20,13 @@ const STREAM_STEPS: usize = 300;
 const STEP_BYTES: u64 = 4 * 1024 * 1024;
 
 fn happen(bench: &mut Bench, random: &mut Random) {
-    let key = ["a", "ab", "b", "c"][random.below(4)];
-    match random.below(8) {
+    let key = ["a", "ab", "b", "c"][random.index(4)];
+    match random.index(8) {
         0..3 => bench.put(key, "value"),
-        3 | 4 => bench.dispatch(random.below(4) == 0),
+        3 | 4 => bench.dispatch(random.index(4) == 0),
         5 => bench.catch_up(),
         6 => bench.stream.tick(bench.state.revision()),
-        _ if random.below(5) == 0 => {
+        _ if random.index(5) == 0 => {
             // Only what nobody waits for any more may go before the feed has handed it out.
             bench.dispatch_all();
             if bench.state.compacted() < bench.state.revision() {
@@ -55,7 +56,7 @@ fn whatever_is_asked_of_a_stream_is_answered_within_bounds() {
             }
             Ok(None) | Err(_) => {}
         }
-        for _ in 0..random.below(4) {
+        for _ in 0..random.index(4) {
             happen(&mut bench, random);
         }
         // One response a watch for each of the three things that happened, for all that the feed handed out, and for the

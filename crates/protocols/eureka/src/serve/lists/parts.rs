@@ -204,20 +204,16 @@ mod tests {
     use std::io::Read as _;
 
     use flate2::read::GzDecoder;
+    use test_kit::Random;
 
     use super::*;
-
-    /// Bytes that deflate cannot shorten.
-    fn noise(bytes: usize) -> Vec<u8> {
-        let next = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
-        std::iter::successors(Some(1), next).map(|state| state.to_be_bytes()[0]).take(bytes).collect()
-    }
 
     #[test]
     fn parts_of_any_size_and_content_join_into_one_gzip_body() {
         let mut packer = Packer::new(&Arc::default(), Family(0));
         let sizes = [0, 1, 32 << 10, (32 << 10) + 1, PART_BYTES, 2 * PART_BYTES + 7];
-        let texts: Vec<Vec<u8>> = sizes.into_iter().flat_map(|bytes| [noise(bytes), vec![b'a'; bytes]]).collect();
+        let texts: Vec<Vec<u8>> =
+            sizes.into_iter().flat_map(|bytes| [Random::new(1).bytes(bytes), vec![b'a'; bytes]]).collect();
         let parts: Vec<Arc<Part>> = texts.iter().flat_map(|text| packer.pack(text)).collect();
         let mut unzipped = Vec::new();
         GzDecoder::new(&gzip(&parts)[..]).read_to_end(&mut unzipped).unwrap();

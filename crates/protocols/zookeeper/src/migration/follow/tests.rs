@@ -8,6 +8,7 @@ use frontend::BoxFuture;
 use frontend::live::{self, LiveImport, NoAnswer};
 use node::{Context, NodeId, Protocol};
 use state::State;
+use test_kit::Random;
 use zookeeper_data::{DataTree, Origin, ServerData, Transaction};
 
 use super::*;
@@ -47,17 +48,12 @@ impl Target for Leader {
 /// The servers: their tree, and a seeded source of transactions that are possible in it.
 struct Servers {
     replay: Replay,
-    seed: u64,
+    random: Random,
 }
 
 impl Servers {
     fn new(seed: u64) -> Servers {
-        Servers { replay: Replay::begin(DataTree::default(), 0), seed }
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.seed >> 33).unwrap() % limit
+        Servers { replay: Replay::begin(DataTree::default(), 0), random: Random::new(seed) }
     }
 
     fn commit(&mut self, session: i64, kind: i32, body: &[u8]) -> Transaction {
@@ -82,10 +78,11 @@ impl Servers {
             "/zookeeper/quota/a/a",
             "/zookeeper/quota/a/a/zookeeper_limits",
         ];
-        let (path, session, choice) = (PATHS[self.below(PATHS.len())], [-9, 7, 8][self.below(3)], self.below(8));
+        let (path, session, choice) =
+            (PATHS[self.random.index(PATHS.len())], [-9, 7, 8][self.random.index(3)], self.random.index(8));
         // Two large nodes fill an order.
-        let data = vec![7; [0, 3, 140_000][self.below(3)]];
-        let access = [Access::world([permission::ALL, permission::READ][self.below(2)])];
+        let data = vec![7; [0, 3, 140_000][self.random.index(3)]];
+        let access = [Access::world([permission::ALL, permission::READ][self.random.index(2)])];
         let tree = self.replay.tree();
         let is_open = tree.sessions.contains_key(&session);
         let parent =
@@ -197,8 +194,8 @@ async fn rows_that_are_called_whole_are_those_of_the_servers() {
         let (leader, mut servers) = (Leader::new(), Servers::new(seed));
         let mut follower = started(&leader, &servers).await;
         for round in 0..40 {
-            let is_killed = servers.below(15) == 0;
-            for _ in 0..servers.below(12) {
+            let is_killed = servers.random.index(15) == 0;
+            for _ in 0..servers.random.index(12) {
                 let transaction = servers.next();
                 follower.take(Event::Transaction(transaction)).unwrap();
             }

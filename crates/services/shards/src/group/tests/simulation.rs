@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use test_kit::Random;
+
 use super::World;
 use super::store::Leader;
 use crate::group::{Limits, Outcome, Transaction};
@@ -18,18 +20,6 @@ const SHARDS: [&str; 3] = ["s-0", "s-1", "s-2"];
 
 const SEEDS: u64 = 8;
 const EVENTS: usize = 2_500;
-
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((mixed ^ (mixed >> 31)) % end as u64).unwrap()
-    }
-}
 
 /// A replica on a worker's disk. It takes writes only of its epoch.
 #[derive(Default)]
@@ -71,7 +61,7 @@ impl Simulation {
         let leaders = [0, 1].map(|life| (Leader::new(&world.store, Limits::default(), world.now), life));
         let mut simulation = Simulation {
             world,
-            random: Random(seed),
+            random: Random::new(seed),
             is_stateful: !seed.is_multiple_of(4),
             leaders,
             network: Vec::new(),
@@ -87,7 +77,7 @@ impl Simulation {
     }
 
     fn change_spec(&mut self) {
-        let (shards, replicas, delay) = (2 + self.random.below(2), 1 + self.random.below(3), self.random.below(3));
+        let (shards, replicas, delay) = (2 + self.random.index(2), 1 + self.random.index(3), self.random.index(3));
         let spec = serde_json::json!({
             "shards": {"s": shards}, "stateful": self.is_stateful, "replicas": replicas,
             "delay": format!("{delay}s"), "accept_data_loss": ["s-2"],
@@ -113,10 +103,10 @@ impl Simulation {
 
     fn event(&mut self, number: usize) {
         self.world.now += 10;
-        let (worker, shard) = (WORKERS[self.random.below(5)], SHARDS[self.random.below(3)]);
-        let (leader, process) = (self.random.below(2), self.random.below(self.processes.len()));
+        let (worker, shard) = (WORKERS[self.random.index(5)], SHARDS[self.random.index(3)]);
+        let (leader, process) = (self.random.index(2), self.random.index(self.processes.len()));
         let has_key = self.world.store.row(Key::Worker(worker)).is_some();
-        match self.random.below(400) {
+        match self.random.index(400) {
             0..5 => self.world.leave(worker),
             5..30 => self.start(worker),
             30..32 if has_key => self.world.drain(worker),
@@ -124,7 +114,7 @@ impl Simulation {
             33..40 if has_key => self.world.join(worker),
             40..42 => self.change_spec(),
             42..44 => {
-                let limits = Limits { transaction_operations: self.random.below(40), ..Limits::default() };
+                let limits = Limits { transaction_operations: self.random.index(40), ..Limits::default() };
                 self.leaders[leader] = (Leader::new(&self.world.store, limits, self.world.now), number + 2);
             }
             44..100 => self.lead(leader),
@@ -136,11 +126,11 @@ impl Simulation {
     }
 
     fn lead(&mut self, index: usize) {
-        let revision = self.world.store.revision.saturating_sub(self.random.below(3) as u64);
+        let revision = self.world.store.revision.saturating_sub(self.random.below(3));
         let (leader, life) = &mut self.leaders[index];
         leader.watch(&self.world.store, revision, self.world.now);
         if let Some(transaction) = leader.group.next_transaction(self.world.now) {
-            let is_given_up = self.random.below(8) == 0;
+            let is_given_up = self.random.index(8) == 0;
             self.network.push((transaction, (!is_given_up).then_some(*life)));
             if is_given_up {
                 leader.group.finish(Outcome::Unknown);
@@ -152,8 +142,8 @@ impl Simulation {
         if self.network.is_empty() {
             return;
         }
-        let index = self.random.below(self.network.len());
-        if self.network[index].1.is_none() && self.random.below(4) > 0 {
+        let index = self.random.index(self.network.len());
+        if self.network[index].1.is_none() && self.random.index(4) > 0 {
             return;
         }
         let (transaction, waiting) = self.network.swap_remove(index);
@@ -209,7 +199,7 @@ impl Simulation {
         let mut in_sync = assignment.replicas.clone();
         in_sync.retain(|worker| {
             let replica = self.disks.get_mut(&(worker.clone(), shard)).filter(|it| it.epoch == assignment.epoch);
-            let replica = replica.filter(|_| worker == primary || self.random.below(4) > 0);
+            let replica = replica.filter(|_| worker == primary || self.random.index(4) > 0);
             replica.map(|replica| replica.writes.clone_from(&writes)).is_some()
         });
         in_sync
