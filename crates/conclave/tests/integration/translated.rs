@@ -4,38 +4,11 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use etcd_client::Client;
+use test_kit::{MemberProcess, WAIT_TIMEOUT, eventually};
 
-/// How long to wait for anything at most.
-const TIMEOUT: Duration = Duration::from_secs(180);
-/// How often is looked.
-const EVERY: Duration = Duration::from_millis(20);
-
-/// Members that end with the test.
-#[derive(Default)]
-struct Members(Vec<Child>);
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        for member in &mut self.0 {
-            // It fails only for a process that is gone, which is what is wanted.
-            let _ = member.kill();
-            let _ = member.wait();
-        }
-    }
-}
-
-impl Members {
-    fn start(&mut self, config: &Path) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
-        command.args(["serve", "--parent", &std::process::id().to_string(), "--config"]).arg(config);
-        let log = std::fs::File::create(config.with_extension("log")).expect("a file for the log");
-        self.0.push(command.stdin(Stdio::null()).stderr(log).spawn().expect("it starts"));
-    }
-}
+use crate::conclave;
 
 /// An address of this machine that no other process of these tests uses: the original ports are free there. There are four.
 fn machine(number: u32) -> String {
@@ -45,7 +18,7 @@ fn machine(number: u32) -> String {
 
 /// The answer of `conclave config`.
 fn config(words: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_conclave")).arg("config").args(words).output().expect("it runs");
+    let output = conclave().arg("config").args(words).output().expect("it runs");
     assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")
 }
@@ -82,20 +55,9 @@ fn large_requests_get_room_in_all_limits() {
     }
 }
 
-async fn wait<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = attempt().await {
-            return found;
-        }
-        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
-        tokio::time::sleep(EVERY).await;
-    }
-}
-
 async fn put(address: &str, value: &str) {
     let attempt = async || Client::connect([address], None).await.ok()?.put("k", value, None).await.ok();
-    wait(&format!("a write at {address}"), attempt).await;
+    eventually(&format!("a write at {address}"), attempt).await;
 }
 
 async fn get(address: &str) -> String {
@@ -103,13 +65,13 @@ async fn get(address: &str) -> String {
         let found = Client::connect([address], None).await.ok()?.get("k", None).await.ok()?;
         Some(found.kvs().first()?.value_str().ok()?.to_owned())
     };
-    wait(&format!("a read at {address}"), attempt).await
+    eventually(&format!("a read at {address}"), attempt).await
 }
 
 #[tokio::test]
 async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_is_added() {
     let (folder, host) = (tempfile::tempdir().expect("a folder"), machine(0));
-    let mut members = Members::default();
+    let mut members = Vec::new();
     let cluster = ["n1=http://H:12380", "n2=http://H:22380", "n3=http://H:32380"];
     let clients = [2379, 22379, 32379].map(|port| format!("{host}:{port}"));
     for (index, client) in clients.iter().enumerate() {
@@ -125,7 +87,7 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
             list.join(",").replace('H', &host)
         );
         let words: Vec<&str> = ["from-etcd", "--"].into_iter().chain(line.split_whitespace()).collect();
-        members.start(&translated(folder.path(), &name, &words));
+        members.push(MemberProcess::serve(&mut conclave(), &translated(folder.path(), &name, &words)));
     }
     put(&clients[0], "1").await;
     assert_eq!(get(&clients[2]).await, "1");
@@ -139,7 +101,7 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
         let listed = client.member_list().await.ok()?;
         listed.members().iter().any(|member| member.peer_urls().contains(&peer)).then_some(())
     };
-    wait("a place for another member", add).await;
+    eventually("a place for another member", add).await;
     let variables = format!(
         "ETCD_NAME=\"a4\"\nETCD_INITIAL_CLUSTER=\"a4={peer},{}\"\nETCD_INITIAL_ADVERTISE_PEER_URLS=\"{peer}\"\n\
          ETCD_INITIAL_CLUSTER_STATE=\"existing\"\nETCD_LISTEN_PEER_URLS={peer}\nETCD_DATA_DIR={}\n\
@@ -150,14 +112,14 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
     let file = folder.path().join("a4.env");
     std::fs::write(&file, variables).expect("it can be written");
     let words = ["from-etcd", "--environment", file.to_str().expect("a plain path")];
-    members.start(&translated(folder.path(), "a4", &words));
+    members.push(MemberProcess::serve(&mut conclave(), &translated(folder.path(), "a4", &words)));
     assert_eq!(get(&client).await, "1");
 }
 
 #[tokio::test]
 async fn servers_of_zookeeper_that_are_numbered_from_0_serve_at_their_ports() {
     let (folder, hosts) = (tempfile::tempdir().expect("a folder"), [1, 2, 3].map(machine));
-    let mut members = Members::default();
+    let mut members = Vec::new();
     let lines: Vec<String> =
         (0..).zip(&hosts).map(|(number, host)| format!("server.{number} = {host}:2888:3888\n")).collect();
     for (number, host) in hosts.iter().enumerate() {
@@ -168,20 +130,20 @@ async fn servers_of_zookeeper_that_are_numbered_from_0_serve_at_their_ports() {
         let own = format!("clientPort=2181\nclientPortAddress={host}\ndataDir={}\n", data.display());
         std::fs::write(&file, format!("tickTime=2000\n{own}{}", lines.concat())).expect("it can be written");
         let words = ["from-zoo-cfg", file.to_str().expect("a plain path")];
-        members.start(&translated(folder.path(), &number.to_string(), &words));
+        members.push(MemberProcess::serve(&mut conclave(), &translated(folder.path(), &number.to_string(), &words)));
     }
     let settled = async || {
         let mut modes = hosts.iter().map(|host| mode(host)).collect::<Option<Vec<String>>>()?;
         modes.sort();
         (modes == ["follower", "follower", "leader"]).then_some(())
     };
-    wait("a leader with two followers", settled).await;
+    eventually("a leader with two followers", settled).await;
 }
 
 /// What a member says of itself at the port for ZooKeeper's clients.
 fn mode(host: &str) -> Option<String> {
     let mut stream = TcpStream::connect((host, 2181)).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
     stream.write_all(b"srvr").ok()?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;

@@ -1,9 +1,27 @@
 //! Support for the tests of all crates (development only). It knows no protocol.
+//!
+//! The feature `cluster` builds on `node` and `frontend`. Their unit tests cannot use it: they are a second copy of those crates.
 
+#[cfg(feature = "cluster")]
+mod cluster;
+#[cfg(feature = "cluster")]
+mod logs;
+#[cfg(feature = "cluster")]
+mod member;
+#[cfg(feature = "cluster")]
+pub mod notes;
 mod ports;
+mod process;
 mod random;
 mod wait;
 
+#[cfg(feature = "cluster")]
+pub use cluster::{Cluster, Plan, PlannedFrontEnd, long_timeouts, member_address, member_options};
+#[cfg(feature = "cluster")]
+pub use logs::{capture_log, line_with};
+#[cfg(feature = "cluster")]
+pub use member::{Member, wait_for_status, within};
 pub use ports::{free_address, occupy};
+pub use process::{MemberProcess, http_request};
 pub use random::Random;
 pub use wait::{Outcome, WAIT_TIMEOUT, Wait, eventually, wait_until};

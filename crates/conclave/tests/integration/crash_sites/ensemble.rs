@@ -2,21 +2,17 @@
 //! folder, and nothing of what a crash site means.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus, Output, Stdio};
 
 use node::crash_sites::VARIABLE;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_kit::{MemberProcess, http_request, wait_until};
 
-/// How long to wait for anything at most.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
-/// How often is looked.
-const EVERY: Duration = Duration::from_millis(20);
+use crate::{conclave, status};
 
 /// The smallest limits that there are, so that segments are full and snapshots are due soon.
 const SMALL: [&str; 8] = [
@@ -37,49 +33,26 @@ pub(crate) struct Member {
     pub(crate) admin: String,
     pub(crate) config: PathBuf,
     pub(crate) data: PathBuf,
-    process: Option<Child>,
-    /// Where in its log the words of its present process begin.
-    words_from: u64,
+    process: Option<MemberProcess>,
 }
 
 /// Members as processes of this test; everything ends with it.
 pub(crate) struct Ensemble {
     members: Vec<Member>,
     /// It chose the ports and holds them.
-    dev: Child,
+    _dev: MemberProcess,
     folder: TempDir,
 }
 
-pub(crate) fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
-        std::thread::sleep(EVERY);
-    }
-}
-
-fn ask(address: &str, method: &str, path: &str, kind: &str, body: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    let length = body.len();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nHost: conclave\r\nConnection: close\r\nContent-Type: {kind}\r\n\
-         Content-Length: {length}\r\n\r\n{body}"
-    )?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+fn dying_at(site: Option<&str>) -> Command {
+    let mut command = conclave();
+    command.env_remove(VARIABLE).envs(site.map(|site| (VARIABLE, site)));
+    command
 }
 
 /// Runs the binary to its end, told to die at a site or not.
 pub(crate) fn run(arguments: &[&str], crash: Option<&str>) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
-    command.args(arguments).env_remove(VARIABLE).envs(crash.map(|site| (VARIABLE, site)));
-    command.stdin(Stdio::null()).output().expect("the binary runs")
+    dying_at(crash).args(arguments).stdin(Stdio::null()).output().expect("the binary runs")
 }
 
 /// The process was killed at this site, and says so.
@@ -93,13 +66,7 @@ impl Ensemble {
     /// Plans so many members with small limits, and starts none of them.
     pub(crate) fn plan(count: usize) -> Ensemble {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
-        command.args(["dev", "--json", "--fresh", "--members", &count.to_string()]);
-        command.args(["--parent", &std::process::id().to_string(), "--data"]).arg(folder.path().join("ensemble"));
-        command.args(SMALL.iter().flat_map(|setting| ["--set", setting]));
-        let mut dev = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
-        let mut line = String::new();
-        BufReader::new(dev.stdout.take().expect("it is piped")).read_line(&mut line).expect("a line of JSON");
+        let (dev, line) = MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), count, &SMALL);
         let ready: Value = serde_json::from_str(&line).expect("it is JSON");
         let members = ready["members"].as_array().expect("members").iter().map(|member| {
             let text = |field: &str| member[field].as_str().expect("a text").to_owned();
@@ -107,7 +74,7 @@ impl Ensemble {
             let pid = i32::try_from(member["pid"].as_u64().expect("a number")).ok();
             let pid = pid.and_then(rustix::process::Pid::from_raw).expect("the number of a process");
             rustix::process::kill_process(pid, rustix::process::Signal::KILL).expect("it is there");
-            wait("the end of what dev started", || rustix::process::test_kill_process(pid).is_err().then_some(()));
+            wait_until("the end of what dev started", || rustix::process::test_kill_process(pid).is_err());
             Member {
                 name: text("name"),
                 etcd: text("etcd"),
@@ -115,10 +82,9 @@ impl Ensemble {
                 config: text("config").into(),
                 data: text("data").into(),
                 process: None,
-                words_from: 0,
             }
         });
-        Ensemble { members: members.collect(), dev, folder }
+        Ensemble { members: members.collect(), _dev: dev, folder }
     }
 
     /// The folder of all that belongs to it.
@@ -161,15 +127,7 @@ impl Ensemble {
     /// Starts a member's process, which dies at a site or not.
     pub(crate) fn launch(&mut self, place: usize, crash: Option<&str>) {
         let member = &mut self.members[place];
-        let log = member.config.with_extension("log");
-        let errors = OpenOptions::new().create(true).append(true).open(&log).expect("its log can be written");
-        member.words_from = errors.metadata().expect("it has a length").len();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
-        command.arg("serve").arg("--config").arg(&member.config);
-        command.args(["--parent", &std::process::id().to_string()]);
-        command.env_remove(VARIABLE).envs(crash.map(|site| (VARIABLE, site)));
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).spawn();
-        member.process = Some(child.expect("it starts"));
+        member.process = Some(MemberProcess::serve(&mut dying_at(crash), &member.config));
     }
 
     /// Starts a member and waits until it answers.
@@ -177,64 +135,43 @@ impl Ensemble {
         self.launch(place, None);
         let pid = self.process(place).id();
         let admin = self.members[place].admin.clone();
-        wait("an answer", || {
-            let ended = self.process(place).try_wait().expect("it can be waited for");
-            assert!(ended.is_none(), "{} ended: {}", self.members[place].name, self.words(place));
+        wait_until("an answer", || {
+            let process = self.process(place);
+            assert!(process.exit_status().is_none(), "the member at {admin} ended: {}", process.log());
             status(&admin).filter(|status| status["pid"] == pid)
         });
     }
 
-    fn process(&mut self, place: usize) -> &mut Child {
+    fn process(&mut self, place: usize) -> &mut MemberProcess {
         self.members[place].process.as_mut().expect("it was started")
-    }
-
-    /// What its present process, or its last one, wrote to standard error.
-    fn words(&self, place: usize) -> String {
-        let member = &self.members[place];
-        let all = std::fs::read(member.config.with_extension("log")).expect("its log can be read");
-        let from = usize::try_from(member.words_from).expect("it fits memory");
-        String::from_utf8_lossy(&all[from..]).into_owned()
     }
 
     /// Tells a running member where to die. It may do so before it can answer; whether it did is for
     /// [`wait_for_death`](Self::wait_for_death) to say.
     pub(crate) fn arm(&self, place: usize, site: &str) {
-        let answer = ask(&self.members[place].admin, "POST", "/debug/crash", "text/plain", site).unwrap_or_default();
-        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 204"), "{answer}");
+        let answer = http_request(&self.members[place].admin, "POST /debug/crash", site).unwrap_or_default();
+        assert!(answer.is_empty() || answer.starts_with("HTTP/1.0 204"), "{answer}");
     }
 
     /// Waits until a member has died at this site.
     pub(crate) fn wait_for_death(&mut self, place: usize, site: &str) {
-        let start = Instant::now();
-        let status = loop {
-            if let Some(status) = self.process(place).try_wait().expect("it can be waited for") {
-                break status;
-            }
-            let words = || self.words(place);
-            assert!(start.elapsed() < TIMEOUT, "{site} was not reached in time:\n{}", words());
-            std::thread::sleep(EVERY);
-        };
-        self.members[place].process = None;
-        assert_died(status, &self.words(place), site);
+        let mut process = self.members[place].process.take().expect("it was started");
+        assert_died(process.wait_for_exit(site), &process.log(), site);
     }
 
     /// Kills a member at no place in particular.
     pub(crate) fn kill(&mut self, place: usize) {
-        let mut process = self.members[place].process.take().expect("it was started");
-        process.kill().expect("it is there");
-        process.wait().expect("it can be waited for");
+        drop(self.members[place].process.take().expect("it was started"));
     }
 
-    /// Asks a member to stop in order.
+    /// Asks a member to stop in order, and waits for its end.
     pub(crate) fn ask_to_stop(&mut self, place: usize) {
-        let pid = i32::try_from(self.process(place).id()).ok().and_then(rustix::process::Pid::from_raw);
-        let pid = pid.expect("the number of a process");
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it is there");
+        self.process(place).stop();
     }
 
     /// The leader that all who run know, and that commits.
     pub(crate) fn leader(&self) -> usize {
-        wait("a leader that all know", || {
+        wait_until("a leader that all know", || {
             let running = self.members.iter().filter(|member| member.process.is_some());
             let mut leaders = running.map(|member| {
                 let status = status(&member.admin).filter(|status| status["can_commit"] == true)?;
@@ -256,13 +193,13 @@ impl Ensemble {
     /// Makes a member the leader.
     pub(crate) fn make_leader(&self, place: usize) {
         let order = json!({"lead": {"member": self.members[place].name}}).to_string();
-        wait("its leadership", || {
+        wait_until("its leadership", || {
             let leader = self.leader();
             if leader != place {
                 // A refusal is as good as an election in between: it is looked at again.
-                let _ = ask(&self.members[leader].admin, "POST", "/members", "application/json", &order);
+                let _ = http_request(&self.members[leader].admin, "POST /members", &order);
             }
-            (leader == place).then_some(())
+            leader == place
         });
     }
 
@@ -271,14 +208,14 @@ impl Ensemble {
         let order = json!({"update": {"member": self.members[0].name, "priority": 0}}).to_string();
         for member in &self.members {
             // Whoever is to die of it may be gone already, or before its answer comes. One that hears it is enough.
-            let _ = ask(&member.admin, "POST", "/members", "application/json", &order);
+            let _ = http_request(&member.admin, "POST /members", &order);
         }
     }
 
     /// Waits until all members have applied as much and asserts that their states are equal. To be called while nobody
     /// writes.
     pub(crate) fn assert_equal(&self, what: &str) {
-        let seen = wait("equal places", || {
+        let seen = wait_until("equal places", || {
             let seen: Option<Vec<Value>> = self.members.iter().map(|member| status(&member.admin)).collect();
             let seen =
                 seen.filter(|seen| seen.iter().all(|one| one["can_read"] == true && one["diverged"] == false))?;
@@ -309,12 +246,6 @@ impl Ensemble {
     }
 }
 
-/// A member's report on itself, if it answers.
-pub(crate) fn status(admin: &str) -> Option<Value> {
-    let answer = ask(admin, "GET", "/status", "text/plain", "").ok()?;
-    serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
-}
-
 /// The files of a member's folder whose names end so, the oldest first.
 pub(crate) fn files(member: &Member, folder: &str, end: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(member.data.join(folder)).expect("it has that folder");
@@ -338,11 +269,6 @@ impl Drop for Ensemble {
         if std::thread::panicking() {
             // A report that cannot be written is lost; the test fails all the same.
             let _ = writeln!(std::io::stderr(), "{}", self.told());
-        }
-        for child in self.members.iter_mut().filter_map(|member| member.process.as_mut()).chain([&mut self.dev]) {
-            // It fails only for a process that is gone, which is what is wanted.
-            let _ = child.kill();
-            let _ = child.wait();
         }
     }
 }

@@ -9,11 +9,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions};
+use test_kit::{Random, WAIT_TIMEOUT, eventually, wait_until};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-
-use super::ensemble::{TIMEOUT, wait};
 
 /// Writers of either kind.
 const WRITERS: usize = 2;
@@ -50,12 +49,8 @@ pub(crate) struct Load {
 /// The value of this number under a key: short, or long and like no other.
 fn value(key: &str, number: u64, long: bool) -> Vec<u8> {
     let mut value = format!("{key} {number:08} ").into_bytes();
-    let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ key.len() as u64 | 1;
-    while long && value.len() < LONG {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        value.extend_from_slice(&state.to_le_bytes());
+    if long {
+        value.extend(Random::new((number << 8) | key.len() as u64).bytes(LONG - value.len()));
     }
     value
 }
@@ -87,13 +82,13 @@ impl Load {
 
     /// Waits until every writer was acknowledged something.
     pub(crate) fn wait_for_writes(&self) {
-        wait("acknowledgements", || {
+        wait_until("acknowledgements", || {
             let promises = self.promises.lock().expect("no writer panics");
             let writes = |writer: &usize| {
                 let own = format!("load/{writer}/");
                 promises.iter().any(|(key, promise)| key.starts_with(&own) && promise.acknowledged > 0)
             };
-            (0..self.idle.len()).all(|writer| writes(&writer)).then_some(())
+            (0..self.idle.len()).all(|writer| writes(&writer))
         });
     }
 
@@ -101,8 +96,9 @@ impl Load {
     pub(crate) fn pause(&mut self) {
         self.at_work.send_replace(false);
         for idle in &mut self.idle {
-            let finished = self.runtime.block_on(async { timeout(TIMEOUT, idle.wait_for(|idle| *idle)).await.is_ok() });
-            assert!(finished, "a write was not acknowledged within {TIMEOUT:?}");
+            let finished =
+                self.runtime.block_on(async { timeout(WAIT_TIMEOUT, idle.wait_for(|idle| *idle)).await.is_ok() });
+            assert!(finished, "a write was not acknowledged within {WAIT_TIMEOUT:?}");
         }
     }
 
@@ -119,12 +115,7 @@ impl Load {
                 let key = format!("grown/{key:04}");
                 let value = value(&key, key.len() as u64, true);
                 // A member that was too busy to be heard of loses its leadership, and with it what was under way.
-                let acknowledged = async {
-                    while client.put(key.clone(), value.clone(), None).await.is_err() {
-                        sleep(PACE).await;
-                    }
-                };
-                timeout(TIMEOUT, acknowledged).await.expect("it is acknowledged");
+                eventually("a put", async || client.put(key.clone(), value.clone(), None).await).await;
             }
         });
     }
@@ -159,7 +150,8 @@ struct Writer {
 impl Writer {
     async fn work(self, mut told: watch::Receiver<bool>, tell: &watch::Sender<bool>) {
         for number in 1.. {
-            if !*told.borrow_and_update() {
+            // A pause can begin while this writer wakes and still counts as idle, so it looks again.
+            while !*told.borrow_and_update() {
                 tell.send_replace(true);
                 if told.wait_for(|at_work| *at_work).await.is_err() {
                     return;

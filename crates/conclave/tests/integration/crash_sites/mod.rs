@@ -17,8 +17,10 @@ use std::path::Path;
 use std::time::Instant;
 
 use node::crash_sites::CRASH_SITES;
+use test_kit::wait_until;
 
-use ensemble::{Ensemble, Member, files, flip, run, status, wait};
+use crate::status;
+use ensemble::{Ensemble, Member, files, flip, run};
 use scenario::Scenario;
 
 /// What every write goes through: tried on a leader and on a follower.
@@ -264,7 +266,7 @@ fn what_was_acknowledged_outlives_a_death_at_every_step_beside_the_writes() {
     scenario.ensemble.assert_equal("the backups");
     for member in scenario.ensemble.members() {
         let applied = status(&member.admin).expect("it answers")["applied"].as_u64().expect("a number");
-        wait("a backup of everything", || {
+        wait_until("a backup of everything", || {
             let backup = status(&member.admin)?["backup"].clone();
             (backup["reached"].as_u64() >= Some(applied) && backup["failures"] == 0).then_some(())
         });
@@ -311,15 +313,17 @@ fn falls_behind(scenario: &mut Scenario) -> usize {
     let leader = scenario.ensemble.leader();
     let leader = &scenario.ensemble.members()[leader];
     let oldest = || snapshots(leader).first().copied().filter(|&oldest| Some(oldest) > reached);
-    let first = wait("snapshots behind its place", oldest);
+    let first = wait_until("snapshots behind its place", oldest);
     // With one more, the log is surely cut behind the first of them.
-    wait("one more", || oldest().filter(|&oldest| oldest > first));
+    wait_until("one more", || oldest().filter(|&oldest| oldest > first));
     place
 }
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_snapshots_way() {
-    let mut scenario = Scenario::start(3, |_| {});
+    // The armed member must still lead when the snapshot is due, also after a stall.
+    let steady = "\n[timing]\nelection_min = \"4s\"\nelection_max = \"6s\"\n";
+    let mut scenario = Scenario::start(3, |ensemble| (0..3).for_each(|place| ensemble.configure(place, steady)));
     for site in RECEIVING {
         let place = falls_behind(&mut scenario);
         scenario.dies_on_the_way_back(place, site);
@@ -411,7 +415,7 @@ fn prepare(scenario: &mut Scenario, place: usize, before: Before) {
 
 fn wait_for_segments(scenario: &Scenario, place: usize) {
     let segments = || files(&scenario.ensemble.members()[place], "log", ".segment").len();
-    wait("several segments", || (segments() >= 3).then_some(()));
+    wait_until("several segments", || segments() >= 3);
 }
 
 /// What becomes of the files of a member that is down.
@@ -454,7 +458,7 @@ fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_start() {
 fn dies_starting(scenario: &mut Scenario, place: usize, before: Before, site: &str) {
     let begun = Instant::now();
     // With one of them damaged there must be another.
-    wait("two snapshots", || (snapshots(&scenario.ensemble.members()[place]).len() >= 2).then_some(()));
+    wait_until("two snapshots", || snapshots(&scenario.ensemble.members()[place]).len() >= 2);
     prepare(scenario, place, before);
     scenario.dies_on_the_way_back(place, site);
     eprintln!("{before:?}, {site}: {:?}", begun.elapsed());

@@ -1,9 +1,7 @@
 //! The rules for every protocol's browser: labels, pages, compare-and-set, and answers to bad input. The member runs in the
 //! test's process, so the test calls the browser as the console does.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
@@ -14,14 +12,13 @@ use frontend::view::browser::{
     Search,
 };
 use frontend::view::{Fields, Labels};
-use frontend::{FrontEnd, Listen, OpenContext, ProtocolView, Serving, bind};
-use node::{MemberAddress, NodeId, Running};
-use tokio::sync::watch;
+use frontend::{FrontEnd, ProtocolView};
+use test_kit::{Cluster, Member, Wait};
 
 use super::connection::Connection;
-use super::member::{long_timeouts, wait_until};
+use super::has_tables;
+use super::member::long_timeouts;
 use super::protocols::{self, FRONT_ENDS};
-use super::{TIMEOUT, has_tables};
 
 /// More than any list of this test has.
 const ROWS_MAX: usize = 500;
@@ -42,43 +39,18 @@ struct Served {
     view: Arc<dyn ProtocolView>,
 }
 
-/// The only member of an ensemble, which serves all protocols until `stop` becomes true.
-async fn start(data: &Path, stop: &watch::Sender<bool>) -> anyhow::Result<(Running, Vec<Served>)> {
-    let (mut opened, mut client) = (Vec::new(), BTreeMap::new());
+/// The only member of an ensemble, which serves all protocols.
+async fn start() -> anyhow::Result<(Member, Vec<Served>)> {
+    let (mut cluster, timeouts) = (Cluster::of(1).limits(test_kit::long_timeouts()), long_timeouts());
     for &protocol in FRONT_ENDS {
-        let (mut settings, mut ports) = (protocol.settings(), Vec::new());
-        for (key, time) in long_timeouts().iter().filter_map(|setting| setting.split_once('=')) {
-            if key.split('.').next() == Some(protocol.name()) {
-                settings.read(key, time).map_err(anyhow::Error::msg)?;
-            }
-        }
-        for port in protocol.ports() {
-            ports.push(bind(&Listen::at("127.0.0.1:0")).await?.named(port.name));
-        }
-        let address = ports[0].local_addr()?;
-        client.insert(protocol.name().to_owned(), address.to_string());
-        let opening = OpenContext { settings: &settings, base: data, data, ports, encrypted_peers: false };
-        opened.push((protocol, address, protocol.open(opening).await.map_err(anyhow::Error::from_boxed)?));
+        let keys = timeouts.iter().filter_map(|setting| setting.split_once('='));
+        let own: Vec<_> = keys.filter(|(key, _)| key.split('.').next() == Some(protocol.name())).collect();
+        cluster = cluster.serving(protocol, &own);
     }
-    let (id, peer) = (NodeId(1), "127.0.0.1:0".to_owned());
-    let options = node::Options {
-        ensemble: "kit".to_owned(),
-        id,
-        members: vec![MemberAddress { id, name: "m1".to_owned(), peer: peer.clone(), client, priority: 0 }],
-        join: false,
-        listen_peer: Some(peer),
-        encryption: None,
-        data: data.join("m1"),
-        timing: node::Timing::default(),
-        limits: node::Limits { request_timeout: TIMEOUT, ..node::Limits::default() },
-    };
-    let member = node::start(options, protocols::all()).await?;
-    tokio::time::timeout(TIMEOUT, member.handle().until_caught_up()).await?;
+    let member = cluster.protocols(&protocols::all()).start_one().await;
     let mut served = Vec::new();
-    for (protocol, address, opened) in opened {
-        let Serving { work, view, .. } = opened.serve(member.handle(), stop.subscribe())?;
-        tokio::spawn(work);
-        served.push(Served { protocol, address, view });
+    for (planned, view) in member.plan.front_ends.iter().zip(member.views.clone()) {
+        served.push(Served { protocol: planned.front_end, address: planned.addresses[0].parse()?, view });
     }
     Ok((member, served))
 }
@@ -91,9 +63,10 @@ async fn write_samples(served: &Served) -> anyhow::Result<Vec<Connection>> {
         let connect = async || Connection::connect_to(served.address, served.protocol, shared, 0).await;
         let takes_writes = async || {
             let (mut client, done) = (connect().await?, Some(SampleAnswer::Done));
-            Ok(client.ask(Sample::Opening).await? == done && client.write("first", 1).await? == done)
+            let is_done = client.ask(Sample::Opening).await? == done && client.write("first", 1).await? == done;
+            anyhow::Ok(is_done.then_some(()))
         };
-        wait_until("the first write", takes_writes).await?;
+        Wait::new("the first write").eventually(async || takes_writes().await.transpose()).await??;
         let mut client = connect().await?;
         client.ask(Sample::Opening).await?;
         for number in 0..3 {
@@ -256,8 +229,7 @@ async fn check(served: &Served) -> anyhow::Result<usize> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_browser_lists_reads_and_changes_the_data_of_its_clients() -> anyhow::Result<()> {
-    let (data, stop) = (tempfile::tempdir()?, watch::Sender::new(false));
-    let (member, all) = start(data.path(), &stop).await?;
+    let (member, all) = start().await?;
     let (mut read, mut failures) = (0, Vec::new());
     for served in &all {
         match check(served).await {
@@ -265,7 +237,6 @@ async fn every_browser_lists_reads_and_changes_the_data_of_its_clients() -> anyh
             Err(error) => failures.push(format!("{}: {error:#}", served.protocol.name())),
         }
     }
-    stop.send_replace(true);
     member.stop().await;
     ensure!(failures.is_empty(), "\n{}", failures.join("\n"));
     // A protocol's samples need not be in its browser, such as settings that no page shows.

@@ -6,10 +6,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
 use frontend::sample::{Sample, SampleAnswer, SampleClient};
+use test_kit::WAIT_TIMEOUT;
 use tokio::io::{AsyncWriteExt as _, Interest};
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::TIMEOUT;
 use super::member::Member;
 
 /// The most bytes of one read.
@@ -105,8 +105,10 @@ impl Connection {
         }
         let interest =
             if self.output.is_empty() { Interest::READABLE } else { Interest::READABLE | Interest::WRITABLE };
-        let ready = tokio::time::timeout(TIMEOUT, self.socket.ready(interest)).await;
-        ready.with_context(|| format!("the member neither answers nor closes the connection within {TIMEOUT:?}"))??;
+        let ready = tokio::time::timeout(WAIT_TIMEOUT, self.socket.ready(interest)).await;
+        ready.with_context(|| {
+            format!("the member neither answers nor closes the connection within {WAIT_TIMEOUT:?}")
+        })??;
         self.input.reserve(READ_BYTES);
         Ok(match self.socket.try_read_buf(&mut self.input) {
             Ok(read) => read > 0,
@@ -117,7 +119,7 @@ impl Connection {
     /// Waits until the member sends bytes or closes the connection, and reads nothing.
     pub(crate) async fn has_unread(&self) -> anyhow::Result<()> {
         // An error of the socket is a closed connection.
-        let _ = tokio::time::timeout(TIMEOUT, self.socket.peek(&mut [0])).await.context("no answer begins")?;
+        let _ = tokio::time::timeout(WAIT_TIMEOUT, self.socket.peek(&mut [0])).await.context("no answer begins")?;
         Ok(())
     }
 

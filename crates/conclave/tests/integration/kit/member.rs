@@ -1,24 +1,18 @@
 //! One member as a process that serves all protocols, and its admin address. Knows no protocol by name.
 
-use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
 use frontend::sample::SampleAnswer;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use test_kit::{MemberProcess, Wait, http_request};
 
+use super::BUDGET_BYTES;
 use super::connection::Connection;
 use super::protocols::FRONT_ENDS;
-use super::{BUDGET_BYTES, TIMEOUT};
-
-/// The pause between two looks at something that has no event.
-const PAUSE: Duration = Duration::from_millis(10);
 
 /// Small limits, and timeouts that no stall of a busy machine reaches.
 const SETTINGS: [&str; 3] =
@@ -38,7 +32,7 @@ pub(crate) fn long_timeouts() -> Vec<String> {
 
 /// A member alone. It is killed when this value is dropped.
 pub(crate) struct Member {
-    dev: Child,
+    _dev: MemberProcess,
     /// Its addresses and its process, as `conclave dev --json` prints them.
     described: Value,
     /// How many keys [`Member::new_key`] has made.
@@ -48,34 +42,21 @@ pub(crate) struct Member {
     _folder: TempDir,
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        // Both fail only for a process that is gone. The member ends with it.
-        let _ = self.dev.kill();
-        let _ = self.dev.wait();
-    }
-}
-
 impl Member {
     /// Starts a member with these further settings, and waits until each protocol takes writes.
     pub(crate) async fn start(settings: &[&str]) -> anyhow::Result<Member> {
+        crate::allow_many_connections();
         let folder = tempfile::tempdir()?;
         let program = std::env::var_os("CONCLAVE_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_conclave").into());
-        let mut command = Command::new(program);
-        command.args(["dev", "--json", "--members", "1", "--parent", &std::process::id().to_string()]);
-        command.arg("--data").arg(folder.path().join("ensemble"));
         let budget = format!("limits.client_memory_bytes={BUDGET_BYTES}B");
         let key = |setting: &str| setting.split('=').next().map(str::to_owned);
         let timeouts = long_timeouts();
         let usual = SETTINGS.into_iter().chain(timeouts.iter().map(String::as_str)).chain([budget.as_str()]);
         let kept = usual.filter(|usual| settings.iter().all(|setting| key(setting) != key(usual)));
-        command.args(kept.chain(settings.iter().copied()).flat_map(|setting| ["--set", setting]));
-        let mut dev = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let mut line = String::new();
-        BufReader::new(dev.stdout.as_mut().context("its output is piped")?).read_line(&mut line)?;
-        let mut member = Member { dev, described: Value::Null, keys: 0.into(), shared: None, _folder: folder };
-        member.described =
-            serde_json::from_str::<Value>(&line).context("the member did not start")?["members"][0].take();
+        let settings: Vec<&str> = kept.chain(settings.iter().copied()).collect();
+        let (dev, line) = MemberProcess::dev(&mut Command::new(program), &folder.path().join("ensemble"), 1, &settings);
+        let described = serde_json::from_str::<Value>(&line)?["members"][0].take();
+        let member = Member { _dev: dev, described, keys: 0.into(), shared: None, _folder: folder };
         for &protocol in FRONT_ENDS {
             let takes_writes = async || {
                 let Some(mut client) = Connection::open(&member, protocol, 0).await? else { return Ok(false) };
@@ -134,12 +115,10 @@ impl Member {
 
     /// Sends a request to the admin address, and returns the whole answer. Any status but success is an error.
     pub(crate) async fn ask(&self, request: &str, body: &str) -> anyhow::Result<String> {
-        let address = self.address("admin")?;
-        let mut socket = TcpStream::connect(address).await.context("the member is gone")?;
-        let text = format!("{request} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        socket.write_all(text.as_bytes()).await?;
-        let mut answer = String::new();
-        tokio::time::timeout(TIMEOUT, socket.read_to_string(&mut answer)).await??;
+        let (address, line, body) = (self.address("admin")?.to_string(), request.to_owned(), body.to_owned());
+        // The test's clients go on meanwhile.
+        let answer = tokio::task::spawn_blocking(move || http_request(&address, &line, &body)).await?;
+        let answer = answer.context("the member is gone")?;
         ensure!(answer.starts_with("HTTP/1.0 20"), "{request}: {answer}");
         Ok(answer)
     }
@@ -152,12 +131,7 @@ impl Member {
     }
 }
 
-/// Looks again and again until `holds` is true.
+/// Waits until `holds` is true. An error ends the wait, and fails the case of one protocol.
 pub(crate) async fn wait_until(what: &str, holds: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    let start = Instant::now();
-    while !holds().await? {
-        ensure!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
-        tokio::time::sleep(PAUSE).await;
-    }
-    Ok(())
+    Wait::new(what).eventually(async || holds().await.map(|is_true| is_true.then_some(())).transpose()).await?
 }

@@ -11,19 +11,16 @@ mod protocols;
 mod view;
 
 use std::cell::Cell;
-use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use frontend::FrontEnd;
 use frontend::sample::Sample;
 use frontend::sample::SampleAnswer::{Done, Missing, Refused};
+use test_kit::Random;
 
 use self::connection::Connection;
 use self::member::{Member, wait_until};
 use self::protocols::FRONT_ENDS;
-
-/// How long anything may take before a test fails.
-const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// `limits.client_memory_bytes` of the members.
 const BUDGET_BYTES: usize = 32 << 20;
@@ -104,13 +101,6 @@ async fn serves_all_within_budget(member: &Member, before: usize) -> anyhow::Res
     kept_budget(member, member.peak_bytes()?, before).await
 }
 
-/// Bytes without sense, the same in every run.
-fn noise(seed: u64) -> impl Iterator<Item = u8> {
-    let next =
-        |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407));
-    std::iter::successors(Some(seed), next).skip(2).map(|state| state.to_be_bytes()[0])
-}
-
 #[tokio::test]
 async fn garbage_ends_only_its_connection() {
     for_each_protocol(Members::Shared, &[], async |member, protocol| {
@@ -118,12 +108,12 @@ async fn garbage_ends_only_its_connection() {
         for seed in 0..8 {
             let before_opening = Connection::connect(member, protocol, 1).await?;
             for mut client in [before_opening, connection(member, protocol).await?] {
-                client.output.extend(noise(seed).take(1 << (2 * seed)));
+                client.output.extend(Random::new(seed).bytes(1 << (2 * seed)));
                 client.closed(true).await?;
             }
         }
         // Requests with one wrong byte get further into a decoder than noise does.
-        for (place, wrong) in (0..128).step_by(3).zip(noise(8)) {
+        for (place, wrong) in (0..128).step_by(3).zip(Random::new(8).bytes(128)) {
             let mut client = Connection::open(member, protocol, 2).await?.context("the connection is refused")?;
             client.queue(Sample::Write { key: "damaged", bytes: 16 });
             let length = client.output.len();

@@ -5,14 +5,14 @@ mod connections;
 #[cfg(debug_assertions)]
 mod panics;
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -20,12 +20,9 @@ use std::time::{Duration, Instant};
 use etcd_client::Client;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustix::fs::OFlags;
-use rustix::process::{Pid, Signal, kill_process};
+use test_kit::{MemberProcess, WAIT_TIMEOUT, http_request, wait_until};
 
-/// How long to wait for anything at most.
-const TIMEOUT: Duration = Duration::from_secs(180);
-/// How often is looked.
-const EVERY: Duration = Duration::from_millis(5);
+use crate::conclave;
 
 /// The positions in [`SingleMember::addresses`].
 const PEER: usize = 0;
@@ -35,26 +32,18 @@ const ADMIN: usize = 3;
 
 /// A member alone. Its process ends with it.
 struct SingleMember {
-    folder: tempfile::TempDir,
     /// For peers, clients of etcd and of ZooKeeper, and administrators.
     addresses: [String; 4],
     /// Further sections of its file.
     sections: String,
-    process: Option<Child>,
-}
-
-impl Drop for SingleMember {
-    fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // It fails only for a process that is gone, which is what is wanted.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
+    process: Option<MemberProcess>,
+    /// It is removed after the end of the process.
+    folder: tempfile::TempDir,
 }
 
 impl SingleMember {
     fn new() -> SingleMember {
+        crate::allow_many_connections();
         let addresses = [(); 4].map(|()| test_kit::free_address());
         SingleMember {
             folder: tempfile::tempdir().expect("a folder"),
@@ -94,7 +83,7 @@ impl SingleMember {
 
     /// What `conclave` says when it is told this, with the admin address and, if wished, the certificate behind it.
     fn tell(&self, words: &[&str], certified: bool) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = conclave();
         command.args(words).args(["--admin", &self.addresses[3]]).env("CONCLAVE_MEMBER", "m1");
         if certified {
             command.arg("--config").arg(self.config());
@@ -103,18 +92,19 @@ impl SingleMember {
     }
 
     /// Starts the member by way of a shell that says `first` before, and waits until it is well.
-    fn start(&mut self, first: &str, errors: Stdio) {
-        self.launch(first, errors);
-        wait("a member that is well", || self.get("/health").is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
+    fn start(&mut self, first: &str) {
+        self.launch(first);
+        self.wait_for_health();
     }
 
-    /// The same with a log that [`SingleMember::log`] reads.
-    fn start_logged(&mut self, first: &str) {
-        self.start(first, File::create(self.folder.path().join("stderr")).expect("it can be written").into());
+    fn wait_for_health(&self) {
+        wait_until("a member that is well", || {
+            self.get("/health").is_some_and(|answer| answer.starts_with("HTTP/1.0 200"))
+        });
     }
 
     fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("stderr")).expect("it was started with a log")
+        self.process.as_ref().expect("it was started").log()
     }
 
     /// The value of a metric for one protocol.
@@ -126,68 +116,43 @@ impl SingleMember {
     }
 
     /// Starts it without waiting for it.
-    fn launch(&mut self, first: &str, errors: Stdio) {
+    fn launch(&mut self, first: &str) {
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("{first}; exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_conclave"), "serve"]);
-        command.args(["--member", "m1", "--parent", &std::process::id().to_string(), "--config"]).arg(self.config());
-        self.process = Some(command.stdin(Stdio::null()).stderr(errors).spawn().expect("a shell"));
+        command.args(["-c", &format!("{first}; exec \"$0\" \"$@\" --member m1"), env!("CARGO_BIN_EXE_conclave")]);
+        self.process = Some(MemberProcess::serve(&mut command, &self.config()));
     }
 
     fn connect(&self, port: usize) -> std::io::Result<TcpStream> {
         let stream = TcpStream::connect(&self.addresses[port])?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         Ok(stream)
     }
 
     /// What the admin address answers, head and all.
     fn get(&self, path: &str) -> Option<String> {
-        let mut stream = self.connect(3).ok()?;
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: conclave\r\n\r\n").ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer)
+        http_request(&self.addresses[ADMIN], &format!("GET {path}"), "").ok()
     }
 
     /// Asks the member to stop, and waits for its end.
     fn stop(&mut self) -> ExitStatus {
-        let process = self.process.as_mut().expect("it was started");
-        let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw).expect("a process has a number");
-        kill_process(pid, Signal::TERM).expect("it runs");
-        self.exit_status()
-    }
-
-    /// Waits for the end of the member.
-    fn exit_status(&mut self) -> ExitStatus {
-        let process = self.process.as_mut().expect("it was started");
-        let mut status = None;
-        wait("the end of the member", || {
-            status = process.try_wait().expect("it is ours");
-            status.is_some()
-        });
-        status.expect("it ended")
-    }
-}
-
-fn wait(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < TIMEOUT, "{what} did not come within {TIMEOUT:?}");
-        std::thread::sleep(EVERY);
+        self.process.as_mut().expect("it was started").stop()
     }
 }
 
 #[test]
 fn a_member_takes_more_clients_than_the_soft_limit_on_files_allows() {
     let mut solo = SingleMember::new();
-    solo.start("ulimit -Sn 256", Stdio::null());
+    solo.start("ulimit -Sn 256");
     let clients: Vec<TcpStream> = (0..400).map(|_| solo.connect(1).expect("the port is open")).collect();
     let open = |metrics: &str| {
         let line = metrics.lines().find_map(|line| line.strip_prefix("conclave_open_files "));
         line.expect("it is a metric").parse::<usize>().expect("a number")
     };
-    wait("more files than the soft limit allowed", || open(&solo.get("/metrics").expect("it answers")) > clients.len());
+    wait_until("more files than the soft limit allowed", || {
+        open(&solo.get("/metrics").expect("it answers")) > clients.len()
+    });
     // It proves itself by a read, for which a busy machine may not leave the time at once.
-    wait("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
+    wait_until("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.stop().success());
 }
 
@@ -204,7 +169,10 @@ fn a_member_serves_and_stops_though_nobody_reads_its_log() {
     } {}
     full.set_nonblocking(false).expect("it can be said");
     let mut solo = SingleMember::new();
-    solo.start("true", OwnedFd::from(full).into());
+    let mut program = conclave();
+    program.env("CONCLAVE_MEMBER", "m1").stderr(OwnedFd::from(full));
+    solo.process = Some(MemberProcess::serve_uncaptured(&mut program, &solo.config()));
+    solo.wait_for_health();
     assert!(solo.stop().success());
 }
 
@@ -214,13 +182,11 @@ fn a_member_that_still_starts_refuses_connections_and_stops_at_once() {
     solo.sections = "\n[zookeeper]\nsasl_users = \"users\"\n".to_owned();
     let users = solo.folder.path().join("users");
     assert!(Command::new("mkfifo").arg(&users).status().expect("it runs").success());
-    solo.launch("true", Stdio::null());
+    solo.launch("true");
     // It opens once the member reads from the other end, and the member reads for as long as this end is open.
     let without_waiting = i32::try_from(OFlags::NONBLOCK.bits()).expect("a flag of open");
-    let mut held = None;
-    wait("a member that reads the file", || {
-        held = OpenOptions::new().write(true).custom_flags(without_waiting).open(&users).ok();
-        held.is_some()
+    let _held = wait_until("a member that reads the file", || {
+        OpenOptions::new().write(true).custom_flags(without_waiting).open(&users)
     });
     for port in 0..3 {
         assert_eq!(solo.connect(port).expect_err("it cannot serve yet").kind(), ErrorKind::ConnectionRefused);
@@ -231,7 +197,7 @@ fn a_member_that_still_starts_refuses_connections_and_stops_at_once() {
 #[test]
 fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
     let mut solo = SingleMember::new();
-    solo.start("true", Stdio::null());
+    solo.start("true");
     let runtime = tokio::runtime::Runtime::new().expect("threads");
     let written = Arc::new(AtomicUsize::new(0));
     let write = |number: usize| {
@@ -247,7 +213,7 @@ fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
         }
     };
     let writers: Vec<_> = (0..8).map(|number| runtime.spawn(write(number))).collect();
-    wait("writes", || written.load(Ordering::Relaxed) > 200);
+    wait_until("writes", || written.load(Ordering::Relaxed) > 200);
     let told = Instant::now();
     assert!(solo.stop().success());
     // The member waits a second for the writes under way. On a slower machine some may be refused.
@@ -264,7 +230,7 @@ fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
     let mut solo = SingleMember::new();
     solo.certify();
     // That it is well is told to anybody.
-    solo.start("true", Stdio::null());
+    solo.start("true");
     assert!(solo.get("/members").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.get("/snapshot").expect("it answers").starts_with("HTTP/1.0 403"));
     for name in ["dump", "%64ump", "cons", "connections", "stat", "wchc", "watches_by_path", "stat_reset", "crst"] {
@@ -272,7 +238,7 @@ fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
         assert!(answer.starts_with("HTTP/1.0 403") && answer.contains("client certificate required"), "{answer}");
     }
     for path in ["/commands", "/commands/ruok", "/commands/mntr", "/commands/srvr", "/metrics/zookeeper"] {
-        wait(path, || solo.get(path).is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
+        wait_until(path, || solo.get(path).is_some_and(|answer| answer.starts_with("HTTP/1.0 200")));
     }
     let words: [&[&str]; 2] = [&["snapshot", "save", "backup"], &["member", "update", "m1", "--set", "priority=3"]];
     for words in words {
@@ -289,7 +255,7 @@ fn where_members_encrypt_orders_and_backups_take_a_certificate_of_theirs() {
 #[test]
 fn a_web_page_of_another_site_gets_neither_members_nor_data() {
     let mut solo = SingleMember::new();
-    solo.start("true", Stdio::null());
+    solo.start("true");
     let ask = |path: &str, host: &str| {
         let mut stream = solo.connect(3).expect("the port is open");
         write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").expect("it is sent");
@@ -314,7 +280,7 @@ fn a_check_of_the_configuration_reads_the_users_beside_it() {
         if !users.is_empty() {
             std::fs::write(solo.config().with_file_name("users"), users).expect("it can be written");
         }
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = conclave();
         command.args(["config", "check", "--member", "m1", "--config"]).arg(solo.config()).output().expect("it runs")
     };
     assert!(check("").status.success(), "the file may be on another machine");
@@ -330,7 +296,7 @@ fn a_check_of_the_configuration_reads_the_users_beside_it() {
 fn the_environment_says_who_a_member_is_where_its_file_does_not() {
     let solo = SingleMember::new();
     let check = |member: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = conclave();
         let output = command.args(["config", "check", "--config"]).arg(solo.config()).env("CONCLAVE_MEMBER", member);
         let output = output.output().expect("it runs");
         String::from_utf8(output.stdout).expect("text") + &String::from_utf8(output.stderr).expect("text")
@@ -343,9 +309,9 @@ fn the_environment_says_who_a_member_is_where_its_file_does_not() {
 #[test]
 fn preflight_tells_what_a_running_member_takes_and_that_it_does_not_know_another() {
     let mut solo = SingleMember::new();
-    solo.start("true", Stdio::null());
+    solo.start("true");
     let preflight = |config: PathBuf, member: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = conclave();
         command.args(["preflight", "--ignore", "room", "--member", member, "--config"]).arg(config);
         let output = command.output().expect("it runs");
         assert_eq!(output.status.code(), Some(1), "{output:?}");

@@ -5,12 +5,13 @@ use std::os::unix::process::ExitStatusExt as _;
 
 use etcd_client::Client;
 use rustix::process::Signal;
+use test_kit::{http_request, wait_until};
 
-use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER, wait};
+use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER};
 
 fn started() -> SingleMember {
     let mut solo = SingleMember::new();
-    solo.start_logged("ulimit -c 0");
+    solo.start("ulimit -c 0");
     solo
 }
 
@@ -25,7 +26,7 @@ fn exchange(solo: &SingleMember, port: usize, request: &str) -> String {
 }
 
 fn order(solo: &SingleMember, site: &str) -> String {
-    exchange(solo, ADMIN, &format!("POST /debug/panic HTTP/1.0\r\nContent-Length: {}\r\n\r\n{site}", site.len()))
+    http_request(&solo.addresses[ADMIN], "POST /debug/panic", site).unwrap_or_default()
 }
 
 fn arm(solo: &SingleMember, site: &str) {
@@ -50,7 +51,8 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
 
     arm(&solo, "zookeeper:connection");
     assert!(!zookeeper_answers(&solo));
-    assert_eq!(panics(&solo), [1, 0]);
+    // The connection can close before its panic is counted.
+    wait_until("the count of the panic", || panics(&solo) == [1, 0]);
     assert!(zookeeper_answers(&solo));
 
     arm(&solo, "zookeeper:page");
@@ -58,14 +60,14 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
     assert_eq!(panics(&solo), [2, 0]);
 
     arm(&solo, "zookeeper:serving");
-    wait("the restart", || solo.log().contains("the server for zookeeper failed"));
-    wait("the port", || zookeeper_answers(&solo));
+    wait_until("the restart", || solo.log().contains("the server for zookeeper failed"));
+    wait_until("the port", || zookeeper_answers(&solo));
     assert_eq!((page_status(&solo).as_str(), panics(&solo)), ("200", [3, 0]));
 
     arm(&solo, "zookeeper:poison");
     assert!(!zookeeper_answers(&solo));
-    wait("the second restart", || solo.log().matches("the server for zookeeper failed").count() == 2);
-    wait("the port", || zookeeper_answers(&solo));
+    wait_until("the second restart", || solo.log().matches("the server for zookeeper failed").count() == 2);
+    wait_until("the port", || zookeeper_answers(&solo));
 
     neighbour.put("k", "v", None).await.unwrap();
     while events.message().await.unwrap().expect("the watch has stayed open").events().is_empty() {}
@@ -84,7 +86,7 @@ async fn a_panic_in_a_decision_fails_its_request_and_writes_nothing() {
     assert_eq!(solo.metric("protocol_panics_total", "etcd"), 1);
     assert_eq!(client.get("k", None).await.unwrap().kvs()[0].value(), b"before");
     client.put("k", "after", None).await.unwrap();
-    wait("the counted work", || solo.metric("protocol_work_total", "etcd") > 0);
+    wait_until("the counted work", || solo.metric("protocol_work_total", "etcd") > 0);
     drop(client);
     assert!(solo.stop().success());
 }
@@ -93,7 +95,7 @@ async fn a_panic_in_a_decision_fails_its_request_and_writes_nothing() {
 fn a_panic_in_a_task_of_the_member_aborts_the_process() {
     let mut solo = started();
     assert_eq!(order(&solo, "member:task"), "");
-    assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
+    assert_eq!(solo.process.as_mut().unwrap().wait_for_exit("the abort").signal(), Some(Signal::ABORT.as_raw()));
     assert!(solo.log().contains("a test asked for this panic"), "{}", solo.log());
 }
 
@@ -101,7 +103,7 @@ fn a_panic_in_a_task_of_the_member_aborts_the_process() {
 fn a_panic_in_the_members_code_aborts_the_process_on_a_protocols_thread_too() {
     let mut solo = started();
     order(&solo, "zookeeper:member");
-    assert_eq!(solo.exit_status().signal(), Some(Signal::ABORT.as_raw()));
+    assert_eq!(solo.process.as_mut().unwrap().wait_for_exit("the abort").signal(), Some(Signal::ABORT.as_raw()));
     assert!(solo.log().contains("thread 'zookeeper'") && solo.log().contains("crates/core/node/"), "{}", solo.log());
 }
 
@@ -111,7 +113,7 @@ async fn a_protocol_that_blocks_its_threads_stops_no_other_protocol_no_probe_and
     arm(&solo, "zookeeper:threads");
     let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
     client.put("k", "v", None).await.unwrap();
-    wait("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
+    wait_until("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.stop().success());
 }
 
@@ -121,14 +123,14 @@ async fn a_service_starts_again_after_a_panic_and_has_a_row_only_while_it_is_in_
     let is_listed = |solo: &SingleMember| solo.get("/view").expect("it answers").contains(r#""name":"placement""#);
     assert!(!is_listed(&solo));
     arm(&solo, "placement:serving");
-    wait("the restart", || solo.log().contains("the server for placement failed"));
+    wait_until("the restart", || solo.log().contains("the server for placement failed"));
     assert_eq!(["placement", "etcd"].map(|name| solo.metric("protocol_panics_total", name)), [1, 0]);
 
     let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
     client.put("/conclave/placement/g/spec", r#"{"shards":{"job":2},"stateful":false}"#, None).await.unwrap();
     let gauge = "conclave_placement_shards_without_primary{group=\"g\"} 2";
-    wait("the status", || solo.get("/metrics/placement").expect("it answers").contains(gauge));
-    wait("the row", || is_listed(&solo));
+    wait_until("the status", || solo.get("/metrics/placement").expect("it answers").contains(gauge));
+    wait_until("the row", || is_listed(&solo));
     drop(client);
     assert!(solo.stop().success());
 }

@@ -1,11 +1,6 @@
 //! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup, a snapshot
 //! transfer over a connection that breaks, and recovery from a survivor.
 
-extern crate node as conclave_node;
-
-use crate::notes;
-
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
@@ -16,49 +11,16 @@ use std::time::Duration;
 use conclave_backup::{
     BackupOptions, FolderStore, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
 };
-use node::{Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing};
-use test_kit::free_address;
+use node::{Handle, Limits, MemberAddress, MembershipChange, Options, Running, Status};
+use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
+use test_kit::{capture_log, eventually, free_address, member_address, member_options, wait_for_status, within};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
 
-use crate::notes::{NOTES, TABLE, protocols};
-
-/// How long anything may take before the test fails.
-const TIMEOUT: Duration = Duration::from_secs(180);
-
-fn address(id: u64, peer: &str) -> MemberAddress {
-    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
-}
-
-fn options(data: &Path, members: Vec<MemberAddress>) -> Options {
-    let limits = Limits {
-        segment_bytes: 1 << 20,
-        entry_bytes: 64 << 10,
-        change_bytes: 64 << 10,
-        scrub_interval: Duration::from_millis(50),
-        scrub_bytes_per_second: 0,
-        ..Limits::default()
-    };
-    let timing = Timing::default();
-    let (id, ensemble) = (members.last().unwrap().id, "test".into());
-    Options {
-        ensemble,
-        id,
-        members,
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: data.to_owned(),
-        timing,
-        limits,
-    }
-}
-
-async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
-    let mut changes = handle.status_changes();
-    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
-    seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
+/// The options of the last of these members.
+fn options(data: &Path, members: &[MemberAddress]) -> Options {
+    let limits = Limits { scrub_interval: Duration::from_millis(50), scrub_bytes_per_second: 0, ..small_limits() };
+    Options { limits, ..member_options(members.last().unwrap().id.0, data, members) }
 }
 
 /// A value that no checksum takes for another.
@@ -81,14 +43,15 @@ async fn diary(handle: &Handle) -> String {
 
 /// The diary is written beside everything else: what was done may stand in it a little later.
 async fn wait_for_word(handle: &Handle, word: &str) {
-    let written = async {
-        while !diary(handle).await.contains(word) {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    if timeout(TIMEOUT, written).await.is_err() {
-        panic!("{word:?} is missing in:\n{}", diary(handle).await);
-    }
+    eventually(word, async || {
+        let diary = diary(handle).await;
+        if diary.contains(word) { Ok(()) } else { Err(diary) }
+    })
+    .await;
+}
+
+async fn wait_for_snapshots(handle: &Handle, count: usize) {
+    eventually("a snapshot", async || diary(handle).await.matches("has written a snapshot").count() >= count).await;
 }
 
 fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
@@ -110,8 +73,9 @@ fn flip(path: &Path, offset: u64) {
 }
 
 async fn alone(options: &Options, backup: Option<BackupOptions>) -> Running {
+    capture_log();
     let running = start(options.clone(), protocols(), backup).await.unwrap();
-    wait_for(&running.handle(), "a leader", |status| status.can_commit).await;
+    wait_for_status(&running.handle(), "a leader", |status| status.can_commit).await;
     running.handle().barrier().await.unwrap();
     running
 }
@@ -120,7 +84,7 @@ async fn alone(options: &Options, backup: Option<BackupOptions>) -> Running {
 async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("m1");
-    let options = options(&data, vec![address(1, &free_address())]);
+    let options = options(&data, &[member_address(1, &free_address())]);
     let running = alone(&options, None).await;
     let handle = running.handle();
     for number in 0..80 {
@@ -128,24 +92,19 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     }
     let segment = files(&data.join("log"), ".segment")[1].clone();
     flip(&segment, 500_000);
-    let status = wait_for(&handle, "the damage that is gone", |status| status.scrub.healed == 1).await;
+    let status = wait_for_status(&handle, "the damage that is gone", |status| status.scrub.healed == 1).await;
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 0));
     assert!(!segment.exists(), "the segment was given back");
     let snapshot = files(&data.join("snapshots"), "snapshot-").pop().unwrap();
     flip(&snapshot, std::fs::metadata(&snapshot).unwrap().len() / 2);
-    wait_for(&handle, "the damaged snapshot", |status| status.scrub.found == 2).await;
+    wait_for_status(&handle, "the damaged snapshot", |status| status.scrub.found == 2).await;
     put(&handle, 80, 10).await;
     for file in [&segment, &snapshot] {
         let name = file.file_name().unwrap().to_str().unwrap();
         wait_for_word(&handle, &format!("damaged file: {name}")).await;
     }
     // The second one takes the place of the damaged one: only then is the disk whole again.
-    let again = async {
-        while diary(&handle).await.matches("has written a snapshot").count() < 2 {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(TIMEOUT, again).await.expect("another snapshot is written");
+    wait_for_snapshots(&handle, 2).await;
     let (hash, revision) = (handle.view().state.hash(), handle.view().state.revision());
     running.stop().await;
 
@@ -173,7 +132,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_continuous_backup_gives_every_revision_back() {
     let folder = tempfile::tempdir().unwrap();
-    let options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     let archive = folder.path().join("archive");
     let flush_interval = Duration::from_millis(20);
     let backup = BackupOptions { folder: archive.clone(), flush_interval, ..BackupOptions::default() };
@@ -186,7 +145,8 @@ async fn the_continuous_backup_gives_every_revision_back() {
             hashes.push((handle.view().state.revision(), handle.view().state.hash()));
         }
         let goal = handle.status().applied;
-        wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
+        wait_for_status(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal))
+            .await;
         running.stop().await;
     }
     let mut store = FolderStore::look(&archive).unwrap();
@@ -201,7 +161,7 @@ async fn the_continuous_backup_gives_every_revision_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is_opened_when_it_can_be() {
     let folder = tempfile::tempdir().unwrap();
-    let options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     let archive = folder.path().join("archive");
     std::fs::write(&archive, "a file is no folder").unwrap();
     let flush_interval = Duration::from_millis(20);
@@ -210,11 +170,12 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     let handle = running.handle();
     put(&handle, 1, 100).await;
     let failing = |status: &Status| status.backup.as_ref().is_some_and(|backup| backup.failing.is_some());
-    wait_for(&handle, "word of the backup", failing).await;
+    wait_for_status(&handle, "word of the backup", failing).await;
     wait_for_word(&handle, "backup failed").await;
     std::fs::remove_file(&archive).unwrap();
     let goal = handle.status().applied;
-    wait_for(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal)).await;
+    wait_for_status(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal))
+        .await;
     running.stop().await;
     let mut store = FolderStore::look(&archive).unwrap();
     let restored = restore_archive(&mut store, &protocols(), None, Until::Newest).unwrap();
@@ -260,12 +221,7 @@ async fn put_until_a_snapshot_is_needed(handle: &Handle) {
         for number in 50 * (snapshots - 1)..50 * snapshots {
             put(handle, number, 60_000).await;
         }
-        let written = async {
-            while diary(handle).await.matches("has written a snapshot").count() < snapshots as usize {
-                sleep(Duration::from_millis(20)).await;
-            }
-        };
-        timeout(TIMEOUT, written).await.unwrap_or_else(|_| panic!("snapshot {snapshots} was not written"));
+        wait_for_snapshots(handle, snapshots as usize).await;
     }
 }
 
@@ -273,7 +229,7 @@ async fn put_until_a_snapshot_is_needed(handle: &Handle) {
 async fn a_snapshot_goes_on_where_its_connection_broke() {
     const CUT_AFTER: usize = 2_000_000;
     let folder = tempfile::tempdir().unwrap();
-    let mut first = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let mut first = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
     // Slow enough that most of what came before the break was read, and is not lost in a socket.
     first.limits.transfer_bytes_per_second = 2 << 20;
@@ -285,14 +241,14 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
     let through = proxy.local_addr().unwrap().to_string();
     let cut = Arc::new(AtomicBool::new(false));
     let proxying = tokio::spawn(cut_once(proxy, listens.clone(), CUT_AFTER, cut.clone()));
-    let mut second = options(&folder.path().join("m2"), vec![first.members[0].clone(), address(2, &through)]);
+    let mut second = options(&folder.path().join("m2"), &[first.members[0].clone(), member_address(2, &through)]);
     (second.join, second.listen_peer) = (true, Some(listens));
     let joining = start(second, protocols(), None).await.unwrap();
     let target = joining.handle();
-    let added = MembershipChange::Add { member: address(2, &through), learner: false };
+    let added = MembershipChange::Add { member: member_address(2, &through), learner: false };
     source.change_members(added).await.unwrap().unwrap();
     let goal = source.status().applied;
-    wait_for(&target, "the state", |status| status.applied >= goal && status.transfers.is_empty()).await;
+    wait_for_status(&target, "the state", |status| status.applied >= goal && status.transfers.is_empty()).await;
     assert!(cut.load(Ordering::SeqCst));
     for number in 0..100_u32 {
         let view = target.view();
@@ -309,7 +265,7 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
     let folder = tempfile::tempdir().unwrap();
-    let mut first = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let mut first = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
     first.limits.scrub_interval = Duration::ZERO;
     let running = alone(&first, None).await;
@@ -319,13 +275,17 @@ async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
     flip(&rotten, std::fs::metadata(&rotten).unwrap().len() / 2);
 
     let joins = free_address();
-    let mut second = options(&folder.path().join("m2"), vec![first.members[0].clone(), address(2, &joins)]);
+    let mut second = options(&folder.path().join("m2"), &[first.members[0].clone(), member_address(2, &joins)]);
     second.join = true;
     let joining = start(second, protocols(), None).await.unwrap();
     let target = joining.handle();
-    source.change_members(MembershipChange::Add { member: address(2, &joins), learner: false }).await.unwrap().unwrap();
+    source
+        .change_members(MembershipChange::Add { member: member_address(2, &joins), learner: false })
+        .await
+        .unwrap()
+        .unwrap();
     let goal = source.status().applied;
-    wait_for(&target, "the state", |status| status.applied >= goal).await;
+    wait_for_status(&target, "the state", |status| status.applied >= goal).await;
     assert_eq!(target.view().state.get(TABLE, &99_u32.to_be_bytes()).unwrap().value(), value(99, 60_000));
     let name = rotten.file_name().unwrap().to_str().unwrap();
     wait_for_word(&source, &format!("damaged file: {name}: ")).await;
@@ -337,7 +297,7 @@ async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_its_rows_back_from_its_disk() {
     let folder = tempfile::tempdir().unwrap();
-    let mut options = options(&folder.path().join("m1"), vec![address(1, &free_address())]);
+    let mut options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     options.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
     let running = alone(&options, None).await;
     let handle = running.handle();
@@ -347,12 +307,12 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
     for number in 100..150 {
         let request = [&u32::to_be_bytes(number)[..], &value(number, 60_000)].concat();
-        let put = timeout(TIMEOUT, handle.submit(NOTES, handle.stream(), request.into())).await.unwrap();
+        let put = within(handle.submit(NOTES, handle.stream(), request.into())).await;
         if put.is_err() || handle.status().counters.healed > 0 {
             break;
         }
     }
-    wait_for(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
+    wait_for_status(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
     put(&handle, 1000, 10).await;
     let (hash, anew) = (handle.view().state.hash(), handle.view().state.recompute_hash());
     assert_eq!(hash, anew, "every row is what was once put");

@@ -1,7 +1,6 @@
 //! A backup becomes the beginning of a new ensemble: every member begins with the same rows, far ahead of the old history
 //! and with nothing of it readable, and a damaged file or an occupied folder is refused.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,58 +10,18 @@ use conclave_backup::{REVISIONS_AHEAD, backup_pieces, bootstrap_from, read_backu
 use log::Folder;
 use member::initial_revision::is_mark;
 use member::roster::Roster;
-use node::{
-    Context, Limits, MemberAddress, NodeId, Options, Protocol, ProtocolId, Timing, View, inspect_log, recover_from,
-};
-use state::{History, HistoryError, LeaseId, State, TableId, TableSpec, Transaction};
-
-const TABLE: TableId = TableId(0x70);
-
-struct Notes;
-
-impl Protocol for Notes {
-    fn id(&self) -> ProtocolId {
-        ProtocolId(7)
-    }
-
-    fn tables(&self) -> &'static [TableSpec] {
-        &[TableSpec { id: TABLE, name: "notes", history: History::Kept }]
-    }
-
-    fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
-        Bytes::new()
-    }
-
-    fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
-}
-
-fn protocols() -> Vec<Arc<dyn Protocol>> {
-    vec![Arc::new(Notes)]
-}
+use node::{Limits, NodeId, Options, View, inspect_log, recover_from};
+use state::{HistoryError, LeaseId, State};
+use test_kit::notes::{TABLE, protocols};
+use test_kit::{member_address, member_options};
 
 fn options(id: u64, data: &Path) -> Options {
-    let address = |id: u64| MemberAddress {
-        id: NodeId(id),
-        name: format!("m{id}"),
-        peer: format!("m{id}:1"),
-        client: BTreeMap::new(),
-        priority: 0,
-    };
-    Options {
-        ensemble: "restored".into(),
-        id: NodeId(id),
-        members: (1..=3).map(address).collect(),
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: data.to_owned(),
-        timing: Timing::default(),
-        limits: Limits { segment_bytes: 64 * 1024, ..Limits::default() },
-    }
+    let members = [1, 2, 3].map(|id| member_address(id, &format!("m{id}:1")));
+    Options { limits: Limits { segment_bytes: 64 * 1024, ..Limits::default() }, ..member_options(id, data, &members) }
 }
 
 fn saved(file: &Path) -> View {
-    let mut state = State::new(Notes.tables());
+    let mut state = State::new(protocols()[0].tables());
     for number in 0..500_u32 {
         let mut transaction = state.begin(u64::from(number));
         transaction.put(TABLE, &(number % 100).to_be_bytes(), &number.to_le_bytes(), LeaseId::NONE);

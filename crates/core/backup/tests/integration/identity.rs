@@ -1,58 +1,24 @@
 //! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an ensemble begins at
 //! the revision that its founders choose.
 
-extern crate node as conclave_node;
-
-use crate::notes;
-
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_backup::begin_at;
-use node::{
-    Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, Timing, id_of, start,
-};
-use test_kit::free_address;
-use tokio::time::timeout;
-
-use crate::notes::{NOTES, TABLE, protocols};
-
-/// How long anything may take before the test fails.
-const TIMEOUT: Duration = Duration::from_secs(180);
-
-fn address(id: u64, peer: &str) -> MemberAddress {
-    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
-}
+use node::{Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, id_of, start};
+use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
+use test_kit::{WAIT_TIMEOUT, capture_log, free_address, member_address, member_options, wait_for_status, within};
 
 fn options(id: u64, data: &Path, members: &[MemberAddress]) -> Options {
-    let limits = Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() };
-    Options {
-        ensemble: "test".into(),
-        id: NodeId(id),
-        members: members.to_vec(),
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: data.to_owned(),
-        timing: Timing::default(),
-        limits,
-    }
+    Options { limits: Limits { request_timeout: WAIT_TIMEOUT, ..small_limits() }, ..member_options(id, data, members) }
 }
 
 async fn run(options: &Options) -> Running {
+    capture_log();
     start(options.clone(), protocols()).await.unwrap()
 }
 
-async fn wait_for(handle: &Handle, what: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
-    let mut changes = handle.status_changes();
-    let seen = timeout(TIMEOUT, changes.wait_for(|status| wanted(status))).await;
-    seen.unwrap_or_else(|_| panic!("{what} did not come: {:?}", handle.status())).unwrap().clone()
-}
-
 async fn end_of(running: &mut Running) -> Fatal {
-    timeout(TIMEOUT, running.failed()).await.expect("it stops by itself")
+    within(running.failed()).await
 }
 
 /// The number under which a member with this id votes and is connected, once there is one.
@@ -61,14 +27,14 @@ async fn voter(handle: &Handle, id: u64) -> NodeId {
         let found = status.members.iter().find(|member| id_of(member.id) == id);
         found.filter(|member| member.voter && member.connected).map(|member| member.id)
     };
-    let status = wait_for(handle, "the voter", |status| is_there(status).is_some()).await;
+    let status = wait_for_status(handle, "the voter", |status| is_there(status).is_some()).await;
     is_there(&status).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_stays_out() {
     let folder = tempfile::tempdir().unwrap();
-    let members: Vec<MemberAddress> = (1..=3).map(|id| address(id, &free_address())).collect();
+    let members: Vec<MemberAddress> = (1..=3).map(|id| member_address(id, &free_address())).collect();
     let all: Vec<Options> = (1..=3).map(|id| options(id, &folder.path().join(format!("m{id}")), &members)).collect();
     let (first, second, third) = (run(&all[0]).await, run(&all[1]).await, run(&all[2]).await);
     let handle = first.handle();
@@ -110,7 +76,7 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
 async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_follow() {
     const REVISION: u64 = 7 << 32;
     let folder = tempfile::tempdir().unwrap();
-    let members: Vec<MemberAddress> = (1..=3).map(|id| address(id, &free_address())).collect();
+    let members: Vec<MemberAddress> = (1..=3).map(|id| member_address(id, &free_address())).collect();
     let founders: Vec<Options> =
         (1..=2).map(|id| options(id, &folder.path().join(format!("m{id}")), &members[..2])).collect();
     let mut running = Vec::new();

@@ -4,5 +4,3 @@
 mod background;
 mod backup;
 mod identity;
-#[path = "../../../node/tests/integration/notes/mod.rs"]
-mod notes;

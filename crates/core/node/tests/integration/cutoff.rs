@@ -1,15 +1,9 @@
 //! Handles that see no state behind a chosen point, on a member with real files and threads.
 
-use crate::notes;
-
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use conclave_node::{
-    Failure, Handle, Interest, Limits, MemberAddress, NodeId, Options, Reason, StreamId, Timing, start,
-};
-
-use crate::notes::{NOTES, TABLE, protocols};
+use conclave_node::{Failure, Handle, Interest, Reason, StreamId};
+use test_kit::Cluster;
+use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
 
 async fn put(handle: &Handle, key: &'static [u8; 4]) -> Result<(), Failure> {
     handle.submit(NOTES, StreamId::NONE, Bytes::from_static(key)).await.map(drop)
@@ -17,23 +11,8 @@ async fn put(handle: &Handle, key: &'static [u8; 4]) -> Result<(), Failure> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_handle_that_is_cut_off_shows_and_changes_nothing_later() {
-    let (folder, id) = (tempfile::tempdir().unwrap(), NodeId(1));
-    let own =
-        MemberAddress { id, name: "m1".into(), peer: test_kit::free_address(), client: BTreeMap::new(), priority: 0 };
-    let options = Options {
-        ensemble: "test".into(),
-        id,
-        members: vec![own],
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: folder.path().join("m1"),
-        timing: Timing::default(),
-        limits: Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() },
-    };
-    let running = start(options, protocols()).await.unwrap();
+    let running = Cluster::of(1).protocols(&protocols()).limits(small_limits()).start_one().await;
     let member = running.handle();
-    member.clone().until_caught_up().await;
     let has_stop = |state: &state::State| state.get(TABLE, b"stop").is_some();
     let connection = member.until(has_stop).unwrap().connection(NOTES);
     let mailbox = connection.mailbox();

@@ -4,4 +4,3 @@
 mod corruption;
 mod cutoff;
 mod encryption;
-mod notes;

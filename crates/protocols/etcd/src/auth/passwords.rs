@@ -176,6 +176,8 @@ pub(crate) fn secret() -> Result<[u8; 32], Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use test_kit::eventually;
+
     use super::*;
 
     #[tokio::test]
@@ -201,19 +203,13 @@ mod tests {
         occupied.collect()
     }
 
-    async fn until(mut wanted: impl FnMut() -> bool) {
-        while !wanted() {
-            tokio::task::yield_now().await;
-        }
-    }
-
     #[tokio::test]
     async fn whoever_comes_when_all_places_are_taken_is_refused() {
         const CLIENTS: usize = 2000;
         const WAITING: usize = 100;
         let passwords = Passwords::new(4, 2, WAITING);
         let held = occupy(&passwords, 2);
-        until(|| passwords.shared.threads.available_permits() == 0).await;
+        eventually("all threads are busy", async || passwords.shared.threads.available_permits() == 0).await;
         let mut clients = tokio::task::JoinSet::new();
         for client in 0..CLIENTS {
             let passwords = passwords.clone();
@@ -243,13 +239,13 @@ mod tests {
             hashes.push(passwords.hash(user.to_string()).await.unwrap());
         }
         let held = occupy(&passwords, 2);
-        until(|| passwords.shared.threads.available_permits() == 0).await;
+        eventually("all threads are busy", async || passwords.shared.threads.available_permits() == 0).await;
         let mut clients = tokio::task::JoinSet::new();
         for client in 0..CLIENTS {
             let (passwords, hash) = (passwords.clone(), hashes[client % USERS].clone());
             clients.spawn(async move { passwords.matches((client % USERS).to_string(), hash).await });
         }
-        until(|| passwords.shared.places.available_permits() == 0).await;
+        eventually("all places are taken", async || passwords.shared.places.available_permits() == 0).await;
         drop(held);
         while let Some(served) = clients.join_next().await {
             assert!(served.unwrap().unwrap());
@@ -265,7 +261,7 @@ mod tests {
         let (start, started) = std::sync::mpsc::channel::<()>();
         let pool = passwords.clone();
         let leaving = tokio::spawn(async move { pool.work(move || started.recv().is_ok()).await });
-        until(|| passwords.shared.threads.available_permits() == 0).await;
+        eventually("all threads are busy", async || passwords.shared.threads.available_permits() == 0).await;
         leaving.abort();
         assert!(leaving.await.unwrap_err().is_cancelled());
         assert_eq!(passwords.shared.threads.available_permits(), 0, "a thread works that is not counted");

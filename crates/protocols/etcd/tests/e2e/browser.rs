@@ -193,7 +193,7 @@ async fn a_key_shows_the_time_left_of_its_lease() {
     let began = std::time::Instant::now();
     let first_answer = move || {
         let left = || table(&user.read("keys", "k").unwrap(), "lease")[0].fields.get("remaining_seconds").cloned();
-        std::iter::repeat_with(left).find(|left| *left != Some(Value::Null) || began.elapsed() > TEST_TIMEOUT)
+        std::iter::repeat_with(left).find(|left| *left != Some(Value::Null) || began.elapsed() > WAIT_TIMEOUT)
     };
     let left = tokio::task::spawn_blocking(first_answer).await.unwrap().flatten();
     assert!(matches!(left, Some(Value::Unsigned(1..))), "{left:?}");

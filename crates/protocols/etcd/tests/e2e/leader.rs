@@ -8,41 +8,22 @@ use super::*;
 
 /// Two members, neither of which leads without the other. The first serves clients.
 struct Pair {
-    peers: [String; 2],
-    folders: [tempfile::TempDir; 2],
     address: String,
-    first: Running,
-    limits: node::Limits,
+    first: Member,
+    second: test_kit::Plan,
 }
 
 impl Pair {
     /// Starts the first alone.
     async fn begin(options: EtcdOptions, limits: node::Limits) -> Pair {
-        let peers = [test_kit::free_address(), test_kit::free_address()];
-        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-        let first = start(&peers, &folders, 0, limits).await;
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let service = EtcdService::new(options, Path::new("")).unwrap();
-        let handle = first.handle();
-        tokio::spawn(async move {
-            let (_never, stopped) = watch::channel(false);
-            service.serve(vec![listener.into()], handle, stopped).work.await;
-        });
-        Pair { peers, folders, address, first, limits }
-    }
-
-    async fn second(&self) -> Running {
-        start(&self.peers, &self.folders, 1, self.limits).await
+        let mut plans = cluster(2, &EtcdOptions::default()).limits(limits).quick_elections().plans;
+        let mut first = plans[0].start().await;
+        let (address, _) = serve_on(&mut first, options).await;
+        Pair { address, first, second: plans.remove(1) }
     }
 
     async fn connect(&self) -> Channel {
         Channel::from_shared(format!("http://{}", self.address)).unwrap().connect().await.unwrap()
-    }
-
-    async fn knows_a_leader(&self, wanted: bool) {
-        let mut status = self.first.handle().status_changes();
-        within(status.wait_for(|status| status.leader.is_some() == wanted)).await.unwrap();
     }
 
     /// What the port answers to text.
@@ -60,36 +41,13 @@ impl Pair {
 
     /// Waits until a line of the metrics is there.
     async fn counted(&self, line: &str) {
-        within(async { while !self.metrics().await.lines().any(|found| found == line) {} }).await;
+        eventually(line, async || self.metrics().await.lines().any(|found| found == line)).await;
     }
 
     async fn watches_begun(&self, count: usize) {
         let labels = "grpc_method=\"Watch\",grpc_service=\"etcdserverpb.Watch\",grpc_type=\"bidi_stream\"";
         self.counted(&format!("grpc_server_started_total{{{labels}}} {count}")).await;
     }
-}
-
-async fn start(peers: &[String; 2], folders: &[tempfile::TempDir; 2], place: usize, limits: node::Limits) -> Running {
-    let members = (1..).zip(peers).map(|(id, peer)| MemberAddress {
-        id: NodeId(id),
-        name: format!("m{id}"),
-        peer: peer.clone(),
-        client: BTreeMap::new(),
-        priority: 0,
-    });
-    let members: Vec<MemberAddress> = members.collect();
-    let options = node::Options {
-        ensemble: "pair".to_owned(),
-        id: members[place].id,
-        members,
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: folders[place].path().to_owned(),
-        timing: node::Timing::default(),
-        limits,
-    };
-    node::start(options, vec![Arc::new(Etcd::new(&EtcdOptions::default()))]).await.unwrap()
 }
 
 /// Opens a watch and waits for the first answer.
@@ -126,7 +84,7 @@ async fn what_comes_before_the_first_leader_waits_for_it() {
     let granted = tokio::spawn(async move { leases.lease_grant(LeaseGrantRequest { ttl: 60, id: 0 }).await });
     pair.watches_begun(2).await;
     assert!(!watches.iter().any(tokio::task::JoinHandle::is_finished));
-    let second = pair.second().await;
+    let second = pair.second.start().await;
     for watch in watches {
         assert!(within(watch).await.unwrap().unwrap().created);
     }
@@ -139,16 +97,16 @@ async fn what_comes_before_the_first_leader_waits_for_it() {
 #[tokio::test]
 async fn clients_that_come_during_an_election_wait_for_its_end() {
     let pair =
-        Pair::begin(EtcdOptions { leaderless_grace: TEST_TIMEOUT, ..EtcdOptions::default() }, long_timeouts()).await;
-    let second = pair.second().await;
-    pair.knows_a_leader(true).await;
+        Pair::begin(EtcdOptions { leaderless_grace: WAIT_TIMEOUT, ..EtcdOptions::default() }, long_timeouts()).await;
+    let second = pair.second.start().await;
+    pair.first.until_ready().await;
     let channel = pair.connect().await;
     assert!(within(open_watch(channel.clone(), true)).await.unwrap().created);
     second.stop().await;
-    pair.knows_a_leader(false).await;
+    pair.first.until_alone().await;
     let watches: Vec<_> = (0..30).map(|_| tokio::spawn(open_watch(channel.clone(), true))).collect();
     pair.watches_begun(31).await;
-    let second = pair.second().await;
+    let second = pair.second.start().await;
     for watch in watches {
         assert!(within(watch).await.unwrap().unwrap().created);
     }
@@ -171,10 +129,10 @@ async fn a_watch_that_waited_in_vain_for_the_first_leader_is_refused() {
 #[tokio::test]
 async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancelled() {
     let pair = Pair::begin(EtcdOptions::default(), long_timeouts()).await;
-    let second = pair.second().await;
+    let second = pair.second.start().await;
     within(pair.first.handle().until_caught_up()).await;
     second.stop().await;
-    pair.knows_a_leader(false).await;
+    pair.first.until_alone().await;
     assert!(within(open_watch(pair.connect().await, false)).await.unwrap().created, "a watch needs no leader");
     let put = PutRequest { key: "a".into(), ..PutRequest::default() }.encode_to_vec();
     let length = u8::try_from(put.len()).unwrap();

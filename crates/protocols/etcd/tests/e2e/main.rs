@@ -34,8 +34,8 @@ use conclave_etcd::wire::v3lockpb::lock_client::LockClient;
 use conclave_etcd::wire::v3lockpb::{LockRequest, UnlockRequest};
 use conclave_etcd::{Etcd, EtcdOptions, EtcdService, FRONT_END};
 use frontend::{FrontEnd as _, ListenerSettings, OpenContext, ProtocolView, Serving};
-use node::{MemberAddress, NodeId, Running};
 use prost::Message as _;
+use test_kit::{Cluster, Member, WAIT_TIMEOUT, eventually, long_timeouts, wait_for_status, within};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -47,18 +47,12 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1alpha;
 
-/// Longer than anything here takes, on the slowest machine.
-const TEST_TIMEOUT: Duration = Duration::from_secs(180);
-
 /// A member with its service, gone when dropped.
 struct TestServer {
     url: String,
     channel: Channel,
-    stop: watch::Sender<bool>,
-    service: tokio::task::JoinHandle<()>,
     view: Arc<dyn ProtocolView>,
-    member: Running,
-    _data: tempfile::TempDir,
+    member: Member,
 }
 
 impl TestServer {
@@ -67,39 +61,12 @@ impl TestServer {
     }
 
     async fn start_with(options: EtcdOptions, limits: node::Limits) -> TestServer {
-        let data = tempfile::tempdir().unwrap();
-        // It is alone: nobody has to know where it listens.
-        let anywhere = "127.0.0.1:0".to_owned();
-        let address = MemberAddress {
-            id: NodeId(1),
-            name: "m1".to_owned(),
-            peer: anywhere.clone(),
-            client: BTreeMap::new(),
-            priority: 0,
-        };
-        let member_options = node::Options {
-            ensemble: "live".to_owned(),
-            id: NodeId(1),
-            members: vec![address],
-            join: false,
-            listen_peer: Some(anywhere),
-            encryption: None,
-            data: data.path().to_owned(),
-            timing: node::Timing::default(),
-            limits,
-        };
-        let member = node::start(member_options, vec![Arc::new(Etcd::new(&options))]).await.unwrap();
-        let mut status = member.handle().status_changes();
-        status.wait_for(|status| status.can_commit).await.unwrap();
-
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let (stop, stopped) = watch::channel(false);
-        let service = EtcdService::new(options, Path::new("")).unwrap();
-        let Serving { work, view, .. } = service.serve(vec![listener.into()], member.handle(), stopped);
-        let service = tokio::spawn(work);
+        let mut member = cluster(1, &options).limits(limits).plans[0].start().await;
+        wait_for_status(&member.handle(), "a leader", |status| status.can_commit).await;
+        let (address, view) = serve_on(&mut member, options).await;
+        let url = format!("http://{address}");
         let channel = Channel::from_shared(url.clone()).unwrap().connect().await.unwrap();
-        TestServer { url, channel, stop, service, view, member, _data: data }
+        TestServer { url, channel, view, member }
     }
 
     /// A connection of its own.
@@ -130,25 +97,28 @@ impl TestServer {
 
     /// Ends everything; the service must end by itself.
     async fn stop(self) {
-        self.stop.send(true).unwrap();
-        within(self.service).await.unwrap();
         self.member.stop().await;
     }
 }
 
-/// Limits under which no stall of the machine makes a request time out.
-fn long_timeouts() -> node::Limits {
-    node::Limits { request_timeout: TEST_TIMEOUT, ..node::Limits::default() }
+fn cluster(count: usize, options: &EtcdOptions) -> Cluster {
+    Cluster::of(count).protocols(&[Arc::new(Etcd::new(options))])
+}
+
+/// Serves clients with options that need not be valid as settings. Returns the address and the view.
+async fn serve_on(member: &mut Member, options: EtcdOptions) -> (String, Arc<dyn ProtocolView>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let service = EtcdService::new(options, Path::new("")).unwrap();
+    let Serving { work, view, .. } = service.serve(vec![listener.into()], member.handle(), member.shutdown.subscribe());
+    member.spawn(work);
+    (address, view)
 }
 
 /// A frame of HTTP/2.
 fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8> {
     let length = u32::try_from(content.len()).unwrap().to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), content].concat()
-}
-
-async fn within<T>(work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TEST_TIMEOUT, work).await.expect("this takes no time at all")
 }
 
 async fn next(responses: &mut Streaming<WatchResponse>) -> WatchResponse {
@@ -248,7 +218,7 @@ async fn a_lock_passes_from_its_holder_to_who_waits() {
     let waiting = tokio::spawn(lock(second));
     // The second stands in the queue once its key is there.
     let queue = RangeRequest { key: "l/".into(), range_end: "l0".into(), ..RangeRequest::default() };
-    within(async { while live.kv().range(queue.clone()).await.unwrap().into_inner().count < 2 {} }).await;
+    eventually("a waiter comes", async || live.kv().range(queue.clone()).await.unwrap().into_inner().count >= 2).await;
     assert!(!waiting.is_finished());
     LockClient::new(live.channel.clone()).unlock(UnlockRequest { key: held.key.clone() }).await.unwrap();
     let passed = within(waiting).await.unwrap();
@@ -269,9 +239,9 @@ async fn a_waiter_that_goes_away_leaves_the_queue() {
     let waiting = tokio::spawn(async move { client.lock(LockRequest { name: "l".into(), lease: second }).await });
     let queue = RangeRequest { key: "l/".into(), range_end: "l0".into(), ..RangeRequest::default() };
     let stand = async || live.kv().range(queue.clone()).await.unwrap().into_inner().count;
-    within(async { while stand().await < 2 {} }).await;
+    eventually("a waiter comes", async || stand().await >= 2).await;
     waiting.abort();
-    within(async { while stand().await > 1 {} }).await;
+    eventually("a waiter leaves", async || stand().await <= 1).await;
     live.stop().await;
 }
 
@@ -288,18 +258,18 @@ async fn a_call_that_ends_does_not_take_along_the_place_of_one_that_asked_again(
     let own = RangeRequest { key: format!("l/{second:x}").into(), ..RangeRequest::default() };
     let version =
         async || live.kv().range(own.clone()).await.unwrap().into_inner().kvs.first().map_or(0, |kv| kv.version);
-    within(async { while version().await < 1 {} }).await;
+    eventually("the key is written", async || version().await >= 1).await;
     let again = tokio::spawn(lock(second));
-    within(async { while version().await < 2 {} }).await;
+    eventually("the key is written", async || version().await >= 2).await;
     lost.abort();
     // Another waiter comes and goes: what the lost call leaves behind on its way out is done before.
     let third = live.grant().await;
     let waiting = tokio::spawn(lock(third));
     let queue = RangeRequest { key: "l/".into(), range_end: "l0".into(), ..RangeRequest::default() };
     let stand = async || live.kv().range(queue.clone()).await.unwrap().into_inner().count;
-    within(async { while stand().await < 3 {} }).await;
+    eventually("a waiter comes", async || stand().await >= 3).await;
     waiting.abort();
-    within(async { while stand().await > 2 {} }).await;
+    eventually("a waiter leaves", async || stand().await <= 2).await;
     LockClient::new(live.channel.clone()).unlock(UnlockRequest { key: held.key }).await.unwrap();
     let passed = within(again).await.unwrap().unwrap().into_inner();
     assert_eq!(passed.key, own.key);
@@ -354,7 +324,7 @@ async fn members_that_encrypt_are_listed_with_https() {
     let live = TestServer::start_with(options, long_timeouts()).await;
     let mut cluster = ClusterClient::new(live.channel.clone());
     let list = cluster.member_list(MemberListRequest { linearizable: true }).await.unwrap().into_inner();
-    assert_eq!(list.members[0].peer_ur_ls, ["https://127.0.0.1:0"]);
+    assert_eq!(list.members[0].peer_ur_ls, [format!("https://{}", live.member.plan.options.members[0].peer)]);
     live.stop().await;
 }
 

@@ -185,43 +185,16 @@ async fn compressed_calls_are_answered_compressed_and_bounded() {
 
 #[tokio::test]
 async fn a_member_without_a_quorum_is_healthy_for_grpc() {
-    let data = tempfile::tempdir().unwrap();
+    let plan = cluster(3, &EtcdOptions::default()).plans.remove(0);
     // The others take connections, and never say a word.
-    let mut silent = Vec::new();
-    for _ in 0..3 {
-        silent.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
-    }
-    let member = |(id, listener): (u64, &TcpListener)| MemberAddress {
-        id: NodeId(id),
-        name: format!("m{id}"),
-        peer: listener.local_addr().unwrap().to_string(),
-        client: BTreeMap::new(),
-        priority: 0,
-    };
-    let options = node::Options {
-        ensemble: "alone".to_owned(),
-        id: NodeId(1),
-        members: (1..).zip(&silent).map(member).collect(),
-        join: false,
-        listen_peer: Some("127.0.0.1:0".to_owned()),
-        encryption: None,
-        data: data.path().to_owned(),
-        timing: node::Timing::default(),
-        limits: node::Limits::default(),
-    };
-    let member = node::start(options, vec![Arc::new(Etcd::new(&EtcdOptions::default()))]).await.unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let (stop, stopped) = watch::channel(false);
-    let service = EtcdService::new(EtcdOptions::default(), Path::new("")).unwrap();
-    let service = tokio::spawn(service.serve(vec![listener.into()], member.handle(), stopped).work);
-    let channel = Channel::from_shared(url).unwrap().connect().await.unwrap();
+    let _silent = [1, 2].map(|place| std::net::TcpListener::bind(&plan.options.members[place].peer).unwrap());
+    let mut member = plan.start().await;
+    let (address, _) = serve_on(&mut member, EtcdOptions::default()).await;
+    let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
     let mut health = HealthClient::new(channel);
     let whole = HealthCheckRequest { service: String::new() };
     assert_eq!(within(health.check(whole.clone())).await.unwrap().into_inner().status(), ServingStatus::Serving);
     let mut told = within(health.watch(whole)).await.unwrap().into_inner();
     assert_eq!(within(told.message()).await.unwrap().unwrap().status(), ServingStatus::Serving);
-    stop.send(true).unwrap();
-    within(service).await.unwrap();
     member.stop().await;
 }

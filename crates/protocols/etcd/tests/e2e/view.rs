@@ -33,17 +33,6 @@ impl TestServer {
     }
 }
 
-/// Waits for the end of a connection or a stream, which no response announces.
-async fn until(holds: impl Fn() -> bool) {
-    let mut polls = tokio::time::interval(Duration::from_millis(5));
-    within(async {
-        while !holds() {
-            polls.tick().await;
-        }
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn the_view_lists_keys_leases_users_and_roles_in_pages_without_secrets() {
     let server = TestServer::start().await;
@@ -107,7 +96,8 @@ async fn clients_and_their_watchers_are_listed_until_they_end() {
     assert!(next(&mut streams[0].1).await.canceled);
     assert_eq!(names(&server.resources("watchers")), ["b", "c"]);
     drop(streams);
-    until(|| server.resources("watchers").is_empty() && server.clients().len() == 1).await;
+    eventually("the watcher is gone", async || server.resources("watchers").is_empty() && server.clients().len() == 1)
+        .await;
     server.stop().await;
 }
 

@@ -107,10 +107,10 @@ async fn a_renewal_at_each_member_extends_the_lease_also_with_a_newer_timestamp(
     let remaining = async || handle.remaining(lease).await.unwrap().unwrap().ttl_milliseconds;
     for (place, timestamp, expected) in [(0, 1, 200), (1, 1, 200), (2, 1, 200), (0, 2, 404)] {
         let path = format!("{ONE}?lastDirtyTimestamp={timestamp}");
-        eventually(async || remaining().await < 3_599_700).await;
+        eventually("the lease ages", async || remaining().await < 3_599_700).await;
         // Without a renewal, the remaining time never grows.
         let mut last = remaining().await;
-        eventually(async || {
+        eventually("a renewal", async || {
             assert_eq!(status(&members[place], "PUT", &path).await, expected);
             let now = remaining().await;
             now > std::mem::replace(&mut last, now)
@@ -176,7 +176,7 @@ async fn an_instance_without_renewals_ends_with_its_lease() {
     let member = Member::alone(&[]).await;
     member.register(&instance("ORDERS", "other")).await;
     member.register(&one_with(&[("leaseInfo", json!({"renewalIntervalInSecs": 1, "durationInSecs": 1}))])).await;
-    eventually(async || status(&member, "GET", ONE).await == 404).await;
+    eventually("the instance expires", async || status(&member, "GET", ONE).await == 404).await;
     assert_eq!([status(&member, "PUT", ONE).await, status(&member, "PUT", "apps/ORDERS/other").await], [404, 200]);
 }
 

@@ -125,7 +125,7 @@ async fn a_list_waits_for_memory_and_is_whole_then() {
     let other = handle.memory().share(EUREKA);
     let full = (other.charge(limit / 2), handle.memory().share(EUREKA).charge(limit / 16));
     let (list, ()) = tokio::join!(member.json("apps"), async {
-        eventually(async || other.waiting_protocols() > 0).await;
+        eventually("a request waits", async || other.waiting_protocols() > 0).await;
         drop(full);
     });
     assert_eq!((lines(&list, "status").len(), hash(&list)), (50, "UP_50_"));
@@ -254,7 +254,7 @@ async fn a_change_is_in_the_next_answer_of_every_member() {
 
 /// Stops the other two members.
 async fn without_quorum([kept, second, third]: [Member; 3]) -> Member {
-    kept.is_ready().await;
+    kept.until_ready().await;
     second.stop().await;
     third.stop().await;
     kept.until_alone().await;

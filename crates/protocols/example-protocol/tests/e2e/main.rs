@@ -1,111 +1,32 @@
 //! The example on members in one process, with clients on sockets.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_example_protocol::FRONT_END;
 use frontend::view::browser::{BrowseErrorKind, Caller, Change, Query};
 use frontend::view::{Page, Value};
-use frontend::{FrontEnd as _, Listen, MetricsPage, OpenContext, ProtocolView, Serving, bind};
-use node::{Limits, MemberAddress, NodeId, Options, Protocol, Running, Status, Timing, start};
+use frontend::{FrontEnd as _, MetricsPage};
+use test_kit::{Cluster, Member, eventually, within};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-/// How long anything may take before the test fails.
-const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The places of the ports in the front end's description.
+const CLIENT_PORT: usize = 0;
+const WATCH_PORT: usize = 1;
 
-/// No stall of a busy machine makes another member the leader, so no outcome is unknown.
-const STEADY: Timing = Timing {
-    heartbeat: Duration::from_millis(50),
-    election_min: Duration::from_secs(2),
-    election_max: Duration::from_secs(3),
-};
-
-struct Member {
-    running: Running,
-    address: String,
-    watch_address: String,
-    view: Arc<dyn ProtocolView>,
-    shutdown: watch::Sender<bool>,
-    served: JoinHandle<()>,
-}
-
-impl Member {
-    async fn start(data: &Path, members: &[MemberAddress], id: u64, has_protocol: bool) -> Member {
-        Member::start_with(data, members, id, has_protocol, &[]).await
-    }
-
-    /// The only member of an ensemble, with these keys and their values.
-    async fn alone(data: &Path, keys: &[(&str, &str)]) -> Member {
-        Member::start_with(data, &addresses()[..1], 1, true, keys).await
-    }
-
-    async fn start_with(
-        data: &Path,
-        members: &[MemberAddress],
-        id: u64,
-        has_protocol: bool,
-        keys: &[(&str, &str)],
-    ) -> Member {
-        let options = Options {
-            ensemble: "test".into(),
-            id: NodeId(id),
-            members: members.to_vec(),
-            join: false,
-            listen_peer: None,
-            encryption: None,
-            data: data.join(format!("m{id}")),
-            timing: STEADY,
-            limits: Limits::default(),
-        };
-        let mut settings = FRONT_END.settings();
-        for (key, value) in keys {
-            settings.read(key, value).unwrap();
-        }
-        let protocols: Vec<Arc<dyn Protocol>> =
-            has_protocol.then(|| FRONT_END.protocol(&settings)).into_iter().collect();
-        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
-        let watch = bind(&Listen::at("127.0.0.1:0")).await.unwrap().named("watch");
-        let [address, watch_address] = [&port, &watch].map(|port| port.local_addr().unwrap().to_string());
-        let opening =
-            OpenContext { settings: &settings, base: data, data, ports: vec![port, watch], encrypted_peers: false };
-        let opened = FRONT_END.open(opening).await.unwrap();
-        let running = start(options, protocols).await.unwrap();
-        let shutdown = watch::Sender::new(false);
-        let Serving { work, view, .. } = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
-        Member { running, address, watch_address, view, shutdown, served: tokio::spawn(work) }
-    }
-
-    /// Waits until this member is connected with both others and there is a leader.
-    async fn is_ready(&self) {
-        let others =
-            |status: &Status| status.members.iter().filter(|other| other.connected && other.id != status.id).count();
-        let mut changes = self.running.handle().status_changes();
-        let seen = timeout(TEST_TIMEOUT, changes.wait_for(|status| status.can_commit && others(status) == 2)).await;
-        assert!(seen.is_ok(), "{:?}", self.running.handle().status());
-    }
-
-    async fn stop(self) {
-        self.shutdown.send_replace(true);
-        timeout(TEST_TIMEOUT, self.served).await.unwrap().unwrap();
-        self.running.stop().await;
-    }
+fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
+    Cluster::of(count).serving(&FRONT_END, keys)
 }
 
 struct Client<S = TcpStream>(BufReader<S>);
 
 impl Client {
     async fn of(member: &Member) -> Client {
-        Client::at(&member.address).await
+        Client::at(&member.address(CLIENT_PORT)).await
     }
 
     async fn at(address: &str) -> Client {
@@ -116,7 +37,7 @@ impl Client {
 impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     async fn hear(&mut self) -> String {
         let mut line = String::new();
-        timeout(TEST_TIMEOUT, self.0.read_line(&mut line)).await.unwrap().unwrap();
+        within(self.0.read_line(&mut line)).await.unwrap();
         line.trim_end().to_owned()
     }
 
@@ -128,39 +49,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
 
     /// Asks again for as long as the request is certainly not applied, as clients do.
     async fn insist(&mut self, line: &str) -> String {
-        let answered = async {
-            loop {
-                let answer = self.ask(line).await;
-                if !answer.starts_with("error: not applied") {
-                    return answer;
-                }
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(TEST_TIMEOUT, answered).await.unwrap()
+        eventually(line, async || {
+            let answer = self.ask(line).await;
+            if answer.starts_with("error: not applied") { Err(answer) } else { Ok(answer) }
+        })
+        .await
     }
-}
-
-fn addresses() -> Vec<MemberAddress> {
-    let address = |id| MemberAddress {
-        id: NodeId(id),
-        name: format!("m{id}"),
-        peer: test_kit::free_address(),
-        client: BTreeMap::new(),
-        priority: 0,
-    };
-    (1..=3).map(address).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_different_members_count_together_and_hear_of_changes() {
-    let (folder, addresses) = (tempfile::tempdir().unwrap(), addresses());
-    let one = Member::start(folder.path(), &addresses, 1, true).await;
-    let two = Member::start(folder.path(), &addresses, 2, true).await;
-    let three = Member::start(folder.path(), &addresses, 3, true).await;
+    let [one, two, three] = cluster(3, &[]).start_array().await;
     let (mut adder, mut watcher) = (Client::of(&one).await, Client::of(&two).await);
     assert_eq!(watcher.ask("watch apples").await, "watching apples");
-    let held = || two.running.handle().memory().uses()[&FRONT_END.protocol(&FRONT_END.settings()).id()].bytes;
+    let held = || two.handle().memory().uses()[&FRONT_END.protocol(&FRONT_END.settings()).id()].bytes;
     let before = held();
     assert_eq!(watcher.ask("watch plums").await, "watching plums");
     assert!(before > 1024 && held() > before, "lines and watches are charged");
@@ -178,13 +80,10 @@ async fn clients_of_different_members_count_together_and_hear_of_changes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_refused_until_all_members_have_the_protocol() {
-    let (folder, addresses) = (tempfile::tempdir().unwrap(), addresses());
-    let one = Member::start(folder.path(), &addresses, 1, true).await;
-    let two = Member::start(folder.path(), &addresses, 2, true).await;
-    let old = Member::start(folder.path(), &addresses, 3, false).await;
-    for member in [&one, &two, &old] {
-        member.is_ready().await;
-    }
+    let mut cluster = cluster(3, &[]);
+    let upgraded = cluster.plans[2].clone();
+    cluster.plans[2].protocols.clear();
+    let [one, two, old] = cluster.start_array().await;
     let mut client = Client::of(&one).await;
     let refused = client.ask("add apples 3").await;
     assert!(
@@ -193,10 +92,10 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
     );
 
     old.stop().await;
-    let new = Member::start(folder.path(), &addresses, 3, true).await;
+    let new = upgraded.start().await;
     assert_eq!(client.insist("add apples 3").await, "3");
     assert_eq!(Client::of(&new).await.insist("get apples").await, "3");
-    assert_eq!(one.running.handle().view().hash(), new.running.handle().view().hash());
+    assert_eq!(one.handle().view().hash(), new.handle().view().hash());
     for member in [one, two, new] {
         member.stop().await;
     }
@@ -204,9 +103,8 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
-    let folder = tempfile::tempdir().unwrap();
-    let member = Member::alone(folder.path(), &[]).await;
-    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.watch_address).await);
+    let member = cluster(1, &[]).start_one().await;
+    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.address(WATCH_PORT)).await);
     assert_eq!(watcher.ask("watch apples").await, "watching apples");
     assert_eq!(client.insist("add apples 3").await, "3");
     assert!(client.ask("renew apples").await.starts_with("error: counter apples has no TTL"));
@@ -216,7 +114,7 @@ async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
     for total in [3, 3, 3, 0] {
         assert_eq!(watcher.hear().await, format!("changed apples {total}"));
     }
-    let view = member.running.handle().barrier().await.unwrap();
+    let view = member.handle().barrier().await.unwrap();
     let why = FRONT_END.explain(&view, "apples").unwrap().answer.join(" ");
     assert!(why.contains("no renew within the TTL") && why.contains("TTL 1000 ms, total 3"), "{why}");
     assert!(FRONT_END.explain(&view, "pears").is_err());
@@ -225,29 +123,23 @@ async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_view_shows_counters_and_the_clients_of_both_ports() {
-    let folder = tempfile::tempdir().unwrap();
-    let member = Member::alone(folder.path(), &[("counter.connections", "2")]).await;
-    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.watch_address).await);
+    let member = cluster(1, &[("counter.connections", "2")]).start_one().await;
+    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.address(WATCH_PORT)).await);
     assert_eq!(client.insist("add apples 3").await, "3");
     assert!(watcher.ask("add apples 1").await.starts_with("error: this port is read-only"));
     assert!(watcher.ask("info").await.ends_with("on port watch"));
 
-    let (summary, mut metrics) = (member.view.summary(), MetricsPage::default());
+    let (summary, mut metrics) = (member.view().summary(), MetricsPage::default());
     assert_eq!((summary.value("counters"), summary.count("connection_limit")), (Some(&Value::Unsigned(1)), 1));
-    member.view.metrics(&mut metrics);
+    member.view().metrics(&mut metrics);
     assert!(metrics.into_text().contains("\ncounter_counters 1\n"));
     let (mut counters, mut clients) = (Page::new(Vec::new(), 10), Page::new(Vec::new(), 10));
-    member.view.resources("counters", &mut counters);
-    member.view.clients(&mut clients);
+    member.view().resources("counters", &mut counters);
+    member.view().clients(&mut clients);
     assert_eq!((counters.items().len(), clients.items().len()), (1, 2));
 
     drop(watcher);
-    let closed = async {
-        while member.view.summary().count("connection_limit") > 0 {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(TEST_TIMEOUT, closed).await.unwrap();
+    eventually("the connection closes", async || member.view().summary().count("connection_limit") == 0).await;
     member.stop().await;
 }
 
@@ -257,9 +149,8 @@ fn caller(is_operator: bool) -> Caller {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_browser_lists_counters_and_its_action_reaches_watchers() {
-    let folder = tempfile::tempdir().unwrap();
-    let member = Member::alone(folder.path(), &[]).await;
-    let (mut client, browser, caller) = (Client::of(&member).await, member.view.browser().unwrap(), caller(false));
+    let member = cluster(1, &[]).start_one().await;
+    let (mut client, browser, caller) = (Client::of(&member).await, member.view().browser().unwrap(), caller(false));
     assert_eq!(client.insist("add apples 3").await, "3");
     assert_eq!(client.ask(&format!("add pears {}", i64::MAX)).await, i64::MAX.to_string());
     assert_eq!(client.ask("watch apples").await, "watching apples");
@@ -278,18 +169,17 @@ async fn the_browser_lists_counters_and_its_action_reaches_watchers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_operators_browse_if_the_port_demands_certificates() {
-    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
-    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-    std::fs::write(folder.path().join("server.pem"), certificate.pem()).unwrap();
-    std::fs::write(folder.path().join("server.key"), key.serialize_pem()).unwrap();
     let keys = [
         ("counter.tls_certificate", "server.pem"),
         ("counter.tls_key", "server.key"),
         ("counter.tls_client_authorities", "server.pem"),
     ];
-    let member = Member::alone(folder.path(), &keys).await;
-    timeout(TEST_TIMEOUT, member.running.handle().until_caught_up()).await.unwrap();
-    let list = |caller: Caller| member.view.browser().unwrap().list(&caller, "counters", &Query::default());
+    let (cluster, key) = (cluster(1, &keys), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    std::fs::write(cluster.plans[0].folder().join("server.pem"), certificate.pem()).unwrap();
+    std::fs::write(cluster.plans[0].folder().join("server.key"), key.serialize_pem()).unwrap();
+    let member = cluster.start_one().await;
+    let list = |caller: Caller| member.view().browser().unwrap().list(&caller, "counters", &Query::default());
     assert_eq!(list(caller(false)).unwrap_err().kind, BrowseErrorKind::LoginNeeded);
     assert_eq!(list(caller(true)).unwrap().rows, []);
     member.stop().await;
@@ -297,19 +187,19 @@ async fn only_operators_browse_if_the_port_demands_certificates() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_keys_turn_tls_on() {
-    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
-    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-    std::fs::write(folder.path().join("server.pem"), certificate.pem()).unwrap();
-    std::fs::write(folder.path().join("server.key"), key.serialize_pem()).unwrap();
     let keys = [("counter.tls_certificate", "server.pem"), ("counter.tls_key", "server.key")];
-    let member = Member::alone(folder.path(), &keys).await;
+    let (cluster, key) = (cluster(1, &keys), rcgen::KeyPair::generate().unwrap());
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    std::fs::write(cluster.plans[0].folder().join("server.pem"), certificate.pem()).unwrap();
+    std::fs::write(cluster.plans[0].folder().join("server.key"), key.serialize_pem()).unwrap();
+    let member = cluster.start_one().await;
 
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).unwrap();
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
     let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
-    let socket = TcpStream::connect(&member.address).await.unwrap();
+    let socket = TcpStream::connect(member.address(CLIENT_PORT)).await.unwrap();
     let socket = connector.connect("localhost".try_into().unwrap(), socket).await.unwrap();
     assert_eq!(Client(BufReader::new(socket)).insist("add apples 3").await, "3");
     member.stop().await;

@@ -3,11 +3,11 @@
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::{AlterPartitionRequest, ApiVersionsRequest};
 use kafka_protocol::protocol::Message as _;
+use test_kit::within;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-use crate::client::{Member, TEST_TIMEOUT, creation};
+use crate::client::{Member, creation};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_of_in_sync_sets_may_be_larger_than_other_requests() {
@@ -45,7 +45,7 @@ async fn a_half_sent_request_ends_its_connection() {
     let member = Member::start(&[("kafka.transfer_timeout", "100ms")]).await;
     for bytes in [1, 5, 8] {
         let mut socket = half_sent(&member, bytes).await;
-        assert_eq!(timeout(TEST_TIMEOUT, socket.read(&mut [0])).await.unwrap().unwrap(), 0);
+        assert_eq!(within(socket.read(&mut [0])).await.unwrap(), 0);
     }
 }
 

@@ -1,13 +1,10 @@
 //! A member in this process, and connections that send requests as brokers do.
 
-use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
-use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use conclave_kafka::FRONT_END;
-use frontend::{FrontEnd as _, Listen, OpenContext, Port, ProtocolView, bind};
+use frontend::FrontEnd as _;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -18,160 +15,54 @@ use kafka_protocol::messages::{
     RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
-use node::{Limits, MemberAddress, MemoryUse, NodeId, Options, Protocol, Running, Timing, start};
-use settings::Section;
-use tempfile::TempDir;
+use node::{Limits, MemoryUse};
+use test_kit::{Cluster, eventually, long_timeouts, within};
 use tls::{MaybeTls, MutualTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 use uuid::Uuid;
-
-/// How long anything may take before the test fails.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 
-fn listed(id: u64, peer: String, port: &Port) -> MemberAddress {
-    let client = BTreeMap::from([("kafka".to_owned(), port.local_addr().unwrap().to_string())]);
-    MemberAddress { id: NodeId(id), name: format!("m{id}"), peer, client, priority: 0 }
+const IDENTITY: &[(&str, &str)] = &[("kafka.cluster_id", CLUSTER_ID)];
+
+/// Members with these settings beside the cluster ID.
+pub(crate) fn cluster(count: usize, further: &[(&str, &str)]) -> Cluster {
+    Cluster::of(count).serving(&FRONT_END, &[IDENTITY, further].concat())
 }
 
 /// A member that serves brokers.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
-    peer: String,
-    pub(crate) running: Running,
-    /// `None` if it serves no brokers.
-    pub(crate) view: Option<Arc<dyn ProtocolView>>,
-    shutdown: watch::Sender<bool>,
-    folder: TempDir,
+    pub(crate) running: test_kit::Member,
 }
 
 impl Member {
-    /// With these settings beside the cluster ID.
+    pub(crate) fn new(running: test_kit::Member) -> Member {
+        Member { address: running.address(0).parse().unwrap(), running }
+    }
+
+    /// The only member of an ensemble, with these settings beside the cluster ID.
     pub(crate) async fn start(further: &[(&str, &str)]) -> Member {
-        Member::limited(further, Limits::default()).await
+        Member::limited(further, long_timeouts()).await
     }
 
     /// The same with these limits.
     pub(crate) async fn limited(further: &[(&str, &str)], limits: Limits) -> Member {
-        Member::start_in(tempfile::tempdir().unwrap(), test_kit::free_address(), further, limits).await
-    }
-
-    /// The same with this protocol in the place of Kafka's.
-    pub(crate) async fn deciding_by(further: &[(&str, &str)], protocol: Arc<dyn Protocol>) -> Member {
-        let (folder, port) = (tempfile::tempdir().unwrap(), bind(&Listen::at("127.0.0.1:0")).await.unwrap());
-        let all = [listed(1, test_kit::free_address(), &port)];
-        Member::start_among(folder, (&all, 0), port, further, Some(protocol), Limits::default()).await
+        Member::new(cluster(1, further).limits(limits).start_one().await)
     }
 
     /// Stops the member, and starts it on its data with other settings.
-    pub(crate) async fn restart(self, further: &[(&str, &str)]) -> Member {
-        self.shutdown.send_replace(true);
-        self.running.stop().await;
-        Member::start_in(self.folder, self.peer, further, Limits::default()).await
-    }
-
-    /// Three members, each with a further protocol that is made for its place.
-    pub(crate) async fn start_three(
-        further: &[(&str, &str)],
-        other: impl Fn(usize) -> Arc<dyn Protocol>,
-    ) -> Vec<Member> {
-        Member::start_three_serving(0, further, |place| Some(other(place))).await
-    }
-
-    /// The same, but the members before the place `first` serve no brokers.
-    pub(crate) async fn start_three_serving(
-        first: usize,
-        further: &[(&str, &str)],
-        other: impl Fn(usize) -> Option<Arc<dyn Protocol>>,
-    ) -> Vec<Member> {
-        let mut ports = Vec::new();
-        for _ in 0..3 {
-            ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
-        }
-        let mut all: Vec<_> = (1..).zip(&ports).map(|(id, port)| listed(id, test_kit::free_address(), port)).collect();
-        all[..first].iter_mut().for_each(|member| member.client.clear());
-        let mut members = Vec::new();
-        for (place, port) in ports.into_iter().enumerate() {
-            members.push(
-                Member::start_among(
-                    tempfile::tempdir().unwrap(),
-                    (&all, place),
-                    port,
-                    further,
-                    other(place),
-                    Limits::default(),
-                )
-                .await,
-            );
-        }
-        members
-    }
-
-    async fn start_in(folder: TempDir, peer: String, further: &[(&str, &str)], limits: Limits) -> Member {
-        let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
-        Member::start_among(folder, (&[listed(1, peer, &port)], 0), port, further, None, limits).await
-    }
-
-    async fn start_among(
-        folder: TempDir,
-        (all, place): (&[MemberAddress], usize),
-        port: Port,
-        further: &[(&str, &str)],
-        other: Option<Arc<dyn Protocol>>,
-        limits: Limits,
-    ) -> Member {
-        let mut settings: Section = FRONT_END.settings();
-        settings.read("kafka.cluster_id", CLUSTER_ID).unwrap();
-        further.iter().for_each(|(key, value)| settings.read(key, value).unwrap());
-        let (address, peer) = (port.local_addr().unwrap(), all[place].peer.clone());
-        let options = Options {
-            ensemble: "test".into(),
-            id: all[place].id,
-            members: all.to_vec(),
-            join: false,
-            listen_peer: None,
-            encryption: None,
-            data: folder.path().join("m1"),
-            timing: Timing::default(),
-            limits,
-        };
-        let (base, data) = (folder.path(), folder.path());
-        let opening = OpenContext { settings: &settings, base, data, ports: vec![port], encrypted_peers: false };
-        let opened = FRONT_END.open(opening).await.unwrap();
-        let own =
-            Some(FRONT_END.protocol(&settings)).filter(|own| other.as_ref().is_none_or(|other| other.id() != own.id()));
-        let protocols = other.into_iter().chain(own).collect();
-        let running = start(options, protocols).await.unwrap();
-        let shutdown = watch::Sender::new(false);
-        let view = (!all[place].client.is_empty()).then(|| {
-            let serving = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
-            tokio::spawn(serving.work);
-            serving.view
-        });
-        Member { address, peer, running, view, shutdown, folder }
-    }
-
-    pub(crate) async fn wait_until_it_leads(&self) {
-        let mut status = self.running.handle().status_changes();
-        timeout(TEST_TIMEOUT, status.wait_for(|status| status.leader.is_some())).await.unwrap().unwrap();
+    pub(crate) async fn restart(mut self, further: &[(&str, &str)]) -> Member {
+        self.running.plan.set_keys(&[IDENTITY, further].concat());
+        Member::new(self.running.restart().await)
     }
 
     /// Waits until the connections hold such a part of the budget of memory.
     pub(crate) async fn wait_for_memory(&self, wanted: impl Fn(&MemoryUse) -> bool) -> MemoryUse {
         let protocol = FRONT_END.protocol(&FRONT_END.settings()).id();
-        let reached = async {
-            loop {
-                match self.running.handle().memory().uses().remove(&protocol).filter(&wanted) {
-                    Some(used) => return used,
-                    None => sleep(Duration::from_millis(5)).await,
-                }
-            }
-        };
-        timeout(TEST_TIMEOUT, reached).await.unwrap()
+        let used = async || self.running.handle().memory().uses().remove(&protocol).filter(&wanted);
+        eventually("the use of memory", used).await
     }
 
     pub(crate) async fn connect(&self) -> Client {
@@ -206,7 +97,7 @@ impl Client {
             self.socket.read_exact(&mut frame).await.ok()?;
             Some(frame.into())
         };
-        timeout(TEST_TIMEOUT, received).await.unwrap()
+        within(received).await
     }
 
     /// Sends a request and returns its answer.
@@ -241,19 +132,14 @@ impl Client {
 
     /// Reads the metadata log as broker `broker` from `offset` on, and finds the epoch by itself as brokers do.
     pub(crate) async fn fetch(&mut self, broker: i32, offset: i64) -> PartitionData {
-        let fetched = async {
-            let mut epoch = 0;
-            loop {
-                let answer = self.ask(&fetch(CLUSTER_ID, broker, offset, epoch), 17).await;
-                let partition = answer.responses[0].partitions[0].clone();
-                if partition.error_code == 0 {
-                    return partition;
-                }
-                epoch = partition.current_leader.leader_epoch;
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(TEST_TIMEOUT, fetched).await.unwrap()
+        let mut epoch = 0;
+        eventually("a fetch without an error", async || {
+            let answer = self.ask(&fetch(CLUSTER_ID, broker, offset, epoch), 17).await;
+            let partition = answer.responses[0].partitions[0].clone();
+            epoch = partition.current_leader.leader_epoch;
+            (partition.error_code == 0).then_some(partition)
+        })
+        .await
     }
 
     /// Registers a broker with this address and has it unfenced; returns its epoch.

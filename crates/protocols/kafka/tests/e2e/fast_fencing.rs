@@ -8,11 +8,10 @@ use frontend::view::Page;
 use frontend::{DecisionRecord, FrontEnd as _};
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, TableSpec, Transaction};
+use test_kit::eventually;
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::time::{sleep, timeout};
 
-use crate::client::{Client, Member, TEST_TIMEOUT};
-use crate::stalled::PAUSE;
+use crate::client::{Client, Member, cluster};
 
 /// No session ends during a test.
 const LONG_SESSION: (&str, &str) = ("kafka.session_timeout", "10m");
@@ -26,16 +25,12 @@ async fn kill_second_broker(member: &Member) -> (DecisionRecord, String, Client)
     witness.start_broker(1, member.address).await;
     killed.start_broker(2, port.local_addr().unwrap()).await;
     drop(killed);
-    let fenced = async {
-        loop {
-            let mut explanation = FRONT_END.explain(&member.running.handle().view(), "broker/2").ok();
-            match explanation.take_if(|explanation| explanation.answer[0].starts_with("Broker 2 is fenced")) {
-                Some(mut explanation) => return explanation.decisions.pop().unwrap(),
-                None => sleep(PAUSE).await,
-            }
-        }
-    };
-    (timeout(TEST_TIMEOUT, fenced).await.unwrap(), port.local_addr().unwrap().to_string(), witness)
+    let mut fenced = eventually("broker 2 is fenced", async || {
+        let explanation = FRONT_END.explain(&member.running.handle().view(), "broker/2").ok();
+        explanation.filter(|explanation| explanation.answer[0].starts_with("Broker 2 is fenced"))
+    })
+    .await;
+    (fenced.decisions.pop().unwrap(), port.local_addr().unwrap().to_string(), witness)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,7 +39,7 @@ async fn a_broker_without_connections_whose_port_refuses_is_fenced() {
     let (decision, address, _witness) = kill_second_broker(&member).await;
     assert!(decision.evidence.starts_with(&format!("{address} refused 3 connections in a row")), "{decision:?}");
 
-    let view = member.view.as_ref().unwrap();
+    let view = member.running.view();
     assert_eq!(view.summary().count("fenced_brokers"), 1);
     let mut clients = Page::new(Vec::new(), 10);
     view.clients(&mut clients);
@@ -78,7 +73,8 @@ impl Protocol for OlderLeader {
 async fn a_leader_that_cannot_read_the_evidence_fences_a_dead_broker_too() {
     let mut settings = FRONT_END.settings();
     settings.read(LONG_SESSION.0, LONG_SESSION.1).unwrap();
-    let member = Member::deciding_by(&[LONG_SESSION], Arc::new(OlderLeader(FRONT_END.protocol(&settings)))).await;
+    let older = cluster(1, &[LONG_SESSION]).protocols(&[Arc::new(OlderLeader(FRONT_END.protocol(&settings)))]);
+    let member = Member::new(older.start_one().await);
     let (decision, ..) = kill_second_broker(&member).await;
     assert!(decision.cause.contains("refused") && decision.evidence.starts_with("broker epoch"), "{decision:?}");
 }

@@ -1,31 +1,31 @@
 //! A cluster whose leader serves no brokers.
 
 use node::NodeId;
-use tokio::time::{sleep, timeout};
+use test_kit::eventually;
 
-use crate::client::{Member, TEST_TIMEOUT};
-use crate::stalled::{PAUSE, start_broker};
+use crate::client::{Member, cluster};
+use crate::stalled::start_broker;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_is_the_active_controller_if_the_leader_serves_no_brokers() {
     let settings = [("kafka.session_timeout", "10m"), ("kafka.fast_fencing", "false")];
-    let members = Member::start_three_serving(1, &settings, |_| None).await;
-    let first = Some(NodeId(1));
-    let first_leads = || members.iter().all(|member| member.running.handle().status().leader == first);
-    let served = async {
-        loop {
-            while !first_leads() {
-                for member in &members {
-                    _ = member.running.handle().transfer_leadership(first).await;
-                }
-                sleep(PAUSE).await;
+    let mut cluster = cluster(3, &settings).quick_elections();
+    cluster.plans[0].front_ends.clear();
+    cluster.advertise(0, "kafka", None);
+    let [one, two, three] = cluster.start_array().await;
+    let handles = [one.handle(), two.handle(), three.handle()];
+    let (first, controllers) = (Some(NodeId(1)), [two, three].map(Member::new));
+    let first_leads = || handles.iter().all(|handle| handle.status().leader == first);
+    eventually("a broker starts while the first member leads", async || {
+        if !first_leads() {
+            for handle in &handles {
+                _ = handle.transfer_leadership(first).await;
             }
-            start_broker(&members[1..]).await;
-            // After a change of the leader, the answers prove nothing.
-            if first_leads() {
-                break;
-            }
+            return false;
         }
-    };
-    timeout(TEST_TIMEOUT, served).await.unwrap();
+        start_broker(&controllers).await;
+        // After a change of the leader, the answers prove nothing.
+        first_leads()
+    })
+    .await;
 }

@@ -7,11 +7,11 @@ use frontend::FrontEnd as _;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
+use test_kit::eventually;
 use tls::{ClientCertificates, MutualTls};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-use crate::client::{CLUSTER_ID, Member, TEST_TIMEOUT, creation, fetch};
+use crate::client::{CLUSTER_ID, Member, creation, fetch};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_mutation_quota_holds_over_requests_at_the_same_time() {
@@ -53,7 +53,7 @@ async fn a_quiet_log_gets_records_if_the_key_asks_for_them() {
     let member = Member::start(&[("kafka.idle_interval", "10ms")]).await;
     let mut client = member.connect().await;
     let first = client.fetch(1, 0).await.high_watermark;
-    timeout(TEST_TIMEOUT, async { while client.fetch(1, 0).await.high_watermark < first + 3 {} }).await.unwrap();
+    eventually("three more records", async || client.fetch(1, 0).await.high_watermark >= first + 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,46 +1,14 @@
 //! Lines of the member's log that operators look for.
 
-use std::io::{self, Write};
-use std::sync::LazyLock;
-
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteTopicsRequest, TopicName};
-use tokio::sync::watch::Sender;
-use tokio::time::timeout;
+use test_kit::line_with;
 
-use crate::client::{Member, TEST_TIMEOUT, creation};
+use crate::client::{Member, creation};
 use crate::login::plain;
-
-/// The log of all members in this process.
-static LOG: LazyLock<Sender<String>> = LazyLock::new(|| {
-    tracing_subscriber::fmt().with_ansi(false).with_writer(|| Appender).init();
-    Sender::default()
-});
-
-struct Appender;
-
-impl Write for Appender {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        LOG.send_modify(|log| log.push_str(&String::from_utf8_lossy(bytes)));
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Waits for a line with all of these parts.
-async fn line_with(parts: &[&str]) {
-    let mut log = LOG.subscribe();
-    let logged = log.wait_for(|log| log.lines().any(|line| parts.iter().all(|part| line.contains(part))));
-    let is_logged = timeout(TEST_TIMEOUT, logged).await.is_ok();
-    assert!(is_logged, "{parts:?} is not in\n{}", *LOG.borrow());
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_is_fenced_by_its_session_has_a_line() {
-    LazyLock::force(&LOG);
     let member = Member::start(&[("kafka.session_timeout", "500ms")]).await;
     let mut silent = member.connect().await;
     silent.start_broker(77, member.address).await;
@@ -49,7 +17,6 @@ async fn a_broker_that_is_fenced_by_its_session_has_a_line() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_topic_and_a_denied_request_have_lines_with_the_principal() {
-    LazyLock::force(&LOG);
     let supers = ("kafka.super_users", "User:ANONYMOUS;User:root");
     let member = Member::start(&[("kafka.authorization", "true"), supers, ("kafka.session_timeout", "10m")]).await;
     let mut broker = member.connect().await;
@@ -64,7 +31,6 @@ async fn a_deleted_topic_and_a_denied_request_have_lines_with_the_principal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_with_keys_that_the_metadata_contradicts_has_warnings() {
-    LazyLock::force(&LOG);
     let folder = tempfile::tempdir().unwrap();
     let users = folder.path().join("users");
     std::fs::write(&users, "guest:guest\n").unwrap();

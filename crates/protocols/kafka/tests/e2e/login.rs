@@ -15,9 +15,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ring::{digest, hmac, pbkdf2};
 use tempfile::TempDir;
-use tokio::time::timeout;
 
-use crate::client::{CLUSTER_ID, Client, Member, TEST_TIMEOUT, fetch};
+use crate::client::{CLUSTER_ID, Client, Member, fetch};
 
 /// Error codes.
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
@@ -101,9 +100,7 @@ pub(crate) async fn plain(client: &mut Client, user: &str, password: &str) -> Re
 
 /// Starts a member, and waits for its first election. Before that, it closes a connection after `limits.request_timeout`.
 async fn caught_up_member(settings: &[(&str, &str)]) -> Member {
-    let member = Member::start(settings).await;
-    timeout(TEST_TIMEOUT, member.running.handle().until_caught_up()).await.unwrap();
-    member
+    Member::start(settings).await
 }
 
 /// A member with the users `broker` and `guest`. Only `broker` has rights.
@@ -187,7 +184,7 @@ async fn the_console_takes_the_users_of_the_port_and_applies_their_acls() {
     let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![added]);
     assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
 
-    let browser = member.view.as_ref().unwrap().browser().unwrap();
+    let browser = member.running.views[0].browser().unwrap();
     let operator = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
     let refusal = |caller: &Caller| browser.list(caller, "brokers", &Query::default()).err().map(|error| error.kind);
     assert_eq!(refusal(&operator), Some(LoginNeeded));
@@ -243,7 +240,6 @@ async fn the_first_users_of_a_new_cluster_log_in_by_the_enabled_mechanism_alone(
     std::fs::write(&users, "broker:secret\n").unwrap();
     let settings = [("kafka.first_scram_users", users.to_str().unwrap()), ("kafka.sasl_mechanisms", "SCRAM-SHA-512")];
     let member = Member::start(&settings).await;
-    member.wait_until_it_leads().await;
     let mut broker = member.connect().await;
     assert_eq!(SCRAM_SHA_512.log_in(&mut broker, "broker", "secret").await, Ok(()));
     let records = broker.fetch(1, 0).await.records.unwrap();

@@ -133,7 +133,8 @@ async fn a_token_expires() {
     member.http("POST", "/nacos/v3/auth/user/admin", &[("password", "secret")]).await;
     let (began, token) = (SystemTime::now(), token(&member, "nacos", "secret").await);
     let read = format!("{CONFIG}&accessToken={token}");
-    crate::eventually(async || member.http("GET", &read, &[]).await.text() == "token expired!").await;
+    crate::eventually("the token expires", async || member.http("GET", &read, &[]).await.text() == "token expired!")
+        .await;
     assert!(began.elapsed().unwrap() >= Duration::from_secs(1));
     let mut client = Client::connect(&member, "config").await;
     client.headers.insert("accessToken".to_owned(), token);
@@ -146,11 +147,11 @@ async fn tokens_and_passwords_count_on_all_members_and_without_a_quorum() {
     let (admin, app) = create_users(&first).await;
     let read = format!("{CONFIG}&tenant=dev");
     for member in [&second, &third] {
-        member.is_ready().await;
+        member.until_ready().await;
         assert_eq!(status(member, &app, "GET", &read).await, 200);
     }
     assert_eq!(status(&second, &admin, "PUT", "/nacos/v3/auth/user?username=app&newPassword=other").await, 200);
-    third.is_ready().await;
+    third.until_ready().await;
     let _stopped = (first.stop().await, second.stop().await);
     third.until_alone().await;
     assert_eq!(status(&third, &app, "GET", &read).await, 403);
@@ -168,7 +169,7 @@ async fn a_lock_passes_on_at_its_expiry_with_a_greater_fencing_token() {
     let (first, second) = (Client::connect(&member, "lock").await, Client::connect(&member, "lock").await);
     let earlier = lock(&first, "ACQUIRE", 100).await["fencingToken"].as_u64().unwrap();
     let mut later = None;
-    crate::eventually(async || {
+    crate::eventually("the lock is free", async || {
         later = lock(&second, "ACQUIRE", 1_800_000).await["fencingToken"].as_u64();
         later.is_some()
     })
@@ -183,13 +184,13 @@ async fn a_lock_passes_on_at_its_expiry_with_a_greater_fencing_token() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_outlives_the_leader_and_its_next_holder_has_a_greater_fencing_token() {
     let mut members = Vec::from(Member::three(&[]).await);
-    let leader = members.remove(members.iter().position(Member::is_leader).unwrap());
+    let leader = members.remove(members.iter().position(|member| member.is_leader()).unwrap());
     let holder = Client::connect(&leader, "lock").await;
     let earlier = lock(&holder, "ACQUIRE", 1_800_000).await["fencingToken"].as_u64().unwrap();
     drop(holder);
     let _stopped = leader.stop().await;
-    crate::eventually(async || members.iter().any(Member::is_leader)).await;
-    members[0].is_ready().await;
+    crate::eventually("a new leader", async || members.iter().any(|member| member.is_leader())).await;
+    members[0].until_ready().await;
     let client = Client::connect(&members[0], "lock").await;
     assert_eq!(lock(&client, "ACQUIRE", -1).await["result"], false);
     let instance = json!({"key": "job", "params": {"fencingToken": earlier}});

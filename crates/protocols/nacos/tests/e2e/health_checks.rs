@@ -15,7 +15,8 @@ const FAST_CHECKS: &[(&str, &str)] = &[("nacos.health_check_interval", "20ms")];
 /// A service with an operator's settings has a protection threshold, which hides the health from clients. So this asks as an operator.
 async fn wait_for_health(member: &Member, port: u16, is_healthy: bool) {
     let request = format!("GET /v1/ns/instance?serviceName=database&ip=127.0.0.1&port={port}");
-    eventually(async || ok(member, &request, &[]).await["healthy"] == is_healthy).await;
+    eventually("the result of the health check", async || ok(member, &request, &[]).await["healthy"] == is_healthy)
+        .await;
 }
 
 /// Answers `GET /ready` with the header `X-Check: 1` with `status`, and other requests with 400.
@@ -41,7 +42,7 @@ async fn a_tcp_check_on_one_of_three_members_follows_the_port_of_an_instance() {
     let port = socket.local_addr().unwrap().port();
     let client = Client::connect(&members[0], "naming").await;
     client.ok("PersistentInstanceRequest", registration("database", port)).await;
-    eventually(async || hosts(&client, "database").await[0]["healthy"] == false).await;
+    eventually("the instance is unhealthy", async || hosts(&client, "database").await[0]["healthy"] == false).await;
     tokio::spawn(serve_http(socket.listen(128).unwrap(), Arc::default()));
     wait_for_health(&members[0], port, true).await;
 }

@@ -89,7 +89,7 @@ async fn a_waiting_long_poll_gets_the_change_in_its_own_spelling_of_the_namespac
     assert_eq!((unchanged.status, unchanged.text().as_str()), (200, ""));
 
     let change = async {
-        eventually(async || {
+        eventually("the listener is listed", async || {
             let listeners = get(&member, "/v1/cs/configs/listener?dataId=a&group=G").await.json();
             listeners["lisentersGroupkeyStatus"]["127.0.0.1"] == MD5_OF_363
         })

@@ -82,8 +82,8 @@ async fn an_instance_without_beats_becomes_unhealthy_and_a_beat_revives_it() {
         "preserved.heart.beat.interval=500,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=3600000";
     ok(&member, &format!("POST /v1/ns/instance?{FIRST}"), &[("metadata", timeouts)]).await;
     let statuses = async || ok(&member, "GET /v1/ns/instance/statuses?key=orders", &[]).await["ips"].clone();
-    eventually(async || statuses().await == json!(["127.0.0.1:80_false"])).await;
-    eventually(async || {
+    eventually("the instance is unhealthy", async || statuses().await == json!(["127.0.0.1:80_false"])).await;
+    eventually("the instance is healthy again", async || {
         let answer = ok(&member, &format!("PUT /v2/ns/instance/beat?{FIRST}"), &[]).await;
         assert_eq!((&answer["code"], &answer["clientBeatInterval"]), (&json!(10200), &json!(500)));
         statuses().await == json!(["127.0.0.1:80_true"])

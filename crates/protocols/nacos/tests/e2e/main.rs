@@ -17,24 +17,7 @@ mod naming;
 mod operations;
 mod ports;
 
-use std::time::Duration;
+use test_kit::{eventually, within};
 
 use crate::client::{Client, Message};
 use crate::member::{HttpAnswer, Member, encode_form};
-
-/// How long anything may take before the test fails.
-const TEST_TIMEOUT: Duration = Duration::from_secs(180);
-
-async fn within<T>(work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TEST_TIMEOUT, work).await.expect("the event comes within the timeout of a test")
-}
-
-/// Waits for something that has no event.
-async fn eventually(mut check: impl AsyncFnMut() -> bool) {
-    within(async {
-        while !check().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
-}

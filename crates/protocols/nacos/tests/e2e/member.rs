@@ -1,32 +1,18 @@
 //! Members on loopback, and requests to them by HTTP.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Request};
 use conclave_nacos::FRONT_END;
-use frontend::{FrontEnd as _, Listen, OpenContext, ProtocolView, Serving, bind};
+use frontend::ProtocolView;
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
-use node::{Handle, Limits, MemberAddress, MemberRole, NodeId, Options, Running, Timing, start};
 use serde_json::Value;
-use settings::Section;
-use tempfile::TempDir;
+use test_kit::{Cluster, Plan, within};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-
-use crate::{eventually, within};
-
-/// No stall of a busy machine makes another member the leader, so no outcome is unknown.
-const STEADY: Timing = Timing {
-    heartbeat: Duration::from_millis(50),
-    election_min: Duration::from_secs(2),
-    election_max: Duration::from_secs(3),
-};
 
 /// Timeouts that no stall of a busy machine reaches. A test that needs one sets it.
 const PATIENT: &[(&str, &str)] = &[
@@ -37,23 +23,12 @@ const PATIENT: &[(&str, &str)] = &[
     ("nacos.confirm_timeout", "60s"),
 ];
 
-/// A member that does not run, with its data.
-pub(crate) struct Stopped {
-    folder: TempDir,
-    id: u64,
-    members: Vec<MemberAddress>,
-    keys: Vec<(String, String)>,
-}
-
 pub(crate) struct Member {
     /// The main port.
     pub(crate) address: String,
     pub(crate) grpc_address: String,
     pub(crate) view: Arc<dyn ProtocolView>,
-    running: Running,
-    shutdown: watch::Sender<bool>,
-    served: JoinHandle<()>,
-    plan: Stopped,
+    running: test_kit::Member,
 }
 
 pub(crate) struct HttpAnswer {
@@ -62,117 +37,38 @@ pub(crate) struct HttpAnswer {
     pub(crate) body: Vec<u8>,
 }
 
-impl Stopped {
-    fn ensemble<const COUNT: usize>(keys: &[(&str, &str)]) -> [Stopped; COUNT] {
-        let address = |id| MemberAddress {
-            id: NodeId(id),
-            name: format!("m{id}"),
-            peer: test_kit::free_address(),
-            client: BTreeMap::from([("nacos".to_owned(), test_kit::free_address())]),
-            priority: 0,
-        };
-        let members: Vec<MemberAddress> = (1..=COUNT as u64).map(address).collect();
-        let usual = PATIENT.iter().filter(|(usual, _)| keys.iter().all(|(key, _)| key != usual));
-        let keys: Vec<_> = usual.chain(keys).map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-        std::array::from_fn(|place| Stopped {
-            folder: tempfile::tempdir().unwrap(),
-            id: place as u64 + 1,
-            members: members.clone(),
-            keys: keys.clone(),
-        })
-    }
+fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
+    Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat())
+}
 
-    fn settings(&self) -> Section {
-        let mut settings = FRONT_END.settings();
-        for (key, value) in &self.keys {
-            settings.read(key, value).unwrap();
-        }
-        settings
-    }
+impl Deref for Member {
+    type Target = test_kit::Member;
 
-    /// Does not wait for a leader. The main port is the same after each start.
-    pub(crate) async fn start(self) -> Member {
-        let (base, settings) = (self.folder.path(), self.settings());
-        let options = Options {
-            ensemble: "test".into(),
-            id: NodeId(self.id),
-            members: self.members.clone(),
-            join: false,
-            listen_peer: None,
-            encryption: None,
-            data: base.join("data"),
-            timing: STEADY,
-            limits: Limits::default(),
-        };
-        let own = self.members.iter().find(|member| member.id == options.id).unwrap();
-        let (address, grpc_address) = (own.client["nacos"].clone(), test_kit::free_address());
-        let main = bind(&Listen::at(&address)).await.unwrap();
-        let grpc = bind(&Listen::at(&grpc_address)).await.unwrap().named("grpc");
-        let opening =
-            OpenContext { settings: &settings, base, data: base, ports: vec![main, grpc], encrypted_peers: false };
-        let opened = FRONT_END.open(opening).await.unwrap();
-        let running = start(options, vec![FRONT_END.protocol(&settings), (registry::SHARED.protocol)()]).await.unwrap();
-        let shutdown = watch::Sender::new(false);
-        let Serving { work, view, .. } = opened.serve(running.handle(), shutdown.subscribe()).unwrap();
-        Member { address, grpc_address, view, running, shutdown, served: tokio::spawn(work), plan: self }
+    fn deref(&self) -> &test_kit::Member {
+        &self.running
     }
 }
 
 impl Member {
+    fn new(running: test_kit::Member) -> Member {
+        Member { grpc_address: running.address(1), address: running.address(0), view: running.view(), running }
+    }
+
     /// The only member of an ensemble, with these keys and their values.
     pub(crate) async fn alone(keys: &[(&str, &str)]) -> Member {
-        let [stopped] = Stopped::ensemble(keys);
-        let member = stopped.start().await;
-        member.is_ready().await;
-        member
+        Member::new(cluster(1, keys).start_one().await)
     }
 
     pub(crate) async fn three(keys: &[(&str, &str)]) -> [Member; 3] {
-        let [one, two, three] = Stopped::ensemble(keys);
-        let members = [one.start().await, two.start().await, three.start().await];
-        for member in &members {
-            member.is_ready().await;
-            let is_connected = |other: &node::MemberStatus| other.connected || other.id == NodeId(member.plan.id);
-            eventually(async || member.handle().status().members.iter().all(is_connected)).await;
-        }
-        members
+        cluster(3, keys).start_array().await.map(Member::new)
     }
 
-    pub(crate) fn handle(&self) -> Handle {
-        self.running.handle()
-    }
-
-    pub(crate) fn is_leader(&self) -> bool {
-        self.handle().status().role == MemberRole::Leader
-    }
-
-    /// Waits until there is a leader, and this member has caught up.
-    pub(crate) async fn is_ready(&self) {
-        let handle = self.handle();
-        eventually(async || handle.status().can_commit && handle.barrier().await.is_ok()).await;
-        within(handle.until_caught_up()).await;
-    }
-
-    /// Waits until this member has no leader and no peer. While a peer is connected, its vote can still elect this member.
-    pub(crate) async fn until_alone(&self) {
-        let is_alone = async || {
-            let status = self.handle().status();
-            status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
-        };
-        eventually(is_alone).await;
-    }
-
-    pub(crate) async fn stop(self) -> Stopped {
-        self.shutdown.send_replace(true);
-        within(self.served).await.unwrap();
-        self.running.stop().await;
-        self.plan
+    pub(crate) async fn stop(self) -> Plan {
+        self.running.stop().await
     }
 
     pub(crate) async fn restart(self) -> Member {
-        let member = self.stop().await.start().await;
-        member.is_ready().await;
-        member
+        Member::new(self.running.restart().await)
     }
 
     /// A request to the main port, with a form as its body.

@@ -52,7 +52,7 @@ async fn pushed(client: &mut Client, expected: &[u64]) -> Value {
 
 /// The publications of `orders`, once the member has all changes.
 async fn publications(member: &Member) -> Vec<registry::Listed> {
-    eventually(async || member.handle().barrier().await.is_ok()).await;
+    eventually("a linearizable read", async || member.handle().barrier().await.is_ok()).await;
     registry::publications(&member.handle().view(), &ServiceName::new("public", "DEFAULT_GROUP", "orders"))
 }
 
@@ -203,7 +203,10 @@ async fn an_address_of_two_living_clients_stays_until_both_have_deregistered() {
     let (first, second) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
     first.ok("InstanceRequest", registration("orders", 80)).await;
     second.ok("InstanceRequest", registration("orders", 80)).await;
-    eventually(async || publications(&member).await.iter().all(|listed| !listed.is_superseded)).await;
+    eventually("superseded publications end", async || {
+        publications(&member).await.iter().all(|listed| !listed.is_superseded)
+    })
+    .await;
     second.ok("InstanceRequest", deregistration("orders", 80)).await;
     assert_eq!(ports(&hosts(&second, "orders").await), [80]);
     first.ok("InstanceRequest", deregistration("orders", 80)).await;
@@ -339,7 +342,7 @@ async fn a_beat_at_a_follower_renews_the_lease_at_the_leader_and_writes_no_log_e
     let (view, address) = (handle.view(), registry::Address::new("127.0.0.1", 80, "DEFAULT"));
     let registry::Beat::Touch(lease, 5000) = registry::beat(&view, &service, &address) else { panic!("no lease") };
     let remaining = async || handle.remaining(lease).await.ok().flatten().map(|left| left.ttl_milliseconds);
-    eventually(async || {
+    eventually("a renewal", async || {
         let before = remaining().await;
         ok(follower, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
         let after = remaining().await;
@@ -367,7 +370,7 @@ async fn an_instance_ends_if_its_client_does_not_come_back_after_a_restart() {
     let publisher = Client::connect(&member, "naming").await;
     publisher.ok("InstanceRequest", registration("orders", 80)).await;
     let member = member.restart().await;
-    eventually(async || publications(&member).await.is_empty()).await;
+    eventually("the instance ends", async || publications(&member).await.is_empty()).await;
 }
 
 #[tokio::test]

@@ -1,49 +1,20 @@
 //! TLS on both ports, and the log lines for a client that uses a port wrongly.
 
-use std::io::{self, Write};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use serde_json::json;
 use tempfile::TempDir;
+use test_kit::line_with;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch::Sender;
-use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::client::{Payload, Transport};
-use crate::{HttpAnswer, Member, TEST_TIMEOUT, within};
+use crate::{HttpAnswer, Member, within};
 
 const LIVENESS: &str = "/nacos/v1/console/health/liveness";
-
-/// The log of all members in this process.
-static LOG: LazyLock<Sender<String>> = LazyLock::new(|| {
-    tracing_subscriber::fmt().with_ansi(false).with_writer(|| Appender).init();
-    Sender::default()
-});
-
-struct Appender;
-
-impl Write for Appender {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        LOG.send_modify(|log| log.push_str(&String::from_utf8_lossy(bytes)));
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Waits for a line with all of these parts.
-async fn line_with(parts: &[&str]) {
-    let mut log = LOG.subscribe();
-    let logged = log.wait_for(|log| log.lines().any(|line| parts.iter().all(|part| line.contains(part))));
-    let is_logged = timeout(TEST_TIMEOUT, logged).await.is_ok();
-    assert!(is_logged, "{parts:?} is not in\n{}", *LOG.borrow());
-}
 
 /// A connection, and the field of the log lines about it.
 async fn connect(address: &str) -> (TcpStream, String) {
@@ -113,7 +84,6 @@ async fn publishes_and_reads(grpc: &str, http: &str, content: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_ports_serve_grpc_and_http_by_tls_and_log_a_client_without_it() {
-    LazyLock::force(&LOG);
     let certificate = Certificate::new();
     let member = certificate.member("auto").await;
     for address in [&member.address, &member.grpc_address] {
@@ -142,7 +112,6 @@ async fn with_optional_tls_a_client_chooses_for_each_port() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_with_tls_on_a_plain_port_has_a_log_line() {
-    LazyLock::force(&LOG);
     let member = Member::alone(&[]).await;
     let (socket, client) = connect(&member.grpc_address).await;
     within(Certificate::new().connector("h2").connect("localhost".try_into().unwrap(), socket)).await.unwrap_err();
@@ -152,7 +121,6 @@ async fn a_client_with_tls_on_a_plain_port_has_a_log_line() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_port_and_a_login_without_grpc_have_log_lines() {
-    LazyLock::force(&LOG);
     let member = Member::alone(&[]).await;
     let [main, grpc] = [&member.address, &member.grpc_address].map(|address| address.rsplit_once(':').unwrap().1);
     HttpAnswer::of(&member.grpc_address, "GET", LIVENESS, &[], Vec::new()).await;
@@ -166,7 +134,6 @@ async fn a_wrong_port_and_a_login_without_grpc_have_log_lines() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_that_splits_or_shares_connections_has_log_lines() {
-    LazyLock::force(&LOG);
     let member = Member::alone(&[]).await;
     let transport = Transport::to(&member.grpc_address).await;
     let checked = transport.call(Payload::new("ServerCheckRequest", &"{}")).await.unwrap();

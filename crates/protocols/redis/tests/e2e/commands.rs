@@ -271,7 +271,7 @@ async fn a_lock_has_one_holder_across_members_and_ends_with_its_lease() {
     }
     clients[holder].check(&[("PEXPIRE job 20", "1")]).await;
     let next = &mut clients[(holder + 1) % 3];
-    eventually(async || next.line("SET job next NX").await == Value::ok()).await;
+    eventually("the lock is free", async || next.line("SET job next NX").await == Value::ok()).await;
     next.check(&[("DELIFEQ job other", "0"), ("DELIFEQ job next", "1")]).await;
     for member in members {
         member.stop().await;

@@ -73,7 +73,7 @@ async fn the_opening_commands_of_libraries_keep_the_connection() {
     };
     assert_eq!(listed(), 1);
     drop(client);
-    eventually(async || listed() == 0).await;
+    eventually("the client is gone", async || listed() == 0).await;
     member.stop().await;
 }
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use node::{Limits, MemberRole};
+use node::Limits;
 use resp::Value;
+use test_kit::long_timeouts;
 
 use crate::client::show;
 use crate::eventually;
-use crate::member::{Member, patient};
+use crate::member::Member;
 
 #[tokio::test]
 async fn a_protocol_error_follows_the_earlier_replies_and_closes_the_connection() {
@@ -60,24 +61,19 @@ async fn commands_transactions_and_subscriptions_hold_memory_until_their_connect
     assert_eq!(client.ask(&["SET", "a", &large]).await, Value::simple("QUEUED"));
     assert!(member.held_bytes() >= 100_000);
     client.send_bytes(b"*2\r\n$4\r\nECHO\r\n$200000\r\nhalf").await;
-    eventually(async || member.held_bytes() >= 300_000).await;
+    eventually("the request is charged", async || member.held_bytes() >= 300_000).await;
     drop(client);
-    eventually(async || member.held_bytes() == 0).await;
+    eventually("the memory is released", async || member.held_bytes() == 0).await;
     member.stop().await;
 }
 
 #[tokio::test]
 async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_transaction() {
-    let limits = Limits { request_timeout: Duration::from_secs(1), ..patient() };
+    let limits = Limits { request_timeout: Duration::from_secs(1), ..long_timeouts() };
     let [one, two, three] = Member::ensemble(&[], limits).await;
     two.stop().await;
     three.stop().await;
-    // A stopping leader hands over, so the last member can still win with its vote.
-    let is_alone = async || {
-        let status = one.handle().status();
-        status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
-    };
-    eventually(is_alone).await;
+    one.until_alone().await;
     let refused = "-TRYAGAIN not applied*";
     let dialogue = [
         ("PING", "PONG"),
@@ -95,12 +91,12 @@ async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_tran
 
 #[tokio::test]
 async fn an_unknown_outcome_closes_the_connection() {
-    let limits = Limits { request_timeout: Duration::from_secs(1), ..patient() };
+    let limits = Limits { request_timeout: Duration::from_secs(1), ..long_timeouts() };
     let mut members = Vec::from(Member::ensemble::<3>(&[], limits).await);
-    members.sort_by_key(|member| member.handle().status().role == MemberRole::Leader);
+    members.sort_by_key(|member| member.is_leader());
     let leader = members.pop().unwrap();
     // The first write needs all members. A stall can make it time out.
-    eventually(async || {
+    eventually("the first write", async || {
         let mut first = leader.client().await;
         first.send(&["SET", "a", "first"]).await;
         first.receive().await == Some(Value::ok())

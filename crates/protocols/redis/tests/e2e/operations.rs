@@ -28,7 +28,7 @@ async fn why_and_the_view_tell_of_a_lock_and_never_of_its_token() {
             ("CLIENT SETNAME worker", "OK"),
         ])
         .await;
-    eventually(async || client.shown("EXISTS lost").await == "0").await;
+    eventually("the key expires", async || client.shown("EXISTS lost").await == "0").await;
     let answers = ["held", "hash", "lost"].map(|key| why(&member, key).unwrap());
     let expected =
         ["is a string (bytes: 7). It expires in about", "is a hash (elements: 1). It has no TTL", "lost expired"];

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::broker::Broker;
-use super::ensemble::Ensemble;
+use super::ensemble::{Ensemble, wait_until};
 use super::frame;
 
 fn fields(more: Value) -> Value {
@@ -93,9 +93,10 @@ async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
         assert_eq!(broker.is_told_of_master().await.0, "1");
         broker.ask(904, json!({"heartbeatTimeoutMills": "1000"}), Value::Null).await;
         let alive = format!("/replicasInfoTable/b/inSyncReplicas/{place}/alive");
-        while broker.ask(1006, json!({}), json!(["b"])).await.body.pointer(&alive).unwrap() == true {
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
+        wait_until("the broker counts as dead", async || {
+            broker.ask(1006, json!({}), json!(["b"])).await.body.pointer(&alive).unwrap() != true
+        })
+        .await;
     }
     assert_eq!(one.ask(1002, json!({"brokerId": "-1"}), Value::Null).await.code, 2004);
     two.joins().await;

@@ -6,8 +6,7 @@ use frontend::view::Page;
 use serde_json::{Value, json};
 
 use super::broker::Broker;
-use super::ensemble::Ensemble;
-use super::name_server::wait_until;
+use super::ensemble::{Ensemble, wait_until};
 
 /// The master and its slave in sync, both in the routes.
 async fn master_and_slave(ensemble: &Ensemble) -> (Broker, Broker) {
@@ -32,7 +31,7 @@ async fn a_master_is_replaced_after_three_refused_connections() {
     let ensemble = Ensemble::start(1).await;
     let (one, _two) = master_and_slave(&ensemble).await;
     one.dies().await;
-    wait_until(async || why(&ensemble).contains("has the master 2")).await;
+    wait_until("broker 2 is the master", async || why(&ensemble).contains("has the master 2")).await;
     let why = why(&ensemble);
     assert!(why.contains("its port refused connections") && why.contains("refused 3 connections in a row"), "{why}");
     ensemble.stop().await;
@@ -45,7 +44,10 @@ async fn a_mass_loss_ends_routes_and_deposes_no_master() {
     two.reset_connections().await;
     two.is_examined().await;
     one.dies().await;
-    wait_until(async || ["master none", "is in no route"].iter().any(|end| why(&ensemble).contains(end))).await;
+    wait_until("the master is gone", async || {
+        ["master none", "is in no route"].iter().any(|end| why(&ensemble).contains(end))
+    })
+    .await;
     let why = why(&ensemble);
     assert!(why.contains("has the master 1") && why.contains("Dead: none"), "{why}");
     ensemble.stop().await;
@@ -57,7 +59,7 @@ async fn without_fast_failover_only_the_heartbeat_timeout_ends_a_master() {
     let (mut one, _two) = master_and_slave(&ensemble).await;
     one.ask(904, json!({"heartbeatTimeoutMills": "1000"}), Value::Null).await;
     one.dies().await;
-    wait_until(async || why(&ensemble).contains("has the master 2")).await;
+    wait_until("broker 2 is the master", async || why(&ensemble).contains("has the master 2")).await;
     let why = why(&ensemble);
     assert!(why.contains("the heartbeats of master 1 ended") && why.contains("last heartbeat"), "{why}");
     ensemble.stop().await;
@@ -93,6 +95,6 @@ async fn the_list_of_clients_names_the_broker_of_each_connection() {
     for broker in [one, two] {
         assert_eq!(listed.iter().filter(|client| client.contains(&format!("{:?}", broker.address))).count(), 1);
     }
-    wait_until(async || clients(&ensemble).is_empty()).await;
+    wait_until("the clients are gone", async || clients(&ensemble).is_empty()).await;
     ensemble.stop().await;
 }

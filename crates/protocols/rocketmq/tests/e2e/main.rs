@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use broker::Broker;
-use ensemble::{Ensemble, TEST_TIMEOUT};
+use ensemble::{Ensemble, TEST_TIMEOUT, wait_until};
 
 /// What an answer says.
 #[derive(Debug, PartialEq)]
@@ -218,7 +218,7 @@ async fn a_leader_without_a_majority_names_no_leader_of_the_controllers() {
     ensemble.isolate_leader().await;
     let (member, mut client) = (ensemble.handle(), ensemble.clients().await.remove(0));
     let fields = loop {
-        name_server::wait_until(async || !member.is_confirmed_leader()).await;
+        wait_until("the confirmation ends", async || !member.is_confirmed_leader()).await;
         let fields = client.ask(1005, json!({}), Value::Null).await.fields;
         // A member that notices its own stall lets the last confirmation count for longer.
         if !member.is_confirmed_leader() {

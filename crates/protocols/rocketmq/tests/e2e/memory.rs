@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
 use super::broker::Broker;
-use super::ensemble::Ensemble;
-use super::name_server::wait_until;
+use super::ensemble::{Ensemble, wait_until};
 use super::{Client, frame};
 
 const ROCKETMQ: ProtocolId = ProtocolId(9);
@@ -53,7 +52,7 @@ async fn a_large_set_registers_loses_its_permission_and_leaves() {
     assert_eq!(client.ask(205, broker.clone(), Value::Null).await.fields["wipeTopicCount"], COUNT.to_string());
     assert_eq!(client.ask(104, broker, Value::Null).await.code, 0);
     assert_eq!(client.ask(206, json!({}), Value::Null).await.body["topicList"], json!([]));
-    wait_until(async || held(&ensemble).bytes == 0).await;
+    wait_until("the memory is released", async || held(&ensemble).bytes == 0).await;
     ensemble.stop().await;
 }
 
@@ -81,7 +80,7 @@ async fn half_sent_requests_stay_within_the_budget_and_small_ones_go_on() {
     }
     assert_eq!(bystander.ask(106, json!({}), Value::Null).await.code, 0);
     // Each is charged three times its size, and half of the budget is open to them.
-    wait_until(async || held(&ensemble).waits == CLIENTS - 5).await;
+    wait_until("clients wait for memory", async || held(&ensemble).waits == CLIENTS - 5).await;
     assert!(held(&ensemble).bytes <= BUDGET / 2);
     assert_eq!(bystander.ask(103, broker(&test_kit::free_address()), topics(2)).await.code, 0);
     // All of them are served in the end.
@@ -94,7 +93,7 @@ async fn half_sent_requests_stay_within_the_budget_and_small_ones_go_on() {
         });
     }
     assert!(served.join_all().await.iter().all(|code| *code == 1));
-    wait_until(async || held(&ensemble).bytes == 0).await;
+    wait_until("the memory is released", async || held(&ensemble).bytes == 0).await;
     ensemble.stop().await;
 }
 
@@ -119,12 +118,12 @@ async fn a_client_that_never_reads_holds_its_share_at_most() {
     assert_eq!(bystander.ask(100, setting, Value::Null).await.code, 0);
     let mut deaf = ensemble.clients().await.remove(0);
     deaf.stream.write_all(&frame(219, 0, &json!({"namespace": "n"}), b"").repeat(200)).await.unwrap();
-    wait_until(async || held(&ensemble).waits > 0).await;
+    wait_until("a client waits for memory", async || held(&ensemble).waits > 0).await;
     assert_eq!(bystander.ask(219, json!({"namespace": "n"}), Value::Null).await.code, 0);
     // Its share, its small messages, and the answer that the bystander has just got.
     assert!(held(&ensemble).bytes <= BUDGET / 8 + (64 << 10) + 250_000, "{:?}", held(&ensemble));
     drop(deaf);
-    wait_until(async || held(&ensemble).bytes == 0).await;
+    wait_until("the memory is released", async || held(&ensemble).bytes == 0).await;
     ensemble.stop().await;
 }
 
@@ -137,11 +136,11 @@ async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without
     let all = member.connection(ProtocolId(1)).share().charge(BUDGET);
     let large = frame(103, 0, &broker, topics(3000).to_string().as_bytes());
     client.send(&large[..1000]).await;
-    wait_until(async || held(&ensemble).waits > 0).await;
+    wait_until("a client waits for memory", async || held(&ensemble).waits > 0).await;
     // Only a renewal gives a lease more time than it had before. The third one is not that of an earlier request.
     let lease = member.view().leases().next().unwrap().0;
     let (mut renewals, mut before) = (0, u64::MAX);
-    wait_until(async || {
+    wait_until("three renewals", async || {
         let left = member.remaining(lease).await.unwrap().unwrap().ttl_milliseconds;
         renewals += u32::from(left > std::mem::replace(&mut before, left));
         renewals == 3
@@ -163,12 +162,12 @@ async fn a_slave_that_waits_for_its_master_holds_no_memory_for_its_registration(
     two.joins().await;
     assert_eq!(one.ask(1002, json!({}), Value::Null).await.fields["masterBrokerId"], "1");
     let registers = async {
-        wait_until(async || {
+        wait_until("the slave is listed", async || {
             one.ask(901, json!({}), Value::Null).await.body["brokerMemberGroup"]["brokerAddrs"]["2"].is_string()
         })
         .await;
         // The names of the topics alone take this much.
-        wait_until(async || held(&ensemble).bytes < COUNT * 100).await;
+        wait_until("the memory is released", async || held(&ensemble).bytes < COUNT * 100).await;
         one.ask(103, json!({"brokerId": "0", "haServerAddr": "127.0.0.1:1"}), topics(2)).await
     };
     let (slave, master) = tokio::join!(two.ask(103, json!({}), topics(COUNT)), registers);

@@ -1,13 +1,11 @@
 //! Registrations and routes on running members, with what brokers and clients of several versions send.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
-use tokio::time::{interval, timeout};
+use tokio::time::timeout;
 
-use super::ensemble::{Ensemble, TEST_TIMEOUT};
+use super::ensemble::{Ensemble, TEST_TIMEOUT, wait_until};
 use super::{Client, Response};
 
 /// A broker of these tests is an address and the fields of its requests. Its port accepts connections and answers nothing.
@@ -59,16 +57,6 @@ async fn route(client: &mut Client, topic: &str) -> Value {
 
 async fn topics(client: &mut Client) -> Value {
     client.ask(206, json!({}), Value::Null).await.body["topicList"].take()
-}
-
-pub(crate) async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
-    let mut beat = interval(Duration::from_millis(20));
-    let held = async {
-        while !holds().await {
-            beat.tick().await;
-        }
-    };
-    timeout(TEST_TIMEOUT, held).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -203,7 +191,7 @@ async fn a_silent_broker_leaves_the_routes_with_its_last_connection() {
         broker.register(&mut shared).await;
     }
     drop(shared);
-    wait_until(async || route(&mut client, "a").await.is_null()).await;
+    wait_until("the route ends", async || route(&mut client, "a").await.is_null()).await;
     ensemble.stop().await;
 }
 
@@ -217,7 +205,7 @@ async fn a_silent_broker_stays_while_another_member_has_its_connection() {
     let index = ensemble.settled().await;
     clients.pop();
     // One entry for the suspicion, and one for the objection.
-    wait_until(async || ensemble.settled().await >= index + 2).await;
+    wait_until("two more entries", async || ensemble.settled().await >= index + 2).await;
     let index = ensemble.settled().await;
     assert_eq!(route(&mut clients[0], "a").await["brokerDatas"][0]["brokerAddrs"]["0"], broker.address);
     broker.register(&mut clients[0]).await;

@@ -181,8 +181,7 @@ async fn sets_and_the_id_of_a_member_survive_its_restart() {
     member.switch("m").await;
     let id = member.client().await.call("SENTINEL MYID").await;
     assert!(id.as_str().is_some_and(|id| id.len() == 40 && id.bytes().all(|digit| digit.is_ascii_hexdigit())));
-    let member = member.stop().await.start().await;
-    member.is_ready().await;
+    let member = member.restart().await;
     let mut client = member.client().await;
     assert_eq!((client.call("SENTINEL MYID").await, client.master("m").await), (id, "127.0.0.2:0".to_owned()));
     member.stop().await;

@@ -11,10 +11,13 @@ use crate::{eventually, within};
 /// Makes a member the leader, and waits until all members know it.
 async fn lead(members: &[Member], leader: &Member) {
     // A new leader refuses the hand-over until it has heard from the successor.
-    eventually(async || leader.handle().transfer_leadership(Some(leader.id)).await.unwrap() == Ok(leader.id)).await;
+    eventually("the hand-over", async || {
+        leader.handle().transfer_leadership(Some(leader.id)).await.unwrap() == Ok(leader.id)
+    })
+    .await;
     for member in members {
-        eventually(async || member.handle().status().leader == Some(leader.id)).await;
-        member.is_ready().await;
+        eventually("the new leader is known", async || member.handle().status().leader == Some(leader.id)).await;
+        member.until_ready().await;
     }
 }
 
@@ -30,7 +33,7 @@ async fn only_the_leader_flags_the_master_of_a_set_that_it_cannot_reach_at_all()
             }
         })
         .await;
-    eventually(async || {
+    eventually("the leader flags the master", async || {
         let mut flags = Vec::new();
         for member in &members {
             flags.extend(columns(&member.client().await.call("SENTINEL MASTERS").await, "flags"));
@@ -107,11 +110,7 @@ async fn a_member_without_a_quorum_answers_from_its_last_state() {
     let [last, one, other] = Member::ensemble(&[], [true; 3]).await;
     last.add_set("m").await;
     tokio::join!(one.stop(), other.stop());
-    let is_alone = async || {
-        let status = last.handle().status();
-        status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
-    };
-    eventually(is_alone).await;
+    last.until_alone().await;
     // `sentinel.read_timeout` is an hour, so these reads do not wait for it.
     let mut client = last.client().await;
     assert_eq!(client.master("m").await, "127.0.0.1:0");
@@ -202,7 +201,10 @@ async fn clients_that_ask_for_all_sets_at_once_wait_for_memory_and_stay_connecte
         }
         clients.push(client);
     }
-    eventually(async || member.handle().memory().uses().values().any(|used| used.waits > 0)).await;
+    eventually("a client waits for memory", async || {
+        member.handle().memory().uses().values().any(|used| used.waits > 0)
+    })
+    .await;
     let read = |mut client: Client| async move {
         for _ in 0..ROUNDS {
             assert_eq!(client.receive().await.as_array().map(<[Value]>::len), Some(SETS));

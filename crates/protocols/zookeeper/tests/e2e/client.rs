@@ -1,17 +1,14 @@
 //! A member to connect to, and a client that sends raw frames.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_zookeeper::{Reports, SECURE_PORT, ZooKeeper, ZooKeeperOptions, ZooKeeperService};
 use frontend::{Listener, MetricsPage, ProtocolView};
-use node::{Limits, MemberAddress, NodeId, Running, Timing};
-use tempfile::TempDir;
+use node::Limits;
+use test_kit::{Cluster, long_timeouts, wait_for_status, within};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 
 pub(crate) const CREATE: i32 = 1;
 pub(crate) const EXISTS: i32 = 3;
@@ -30,23 +27,18 @@ pub(crate) const CLOSE: i32 = -11;
 pub(crate) const PERSISTENT: i32 = 0;
 pub(crate) const EPHEMERAL: i32 = 1;
 
-/// No answer may take longer; a test that waits for one this long has failed.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
-
 /// An ensemble of one, with a front end.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     pub(crate) secure_address: SocketAddr,
     pub(crate) reports: Reports,
     pub(crate) view: Arc<dyn ProtocolView>,
-    pub(crate) running: Running,
-    pub(crate) stop: watch::Sender<bool>,
-    _folder: TempDir,
+    pub(crate) running: test_kit::Member,
 }
 
 impl Member {
     pub(crate) async fn start(options: ZooKeeperOptions) -> Member {
-        Member::limited(options, Limits::default()).await
+        Member::limited(options, long_timeouts()).await
     }
 
     /// The same with other limits than usual.
@@ -55,39 +47,35 @@ impl Member {
     }
 
     /// One member of an ensemble of so many, none of the others of which will ever come.
-    pub(crate) async fn of(members: u64, options: ZooKeeperOptions, limits: Limits) -> Member {
-        let (folder, peers) = (TempDir::new().unwrap(), peers(members));
-        let running = start(&peers, 0, &folder, limits).await;
+    pub(crate) async fn of(members: usize, options: ZooKeeperOptions, limits: Limits) -> Member {
+        let running = cluster(members).limits(limits).plans[0].start().await;
         if members == 1 {
             // However slow this machine is: clients are sent away from a member that has been without a leader for long.
-            running.handle().status_changes().wait_for(|status| status.can_read).await.unwrap();
+            wait_for_status(&running.handle(), "a leader", |status| status.can_read).await;
         }
-        Member::serve(running, folder, options).await
+        Member::serve(running, options).await
     }
 
     /// One member of two, which had a leader until the other one stopped.
     pub(crate) async fn left_alone(options: ZooKeeperOptions) -> Member {
-        let (folder, other_folder, peers) = (TempDir::new().unwrap(), TempDir::new().unwrap(), peers(2));
-        let running = start(&peers, 0, &folder, Limits::default()).await;
-        let other = start(&peers, 1, &other_folder, Limits::default()).await;
-        running.handle().until_caught_up().await;
+        let [running, other] = cluster(2).start_array().await;
         other.stop().await;
-        running.handle().status_changes().wait_for(|status| !status.can_read).await.unwrap();
-        Member::serve(running, folder, options).await
+        running.until_alone().await;
+        Member::serve(running, options).await
     }
 
-    async fn serve(running: Running, folder: TempDir, options: ZooKeeperOptions) -> Member {
-        let options = ZooKeeperOptions { data_folder: folder.path().display().to_string(), ..options };
+    async fn serve(mut running: test_kit::Member, options: ZooKeeperOptions) -> Member {
+        let options = ZooKeeperOptions { data_folder: running.plan.options.data.display().to_string(), ..options };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let secure = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let secure_address = secure.local_addr().unwrap();
         let secure = options.tls.is_some().then_some(Listener { name: SECURE_PORT, socket: secure });
-        let (stop, stopped) = watch::channel(false);
+        let stopped = running.shutdown.subscribe();
         let service = ZooKeeperService::new(running.handle(), options, address);
         let (reports, view) = (service.reports(), service.view());
-        tokio::spawn(service.serve([listener.into()].into_iter().chain(secure).collect(), stopped));
-        Member { address, secure_address, reports, view, running, stop, _folder: folder }
+        running.spawn(Box::pin(service.serve([listener.into()].into_iter().chain(secure).collect(), stopped)));
+        Member { address, secure_address, reports, view, running }
     }
 
     /// The text of `/metrics/zookeeper`.
@@ -128,27 +116,8 @@ impl Member {
     }
 }
 
-fn peers(members: u64) -> Vec<MemberAddress> {
-    let member = |number| {
-        let (id, name, peer) = (NodeId(number), format!("m{number}"), test_kit::free_address());
-        MemberAddress { id, name, peer, client: BTreeMap::new(), priority: 0 }
-    };
-    (1..=members).map(member).collect()
-}
-
-async fn start(peers: &[MemberAddress], place: usize, folder: &TempDir, limits: Limits) -> Running {
-    let options = node::Options {
-        ensemble: "front".to_owned(),
-        id: peers[place].id,
-        members: peers.to_vec(),
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: folder.path().to_owned(),
-        timing: Timing::default(),
-        limits,
-    };
-    node::start(options, vec![Arc::new(ZooKeeper::default())]).await.unwrap()
+fn cluster(members: usize) -> Cluster {
+    Cluster::of(members).protocols(&[Arc::new(ZooKeeper::default())]).quick_elections()
 }
 
 /// A connection.
@@ -174,7 +143,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
             self.socket.read_exact(&mut frame).await.ok()?;
             Some(frame)
         };
-        tokio::time::timeout(RESPONSE_TIMEOUT, read).await.expect("an answer or the end comes in time")
+        within(read).await
     }
 
     /// Everything until the connection is closed.
@@ -182,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
         let mut rest = Vec::new();
         let read = self.socket.read_to_end(&mut rest);
         // Closing with unread bytes resets the connection: that is an end, too.
-        let _ = tokio::time::timeout(RESPONSE_TIMEOUT, read).await.expect("the end comes in time");
+        let _ = within(read).await;
         rest
     }
 }

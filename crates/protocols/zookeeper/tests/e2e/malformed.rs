@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_zookeeper::ZooKeeperOptions;
+use test_kit::eventually;
 
 use crate::client::{AUTH, CREATE, GET_DATA, Member, buffer, connect_request, create, with_watch};
 
@@ -95,11 +96,10 @@ async fn too_many_connections_from_one_address_are_refused() {
     assert_eq!(third.rest().await, b"");
     drop(first);
     // The place is free once the server has noticed; it notices by itself.
-    loop {
+    eventually("a free place", async || {
         let mut raw = member.raw().await;
         raw.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
-        if raw.frame().await.is_some() {
-            break;
-        }
-    }
+        raw.frame().await.is_some()
+    })
+    .await;
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use conclave_zookeeper::{PROTOCOL, ZooKeeperOptions};
 use node::{Charge, Limits};
+use test_kit::eventually;
 use tokio::io::AsyncWriteExt;
 
 use crate::client::{
@@ -32,16 +33,6 @@ fn use_up(member: &Member) -> [Charge; 2] {
     let (budget, share) = (handle.limits().client_memory_bytes, || handle.memory().share(PROTOCOL));
     let common = share().charge(budget / 2);
     [common, share().try_reserve(budget / 16).unwrap()]
-}
-
-/// The budget tells nobody of its changes, so this looks until it sees one.
-async fn until(mut holds: impl FnMut() -> bool) {
-    let looking = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(180), looking).await.expect("it happens in time");
 }
 
 async fn put(client: &mut Client, path: &str, bytes: usize) {
@@ -98,14 +89,14 @@ async fn a_client_that_never_reads_holds_one_answer() {
         for _ in 0..200 {
             client.ask(opcode, &with_watch("/large", false)).await;
         }
-        until(|| charged(&member) > 0).await;
+        eventually("the request is charged", async || charged(&member) > 0).await;
         for _ in 0..50 {
             assert_eq!(other.call(EXISTS, &with_watch("/large", false)).await.code, 0);
             assert!(charged(&member) <= MIB, "{opcode}: {} bytes", charged(&member));
         }
         assert!(client.next().await.unwrap().body.len() > 800_000);
         drop(client);
-        until(|| charged(&member) == 0).await;
+        eventually("the memory is released", async || charged(&member) == 0).await;
     }
 }
 
@@ -123,7 +114,7 @@ async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
         .await;
     let transaction = pinging.ask(MULTI, &create_all((0..600).map(|number| format!("/{number}")))).await;
     let read = reader.ask(GET_DATA, &with_watch("/n", true)).await;
-    until(|| waits(&member) >= 3).await;
+    eventually("clients wait for memory", async || waits(&member) >= 3).await;
     for client in [&mut pinging, &mut reader] {
         assert_eq!(client.call(PING, &[]).await.code, 0);
     }
@@ -172,7 +163,7 @@ async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
             assert!(pings < 3000, "the connection is still open");
             sent = socket.write_all(&request(PING, &[])).await;
         }
-        until(|| charged(&member) == 0).await;
+        eventually("the memory is released", async || charged(&member) == 0).await;
     }
 }
 

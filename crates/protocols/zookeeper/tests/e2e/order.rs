@@ -214,7 +214,7 @@ async fn requests_that_were_taken_are_answered_before_the_member_stops() {
         tokio::task::yield_now().await;
     }
     let stopped = Instant::now();
-    member.stop.send_replace(true);
+    member.running.shutdown.send_replace(true);
     let mut answered = 0;
     while let Some(answer) = client.next().await {
         assert_eq!(answer.code, 0);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_zookeeper::ZooKeeperOptions;
 use node::Limits;
-use tokio::time::{Instant, sleep};
+use test_kit::eventually;
 
 use crate::client::{
     CLOSE, CREATE, Client, EXISTS, GET_DATA, Member, PERSISTENT, PING, Raw, SET_DATA, SYNC, connect_request, create,
@@ -20,11 +20,7 @@ fn options() -> ZooKeeperOptions {
 /// A member that has lost its quorum, and believes it.
 async fn alone() -> Member {
     let member = Member::left_alone(options()).await;
-    let limit = Instant::now() + Duration::from_secs(180);
-    while member.reports.answer("isro").unwrap()["read_only"] != true {
-        assert!(Instant::now() < limit, "the member does not notice that it is alone");
-        sleep(Duration::from_millis(20)).await;
-    }
+    eventually("the read-only mode", async || member.reports.answer("isro").unwrap()["read_only"] == true).await;
     member
 }
 

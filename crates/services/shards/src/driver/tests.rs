@@ -9,8 +9,8 @@ use etcd::wire::etcdserverpb::lease_client::LeaseClient;
 use etcd::wire::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::wire::etcdserverpb::{self as wire, AlarmType};
 use frontend::view::Summary;
-use frontend::{ConnectionBudget, FrontEnd as _, Listen, OpenContext, UnknownSubject};
-use node::{MemberAddress, NodeId};
+use frontend::{ConnectionBudget, UnknownSubject};
+use test_kit::{Cluster, WAIT_TIMEOUT, eventually};
 
 use super::*;
 use crate::values::{Shard, Status, decode};
@@ -20,39 +20,18 @@ const ONE_SHARD: &str = r#"{"shards":{"job":1},"stateful":false}"#;
 
 /// One member with etcd's port. The driver runs once it is started.
 struct Member {
-    node: node::Running,
+    node: test_kit::Member,
     client: etcd::Member,
     driver: Arc<Driver>,
-    _stop: watch::Sender<bool>,
-    _data: tempfile::TempDir,
 }
 
 impl Member {
     async fn new(settings: Settings, limits: node::Limits) -> Member {
-        let (data, id, anywhere) = (tempfile::tempdir().unwrap(), NodeId(1), "127.0.0.1:0".to_owned());
-        let own = MemberAddress { id, name: "m1".into(), peer: anywhere.clone(), client: BTreeMap::new(), priority: 0 };
-        let options = node::Options {
-            ensemble: "test".to_owned(),
-            id,
-            members: vec![own],
-            join: false,
-            listen_peer: Some(anywhere.clone()),
-            encryption: None,
-            data: data.path().to_owned(),
-            timing: node::Timing::default(),
-            limits: node::Limits { request_timeout: Duration::from_secs(120), ..limits },
-        };
-        let section = etcd::FRONT_END.settings();
-        let node = node::start(options, vec![etcd::FRONT_END.protocol(&section)]).await.unwrap();
-        node.handle().status_changes().wait_for(|status| status.can_commit).await.unwrap();
-        let port = frontend::bind(&Listen::at(&anywhere)).await.unwrap().named(frontend::CLIENT_PORT);
-        let (address, stop, base) = (port.local_addr().unwrap().to_string(), watch::Sender::new(false), data.path());
-        let opening = OpenContext { settings: &section, base, data: base, ports: vec![port], encrypted_peers: false };
-        let opened = etcd::FRONT_END.open(opening).await.unwrap();
-        tokio::spawn(opened.serve(node.handle(), stop.subscribe()).unwrap().work);
-        let client = etcd::Access::to(&address).reach().await.unwrap();
+        let limits = node::Limits { request_timeout: WAIT_TIMEOUT, ..limits };
+        let node = Cluster::of(1).serving(&etcd::FRONT_END, &[]).limits(limits).start_one().await;
+        let client = etcd::Access::to(&node.address(0)).reach().await.unwrap();
         let driver = Driver::new(node.handle().connection(etcd::PROTOCOL), settings, 128);
-        Member { node, client, driver, _stop: stop, _data: data }
+        Member { node, client, driver }
     }
 
     async fn driven(settings: Settings) -> Member {
@@ -97,14 +76,7 @@ impl Member {
 
     /// Some conditions are in the driver's memory, so it looks at intervals.
     async fn until<T>(&self, what: &str, find: impl Fn(&State) -> Option<T>) -> T {
-        let deadline = Instant::now() + Duration::from_secs(120);
-        loop {
-            if let Some(found) = find(&self.node.handle().view()) {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "timed out: {what}");
-            sleep(Duration::from_millis(2)).await;
-        }
+        eventually(what, async || find(&self.node.handle().view())).await
     }
 
     async fn until_primary(&self, group: &str, worker: &str) -> Shard {

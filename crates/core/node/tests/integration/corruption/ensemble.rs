@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_node::{Answer, Event, Member, MemberEffects, RequestTag};
 use conclave_node::{
-    Context, LogWriter, MemberAddress, MemberRole, NodeId, Now, Options, PeerMessage, Protocol, ProtocolId, Recovery,
-    Snapshots, StreamId, Timing, recover_from,
+    Context, LogWriter, MemberRole, NodeId, Now, Options, PeerMessage, Protocol, ProtocolId, Recovery, Snapshots,
+    StreamId, Timing, recover_from,
 };
 use log::memory::MemoryStorage;
 use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
+use test_kit::{member_address, member_options};
 
 const TABLE: TableId = TableId(0x70);
 const PROTOCOL: ProtocolId = ProtocolId(7);
@@ -77,29 +78,13 @@ impl Found {
 }
 
 fn options(id: u64, members: u64) -> Options {
-    let address = |id: u64| MemberAddress {
-        id: NodeId(id),
-        name: format!("m{id}"),
-        peer: format!("m{id}:1"),
-        client: BTreeMap::new(),
-        priority: 0,
-    };
+    let members: Vec<_> = (1..=members).map(|id| member_address(id, &format!("m{id}:1"))).collect();
     let limits = conclave_node::Limits {
         segment_bytes: SEGMENT_BYTES,
         snapshot_log_bytes: 12 * 1024,
         ..conclave_node::Limits::default()
     };
-    Options {
-        ensemble: "matrix".into(),
-        id: NodeId(id),
-        members: (1..=members).map(address).collect(),
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: PathBuf::from("data"),
-        timing: Timing::default(),
-        limits,
-    }
+    Options { timing: Timing::default(), limits, ..member_options(id, Path::new("data"), &members) }
 }
 
 fn protocols() -> Vec<Arc<dyn Protocol>> {

@@ -16,20 +16,11 @@ async fn start_small(options: EtcdOptions) -> TestServer {
 
 /// No deadline ends a call within a test.
 fn unhurried() -> EtcdOptions {
-    EtcdOptions { receive_timeout: 10 * TEST_TIMEOUT, unread_timeout: 10 * TEST_TIMEOUT, ..EtcdOptions::default() }
+    EtcdOptions { receive_timeout: 10 * WAIT_TIMEOUT, unread_timeout: 10 * WAIT_TIMEOUT, ..EtcdOptions::default() }
 }
 
 fn used(live: &TestServer) -> node::MemoryUse {
     live.member.handle().memory().uses()[&conclave_etcd::PROTOCOL]
-}
-
-async fn until(condition: impl Fn() -> bool) {
-    within(async {
-        while !condition() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
 }
 
 fn put(key: &str, bytes: usize) -> PutRequest {
@@ -90,7 +81,7 @@ async fn half_sent_requests_hold_one_share_and_a_keep_alive_passes_them() {
     client.keep_alive(lease).await;
     within(live.kv().put(put("another connection", 300_000))).await.unwrap();
     drop(client);
-    until(|| used(&live).bytes == 0).await;
+    eventually("the memory is released", async || used(&live).bytes == 0).await;
     live.stop().await;
 }
 
@@ -112,7 +103,7 @@ async fn many_large_calls_at_once_wait_for_memory_and_all_succeed() {
         assert_eq!(answer.unwrap(), 200_000);
     }
     assert!(used(&live).waits > 0);
-    until(|| used(&live).bytes == 0).await;
+    eventually("the memory is released", async || used(&live).bytes == 0).await;
     live.stop().await;
 }
 
@@ -212,11 +203,11 @@ async fn a_connection_that_leaks_streams_is_refused_and_shown_while_calls_go_on(
     leaking.put(1, 10).await;
     modest.put(1, 10).await;
     modest.open(WATCH).await;
-    until(|| matches!(streams()[..], [201, 1000..2500])).await;
+    eventually("the streams are counted", async || matches!(streams()[..], [201, 1000..2500])).await;
     let problem = live.view.summary().problems.remove(0);
     assert_eq!((problem.kind.as_str(), problem.count), ("stream_memory", 1));
     drop(leaking);
-    until(|| live.view.summary().problems.is_empty()).await;
+    eventually("the problem ends", async || live.view.summary().problems.is_empty()).await;
     drop(modest);
     live.stop().await;
 }
@@ -269,7 +260,7 @@ async fn silent_connections_and_half_sent_requests_end_at_their_deadline() {
         });
     }
     within(ends.join_all()).await;
-    until(|| used(&live).bytes == 0).await;
+    eventually("the memory is released", async || used(&live).bytes == 0).await;
     live.stop().await;
 }
 

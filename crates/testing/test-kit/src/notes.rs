@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_node::{Context, Protocol, ProtocolId};
+use node::{Context, Limits, Protocol, ProtocolId};
 use state::{History, LeaseId, TableId, TableSpec, Transaction};
 
-pub(crate) const TABLE: TableId = TableId(0x70);
-pub(crate) const NOTES: ProtocolId = ProtocolId(7);
+/// The table of the notes.
+pub const TABLE: TableId = TableId(0x70);
+/// The ID of the protocol.
+pub const NOTES: ProtocolId = ProtocolId(7);
 
 /// A protocol that puts: four bytes of a key, then the value.
 struct Notes;
@@ -29,6 +31,14 @@ impl Protocol for Notes {
     fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
 }
 
-pub(crate) fn protocols() -> Vec<Arc<dyn Protocol>> {
+/// Limits with segments of 1 MiB, for notes of less than 64 KiB.
+#[must_use]
+pub fn small_limits() -> Limits {
+    Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() }
+}
+
+/// This protocol alone.
+#[must_use]
+pub fn protocols() -> Vec<Arc<dyn Protocol>> {
     vec![Arc::new(Notes)]
 }

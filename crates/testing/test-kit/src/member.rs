@@ -1,0 +1,136 @@
+//! Start, stop and status of a member in the test's process. It knows no client.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use frontend::{BoxFuture, Listen, OpenContext, ProtocolView, bind};
+use node::{Handle, MemberRole, Running, Status};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::{Plan, WAIT_TIMEOUT, capture_log, eventually};
+
+/// A boxed future is compiled once, here. The body of an `async fn` is compiled in each crate that awaits it.
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// Awaits `work`, and panics after [`WAIT_TIMEOUT`].
+pub async fn within<T>(work: impl Future<Output = T>) -> T {
+    timeout(WAIT_TIMEOUT, work).await.expect("the event comes within the timeout of a test")
+}
+
+/// Waits for a status of a member. After [`WAIT_TIMEOUT`], it panics with the event and the last status.
+pub async fn wait_for_status(handle: &Handle, event: &str, mut wanted: impl FnMut(&Status) -> bool) -> Arc<Status> {
+    let mut changes = handle.status_changes();
+    let seen = timeout(WAIT_TIMEOUT, changes.wait_for(|status| wanted(status))).await;
+    let Ok(Ok(status)) = seen else { panic!("{event} did not come: {:?}", handle.status()) };
+    Arc::clone(&status)
+}
+
+/// A member that runs.
+pub struct Member {
+    /// The view of each front end of its plan.
+    pub views: Vec<Arc<dyn ProtocolView>>,
+    /// Its front ends stop when this becomes true.
+    pub shutdown: watch::Sender<bool>,
+    servers: Vec<JoinHandle<()>>,
+    running: Running,
+    /// Its options, addresses and folder.
+    pub plan: Plan,
+}
+
+impl Plan {
+    /// Starts the member and opens its ports. It does not wait for a leader.
+    pub fn start(&self) -> Boxed<'_, Member> {
+        Box::pin(async move {
+            capture_log();
+            let (base, encrypted_peers, mut opened) = (self.folder(), self.options.encryption.is_some(), Vec::new());
+            for planned in &self.front_ends {
+                let mut ports = Vec::new();
+                for (port, address) in planned.front_end.ports().iter().zip(&planned.addresses) {
+                    ports.push(bind(&Listen::at(address)).await.expect("the port is free").named(port.name));
+                }
+                let opening = OpenContext { settings: &planned.settings, base, data: base, ports, encrypted_peers };
+                opened.push(planned.front_end.open(opening).await.expect("the settings are valid"));
+            }
+            let running = node::start(self.options.clone(), self.protocols.clone()).await.expect("the member starts");
+            let shutdown = watch::Sender::new(false);
+            let mut member = Member { views: Vec::new(), shutdown, servers: Vec::new(), running, plan: self.clone() };
+            for front_end in opened {
+                let serving = front_end.serve(member.handle(), member.shutdown.subscribe()).expect("the ports listen");
+                member.views.push(serving.view);
+                member.spawn(serving.work);
+            }
+            member
+        })
+    }
+}
+
+impl Member {
+    /// Its handle.
+    #[must_use]
+    pub fn handle(&self) -> Handle {
+        self.running.handle()
+    }
+
+    /// The address of a port of its first front end, by the port's place in the description.
+    #[must_use]
+    pub fn address(&self, port: usize) -> String {
+        self.plan.front_ends[0].addresses[port].clone()
+    }
+
+    /// The view of its first front end.
+    #[must_use]
+    pub fn view(&self) -> Arc<dyn ProtocolView> {
+        Arc::clone(&self.views[0])
+    }
+
+    /// Whether it is the leader now.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.handle().status().role == MemberRole::Leader
+    }
+
+    /// Runs a server that the test has built. It must end by itself after [`Member::shutdown`].
+    pub fn spawn(&mut self, server: BoxFuture<'static, ()>) {
+        self.servers.push(tokio::spawn(server));
+    }
+
+    /// Waits until there is a leader, and this member has applied all that is committed.
+    pub fn until_ready(&self) -> Boxed<'static, ()> {
+        let handle = self.handle();
+        Box::pin(async move {
+            wait_for_status(&handle, "a leader", |status| status.can_commit).await;
+            eventually("a linearizable read", async || handle.barrier().await.is_ok()).await;
+            within(handle.until_caught_up()).await;
+        })
+    }
+
+    /// Waits until this member has no leader and no peer. While a peer is connected, its vote can still elect this member.
+    pub async fn until_alone(&self) {
+        let is_alone = |status: &Status| {
+            status.leader.is_none() && status.members.iter().filter(|member| member.connected).count() == 1
+        };
+        wait_for_status(&self.handle(), "the loss of the quorum", is_alone).await;
+    }
+
+    /// Stops its front ends, and then the member. The plan starts it again on its data.
+    pub fn stop(self) -> Boxed<'static, Plan> {
+        let Member { shutdown, servers, running, plan, .. } = self;
+        Box::pin(async move {
+            shutdown.send_replace(true);
+            for server in servers {
+                within(server).await.expect("the front end does not panic");
+            }
+            running.stop().await;
+            plan
+        })
+    }
+
+    /// Stops the member, starts it on its data, and waits until it is ready.
+    pub async fn restart(self) -> Member {
+        let member = self.stop().await.start().await;
+        member.until_ready().await;
+        member
+    }
+}
