@@ -1,24 +1,18 @@
 //! The console's pages Clients and Slow requests, and their JSON, on three members.
 
-use std::time::{Duration, Instant};
-
+use conclave_e2e::admin;
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::{WAIT_TIMEOUT, admin};
 use serde_json::Value;
+use test_kit::wait_until;
 
 /// Asks a member again and again, until its answer is as wanted.
 fn wait_for(ensemble: &Ensemble, member: &str, path: &str, wanted: impl Fn(&str) -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    wait_until(&format!("{path} of {member}"), || {
         let (status, answer) = admin::get(&ensemble.member(member).admin, path).unwrap();
         assert_eq!(status, 200, "{answer}");
-        if wanted(&answer) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{path} of {member}: {answer}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        if wanted(&answer) { Ok(()) } else { Err(answer) }
+    });
 }
 
 /// A figure of etcd in an answer of `/clients`.

@@ -1,18 +1,16 @@
 //! The admin address tells being alive, reading and committing apart.
 
-use std::time::Instant;
-
-use conclave_e2e::WAIT_TIMEOUT;
-use conclave_e2e::admin::{get, wait_until};
+use conclave_e2e::admin::{self, get};
 use conclave_e2e::ensemble::Ensemble;
 use serde_json::Value;
+use test_kit::wait_until;
 
 /// Waits until all is well: health is proved by a read, for which a busy machine may not leave the time at once.
 fn wait_until_well(address: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while codes(address) != [200; 4] {
-        assert!(Instant::now() < deadline, "{address} is not well: {:?}", codes(address));
-    }
+    wait_until("a healthy member", || {
+        let codes = codes(address);
+        if codes == [200; 4] { Ok(()) } else { Err(format!("{codes:?}")) }
+    });
 }
 
 fn codes(address: &str) -> [u16; 4] {
@@ -30,7 +28,7 @@ fn health_metrics_and_status_tell_a_lost_majority() {
 
     ensemble.kill("m2").unwrap();
     ensemble.kill("m3").unwrap();
-    wait_until(&admin, "the loss of the majority", |report| report["can_commit"] == false).unwrap();
+    admin::wait_until(&admin, "the loss of the majority", |report| report["can_commit"] == false).unwrap();
     let [all, alive, _, commit] = codes(&admin);
     assert_eq!([all, alive, commit], [503, 200, 503]);
     let (_, health) = get(&admin, "/health").unwrap();
@@ -48,7 +46,7 @@ fn status_names_leader_members_and_reasons() {
     let ensemble = Ensemble::start(3).unwrap();
     let leader = ensemble.leader_known_by("m1").unwrap();
     for member in ensemble.members() {
-        let status = conclave_e2e::admin::status(&member.admin).unwrap();
+        let status = admin::status(&member.admin).unwrap();
         assert_eq!(status["name"], member.name.as_str());
         assert_eq!(status["pid"], member.pid);
         assert_eq!(status["leader"], leader.as_str());
@@ -74,8 +72,12 @@ fn the_tools_of_zookeeper_find_their_commands_and_metrics() {
         ("/commands", "/commands/zabstate"),
         ("/metrics/zookeeper", "\nsynced_followers 2\n"),
     ] {
-        let (code, text) = get(admin, path).unwrap();
-        assert!(code == 200 && text.contains(expected), "{path} answers {code} without {expected}: {text}");
+        // The leader can hear late that its second follower has caught up.
+        wait_until(expected, || {
+            let (code, text) = get(admin, path).unwrap();
+            assert_eq!(code, 200, "{path}: {text}");
+            if text.contains(expected) { Ok(()) } else { Err(text) }
+        });
     }
     let (code, text) = get(admin, "/commands/nosuch").unwrap();
     assert!(code == 200 && text.contains("\"error\":\"Unknown command: nosuch\""), "{code}: {text}");

@@ -13,6 +13,7 @@ use conclave_e2e::process::run;
 use conclave_e2e::{WAIT_TIMEOUT, admin, binary, free_addresses};
 use etcd_client::Client;
 use rustix::process::Signal;
+use test_kit::{Random, wait_until};
 use zookeeper_client::{CreateMode, EventType};
 
 /// Somebody who uses the same member meanwhile, and must notice nothing.
@@ -82,17 +83,6 @@ fn send_and_be_refused(address: &str, bytes: &[u8], more: bool) {
     }
 }
 
-/// Bytes without sense, the same in every run.
-fn garbage(seed: u64, length: usize) -> Vec<u8> {
-    let mut state = seed;
-    let mut next = || {
-        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed.to_le_bytes()[3]
-    };
-    (0..length).map(|_| next()).collect()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_on_any_port_harms_nobody_else() {
     let ensemble = Ensemble::start(3).unwrap();
@@ -100,7 +90,7 @@ async fn garbage_on_any_port_harms_nobody_else() {
     let mut bystander = Bystander::at(member).await;
     for (port, address) in ports(member) {
         for seed in 0..8 {
-            send_and_be_refused(&address, &garbage(seed, 1 << (2 * seed)), false);
+            send_and_be_refused(&address, &Random::new(seed).bytes(1 << (2 * seed)), false);
         }
         for bytes in
             [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\0\0\0\0", b"\0\0\0\x01", b"\xff\xff\xff\xff", b"\x16\x03\x01", b""]
@@ -133,7 +123,7 @@ async fn oversized_frames_are_refused_at_once() {
     let mut http2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
     // A frame of sixteen megabytes where sixteen kilobytes are allowed.
     http2.extend(b"\xff\xff\xff\0\0\0\0\0\x01");
-    http2.extend(garbage(1, 1 << 16));
+    http2.extend(Random::new(1).bytes(1 << 16));
     for (port, address) in ports(member) {
         let frame: Vec<u8> = match port {
             "zookeeper" => b"\x7f\xff\xff\xff".to_vec(),
@@ -293,7 +283,7 @@ fn a_data_folder_in_use_is_refused() {
     let data = solo.folder.path().join("data");
     let same_data = elsewhere.config("m1.toml", |text| text.replace("\"data\"", &format!("{data:?}")));
     refused(&same_data, &["data", "is locked by"]);
-    assert_eq!(admin::get(solo.admin(), "/health").unwrap().0, 200);
+    wait_until("a healthy member", || admin::get(solo.admin(), "/health").unwrap().0 == 200);
 }
 
 #[test]

@@ -6,15 +6,15 @@ mod safety;
 
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::browser::pages::{KEYS, wait_for_leader};
 use conclave_e2e::browser::{Browser, ENTER, ESCAPE};
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::free_addresses;
 use conclave_e2e::process::{Process, send};
-use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 use rustix::process::Signal;
+use test_kit::wait_until;
 
 /// Three members, and an operator's browser at m1. The fields end in this order.
 struct Visit {
@@ -146,11 +146,7 @@ fn repeat_behind_a_proxy(rule: &str) {
     );
     std::fs::write(&file, configuration).unwrap();
     let _proxy = Process::start("haproxy", Command::new("/usr/sbin/haproxy").arg("-db").arg("-f").arg(file)).unwrap();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while let Err(error) = TcpStream::connect(&address) {
-        assert!(Instant::now() < deadline, "haproxy does not listen: {error}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the port of haproxy", || TcpStream::connect(&address));
     let mut browser = Browser::start().unwrap();
     browser.log_in(ensemble.member("m1"), Some(&format!("http://{address}/a/b"))).unwrap();
     assert_eq!(browser.base(), format!("http://{address}/a/b/console/"));

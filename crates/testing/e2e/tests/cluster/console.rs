@@ -6,14 +6,14 @@ mod rights;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{CommandOutput, run};
-use conclave_e2e::{WAIT_TIMEOUT, admin, binary, free_addresses};
+use conclave_e2e::{admin, binary, free_addresses};
 use tempfile::TempDir;
+use test_kit::wait_until;
 
 const KEYS: &str = "protocol=etcd&collection=keys";
 const NODES: &str = "protocol=zookeeper&collection=znodes";
@@ -96,15 +96,10 @@ fn etcd(ensemble: &Ensemble, command: &str) -> String {
 
 /// Waits for a line with all these parts in the log of m1, and returns the whole log.
 fn logged(ensemble: &Ensemble, parts: &[&str]) -> String {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    wait_until(&format!("a line with {parts:?}"), || {
         let log = std::fs::read_to_string(ensemble.data().join("m1.log")).unwrap();
-        if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) {
-            return log;
-        }
-        assert!(Instant::now() < deadline, "no line has {parts:?}:\n{log}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) { Ok(log) } else { Err(log) }
+    })
 }
 
 #[test]

@@ -1,22 +1,18 @@
 //! The console's pages Overview and Why by HTTP, while members fail.
 
-use std::time::{Duration, Instant};
-
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::{WAIT_TIMEOUT, admin};
+
+use crate::storage::wait_for_words;
 
 /// Waits for a page with all these parts, and returns it.
 fn page_with(address: &str, page: &str, parts: &[&str]) -> String {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    let read = || {
         let (status, html) = admin::get(address, &format!("/console/{page}")).unwrap();
         assert_eq!(status, 200, "{html}");
-        if parts.iter().all(|part| html.contains(part)) {
-            return html;
-        }
-        assert!(Instant::now() < deadline, "{page} lacks one of {parts:?}:\n{html}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        html
+    };
+    wait_for_words(page, read, parts)
 }
 
 #[test]

@@ -8,6 +8,7 @@ use conclave_e2e::free_addresses;
 use conclave_e2e::load::Load;
 use conclave_e2e::proxy::CuttingProxy;
 use etcd_client::{Client, Txn, TxnOp};
+use test_kit::wait_until;
 
 use crate::storage::{diary, flip, wait_for_same_state, wait_for_words};
 
@@ -58,8 +59,7 @@ async fn damage_at_rest_is_found_while_the_member_runs_and_outlived() {
     fill(&ensemble.member(&leader).etcd, 400, 10_000).await;
     load.advance(20).await.unwrap();
     let member = ensemble.members().iter().find(|member| member.name != leader).unwrap().clone();
-    let several = || if files(&member, "log", ".segment").len() >= 4 { "enough".to_owned() } else { String::new() };
-    wait_for_words("the log", several, &["enough"]);
+    wait_until("four segments", || files(&member, "log", ".segment").len() >= 4);
 
     // A sealed segment.
     let segment = files(&member, "log", ".segment")[1].clone();
@@ -69,7 +69,7 @@ async fn damage_at_rest_is_found_while_the_member_runs_and_outlived() {
         || diary(&member),
         &["damaged file: ", name(&segment), "at offset", "damaged file removed"],
     );
-    let status = admin::status(&member.admin).unwrap();
+    let status = admin::ask_until(&member.admin, "a counted repair", |status| status["scrub"]["healed"] != 0).unwrap();
     assert_eq!((&status["scrub"]["found"], &status["scrub"]["healed"]), (&1.into(), &1.into()), "{status}");
     assert!(!segment.exists(), "the segment was given back");
     let (_, metrics) = admin::get(&member.admin, "/metrics").unwrap();
@@ -106,10 +106,10 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
         // One that a newer one takes the place of may be gone by now.
         let length = |file: &PathBuf| std::fs::metadata(file).map(|metadata| metadata.len()).ok();
         let largest = files(&source, "snapshots", "snapshot-").iter().filter_map(length).max().unwrap_or_default();
-        let ready = if written >= 2 && largest > 2 * CUT_AFTER { "ready: " } else { "" };
-        format!("{ready}{written} snapshots, the largest of {largest} bytes")
+        anyhow::ensure!(written >= 2 && largest > 2 * CUT_AFTER, "{written} snapshots, the largest of {largest} bytes");
+        Ok(())
     };
-    wait_for_words("the source", ready, &["ready: "]);
+    wait_until("two snapshots of the source", ready);
     let [listens] = free_addresses();
     let proxy = CuttingProxy::start(listens.clone(), CUT_AFTER).unwrap();
     ensemble.start_new_behind("m2", &[], &proxy.address, &listens).unwrap();

@@ -1,7 +1,6 @@
 //! etcd's clients beyond everyday use: accounts, operations, certificates, and plain HTTP.
 
 use std::process::Command;
-use std::time::Instant;
 
 use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::certificates::certificates;
@@ -14,6 +13,7 @@ use conclave_e2e::etcd::wire::etcdserverpb::watch_client::WatchClient;
 use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use conclave_e2e::process::{Process, run};
 use serde_json::{Value, json};
+use test_kit::wait_until;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Channel;
 
@@ -79,15 +79,11 @@ fn etcdctl_administers_users_and_roles() {
 
 /// The members as etcdctl lists them. It asks any of them, whose list may be a moment old, so it is asked until `wanted` is there.
 fn listed<T>(endpoints: &str, wanted: impl Fn(&[Value]) -> Option<T>) -> T {
-    let begin = Instant::now();
-    loop {
+    wait_until("the list of members", || {
         let told = etcdctl(endpoints, &["member", "list", "-w", "json"], "").unwrap();
         let list: Value = serde_json::from_str(&told).unwrap();
-        if let Some(found) = wanted(list["members"].as_array().unwrap()) {
-            return found;
-        }
-        assert!(begin.elapsed() < WAIT_TIMEOUT, "{told}");
-    }
+        wanted(list["members"].as_array().unwrap()).ok_or(told)
+    })
 }
 
 /// The number of the member that is a learner.
@@ -144,11 +140,10 @@ fn etcdctl_operates_an_ensemble() {
 
     ensemble.start_new("m4", &["--learner"]).unwrap();
     let m4 = listed(&all, learner);
-    let begin = Instant::now();
-    while let Err(refused) = etcdctl(&all, &["member", "promote", &m4], "") {
-        assert!(refused.to_string().contains("in sync with leader"), "{refused}");
-        assert!(begin.elapsed() < WAIT_TIMEOUT, "the learner does not catch up");
-    }
+    wait_until("the promotion", || {
+        etcdctl(&all, &["member", "promote", &m4], "")
+            .inspect_err(|refused| assert!(refused.to_string().contains("in sync with leader"), "{refused}"))
+    });
     listed(&all, |members| (members.len() == 4 && learner(members).is_none()).then_some(()));
     ensemble.stop().unwrap();
 }

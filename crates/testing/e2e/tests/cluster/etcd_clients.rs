@@ -4,15 +4,16 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use conclave_e2e::binary;
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on, go_program, script};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{CommandOutput, run, send};
-use conclave_e2e::{WAIT_TIMEOUT, binary};
 use etcd_client::{
     AlarmAction, AlarmType, Client, ConnectOptions, LockOptions, Permission, ProclaimOptions, ResignOptions,
 };
 use rustix::process::Signal;
+use test_kit::wait_until;
 
 #[test]
 fn the_python_client_works_against_each_member() {
@@ -149,6 +150,10 @@ fn the_rest_of_etcdctl_works() {
     assert_eq!(call(&["get", "--from-key", "k2", "--keys-only"]), "k2\n\nk3\n\n");
     assert_eq!(call(&["get", "--prefix", "k", "--sort-by=VALUE", "--order=ASCEND", "--limit=1"]), "k3\na\n");
     assert_eq!(call(&["get", "k1", "--rev=2"]), "k1\nc\n");
+    // Any member may get the serializable read. A linearizable one makes each catch up.
+    for endpoint in ensemble.etcd() {
+        etcdctl(&endpoint, &["get", "k1"], "").unwrap();
+    }
     assert_eq!(call(&["get", "k1", "--consistency=s"]), "k1\nc\n");
     assert_eq!(call(&["get", "k1", "--hex"]), "\\x6b\\x31\n\\x63\n");
     assert!(call(&["get", "k1", "-w", "fields"]).contains("\"Version\" : 1"));
@@ -209,11 +214,11 @@ fn a_write_needs_the_current_lock() {
         read["kvs"][0]["create_revision"].to_string()
     };
     // A holder that stalls, and loses its lock meanwhile to one that waits.
-    let mut stalled = etcdctl_going_on(&ensemble.members()[0].etcd, &["lock", "name"]).unwrap();
+    let mut stalled = etcdctl_going_on(&ensemble.members()[0].etcd, &["lock", "name", "--ttl=600"]).unwrap();
     let old_key = stalled.wait_for_line("its key", |_| true).unwrap();
     let old_token = token_of(&old_key);
     assert_eq!(put("first", &old_key, &old_token).0, Some(0));
-    let mut waiting = etcdctl_going_on(&ensemble.members()[1].etcd, &["lock", "name"]).unwrap();
+    let mut waiting = etcdctl_going_on(&ensemble.members()[1].etcd, &["lock", "name", "--ttl=600"]).unwrap();
     let lease = old_key.strip_prefix("name/").unwrap();
     call(&["lease", "revoke", lease]);
     let new_key = waiting.wait_for_line("its key", |_| true).unwrap();
@@ -323,11 +328,8 @@ fn a_new_leader_gives_a_short_lease_its_full_time() {
         .output()
         .unwrap();
     assert!(granted.status.success());
-    let begin = Instant::now();
     // Time is what this is about: much of the lease's passes without a word from its owner.
-    while remaining() > TTL * 2 / 3 {
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("a third of the TTL", || remaining() <= TTL * 2 / 3);
     let killed = Instant::now();
     ensemble.kill(&leader).unwrap();
     ensemble.leader_other_than(&other.name, &leader).unwrap();
@@ -338,10 +340,7 @@ fn a_new_leader_gives_a_short_lease_its_full_time() {
         "{left} s, {since:?}"
     );
     // Nobody keeps it alive: it ends all the same.
-    while remaining() >= 0 {
-        assert!(begin.elapsed() < WAIT_TIMEOUT, "the lease does not end");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("the end of the lease", || remaining() < 0);
 }
 
 /// Time that a member does not have is not counted: neither where it leads alone, nor where others took over meanwhile.

@@ -1,7 +1,5 @@
 //! Many clients of etcd log in at once. The tests count work and hold it back, so the speed of the machine decides nothing.
 
-use std::time::Duration;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use conclave_e2e::WAIT_TIMEOUT;
@@ -10,8 +8,9 @@ use conclave_e2e::etcd::wire::etcdserverpb::AuthUserAddRequest;
 use conclave_e2e::etcd::wire::etcdserverpb::auth_client::AuthClient;
 use conclave_e2e::storm::etcd::logins::checked;
 use etcd_client::{Client, ConnectOptions};
+use test_kit::eventually;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::transport::Channel;
 
 /// Clients that log in at once.
@@ -22,9 +21,6 @@ const USERS: usize = 10;
 
 /// The default of `etcd.login_threads`.
 const THREADS: u64 = 2;
-
-/// The pause between two attempts, or two looks at a metric.
-const PAUSE: Duration = Duration::from_millis(20);
 
 /// Adds root and these users, and turns authentication on.
 async fn enable_authentication(address: &str, users: impl Iterator<Item = String>) {
@@ -78,12 +74,7 @@ async fn writes_go_on_while_logins_wait() {
     let before = checked(&addresses).unwrap();
 
     let mut logins: JoinSet<_> = (0..LOGINS).map(|_| log_in(addresses[0].clone(), "slow".to_owned())).collect();
-    let all_threads_work = async {
-        while checked(&addresses).unwrap() < before + THREADS {
-            sleep(PAUSE).await;
-        }
-    };
-    timeout(WAIT_TIMEOUT, all_threads_work).await.unwrap();
+    eventually("a check on each thread", async || checked(&addresses).unwrap() >= before + THREADS).await;
     for _ in 0..20 {
         timeout(WAIT_TIMEOUT, root.put("probe", "", None)).await.unwrap().unwrap();
     }

@@ -1,11 +1,11 @@
 //! etcd's `/metrics`: the names that its dashboards ask for, and that they count what happened.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::{WAIT_TIMEOUT, admin};
 use etcd_client::{AlarmAction, AlarmType, Client, GetOptions, WatchOptions};
+use test_kit::wait_until;
 
 /// All names of the reference but those that `docs/etcd.md` says there is nothing behind.
 const NAMES: [&str; 93] = [
@@ -146,15 +146,10 @@ impl Page {
 
 /// Asks for the page until it is as it will be.
 fn page_when(endpoint: &str, what: &str, wanted: impl Fn(&Page) -> bool) -> Page {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    wait_until(what, || {
         let page = Page::of(endpoint);
-        if wanted(&page) {
-            return page;
-        }
-        assert!(Instant::now() < deadline, "{what}: {:?}", page.samples);
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        if wanted(&page) { Ok(page) } else { Err(format!("{:?}", page.samples)) }
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,8 +6,8 @@ use conclave_e2e::eureka::http::{Client, JSON_BODY};
 use conclave_e2e::eureka::registration;
 use conclave_e2e::nacos::http::Client as NacosClient;
 use serde_json::{Value, json};
+use test_kit::wait_until;
 
-use crate::loading::once_served;
 use crate::storage::{conclave, wait_for_words};
 
 /// A client of each member, in the order of their names.
@@ -24,7 +24,7 @@ fn lasting(application: &str, id: &str, port: u16) -> Value {
 
 /// The first status other than 503, which a member sends while it has no leader.
 fn decided(client: &mut Client, method: &str, path: &str) -> u16 {
-    once_served(|| {
+    wait_until(path, || {
         let status = client.status(method, path)?;
         anyhow::ensure!(status != 503, "{method} {path}: 503");
         Ok(status)
@@ -40,13 +40,13 @@ fn instances(list: &Value) -> Vec<String> {
 
 /// The full list of a state that the leader has confirmed: a member answers the delta only from such a state.
 fn current(client: &mut Client) -> Vec<String> {
-    once_served(|| client.json("/apps/delta"));
+    wait_until("the delta", || client.json("/apps/delta"));
     instances(&client.json("/apps").unwrap())
 }
 
 /// Waits for a full list. A write of a Nacos client can be acknowledged before Eureka's clients see it.
 fn wait_for_list(client: &mut Client, expected: &[&str]) {
-    once_served(|| {
+    wait_until("the full list", || {
         let listed = instances(&client.json("/apps")?);
         anyhow::ensure!(listed == expected, "Eureka lists {listed:?}");
         Ok(())
@@ -58,8 +58,8 @@ fn instances_and_overrides_outlast_the_leader() {
     let mut ensemble = Ensemble::start(3).unwrap();
     ensemble.make_leader("m1").unwrap();
     let [mut leader, mut second, mut third] = clients(&ensemble);
-    once_served(|| leader.register(&lasting("orders", "a", 81)));
-    once_served(|| second.register(&lasting("orders", "b", 82)));
+    wait_until("a registration", || leader.register(&lasting("orders", "a", 81)));
+    wait_until("a registration", || second.register(&lasting("orders", "b", 82)));
     assert_eq!(decided(&mut third, "PUT", "/apps/ORDERS/b/status?value=OUT_OF_SERVICE"), 200);
     let before = ["a UP", "b OUT_OF_SERVICE"];
     for client in [&mut leader, &mut second, &mut third] {
@@ -71,9 +71,9 @@ fn instances_and_overrides_outlast_the_leader() {
         assert_eq!(instances(&client.json("/apps").unwrap()), before);
         assert_eq!(decided(client, "PUT", "/apps/ORDERS/a"), 200);
     }
-    once_served(|| third.register(&lasting("orders", "c", 83)));
+    wait_until("a registration", || third.register(&lasting("orders", "c", 83)));
     ensemble.restart("m1").unwrap();
-    let deltas = clients(&ensemble).map(|mut client| once_served(|| client.json("/apps/delta")));
+    let deltas = clients(&ensemble).map(|mut client| wait_until("the delta", || client.json("/apps/delta")));
     for delta in &deltas {
         assert_eq!(delta["applications"]["apps__hashcode"], "OUT_OF_SERVICE_1_UP_2_");
         assert!(instances(delta).contains(&"c UP".to_owned()), "{delta}");
@@ -85,7 +85,7 @@ fn a_member_without_a_quorum_serves_its_last_full_list_and_refuses_the_rest() {
     let mut ensemble = Ensemble::start(3).unwrap();
     ensemble.make_leader("m1").unwrap();
     let [_, _, mut last] = clients(&ensemble);
-    once_served(|| last.register(&lasting("orders", "a", 81)));
+    wait_until("a registration", || last.register(&lasting("orders", "a", 81)));
     ensemble.kill("m2").unwrap();
     ensemble.kill("m1").unwrap();
     admin::ask_until(&ensemble.member("m3").admin, "no leader", |status| status["leader"].is_null()).unwrap();
@@ -108,18 +108,18 @@ fn clients_of_eureka_and_of_nacos_find_each_other() {
     let [mut eureka, ..] = clients(&ensemble);
     let nacos = NacosClient::when_up(&ensemble.member("m2").nacos).unwrap();
     let wait_for_ports = |expected: &[u64]| {
-        once_served(|| {
+        wait_until("the list of Nacos", || {
             let ports = nacos.healthy_ports("orders")?;
             anyhow::ensure!(ports == expected, "Nacos lists the ports {ports:?}");
             Ok(())
         });
     };
-    once_served(|| eureka.register(&lasting("orders", "a", 81)));
+    wait_until("a registration", || eureka.register(&lasting("orders", "a", 81)));
     wait_for_ports(&[81]);
 
     let lease = "metadata=preserved.heart.beat.timeout%3D3600000,preserved.ip.delete.timeout%3D3600000";
     let stock = "/v1/ns/instance?serviceName=stock&ip=127.0.0.1&port=82";
-    once_served(|| nacos.call("POST", &format!("{stock}&{lease}")));
+    wait_until("a registration", || nacos.call("POST", &format!("{stock}&{lease}")));
     wait_for_list(&mut eureka, &["a UP", "127.0.0.1:stock:82 UP"]);
     let found = &eureka.json("/apps/STOCK").unwrap()["application"]["instance"][0];
     assert_eq!([&found["hostName"], &found["vipAddress"]], ["127.0.0.1", "stock"]);
@@ -128,7 +128,7 @@ fn clients_of_eureka_and_of_nacos_find_each_other() {
 
     assert_eq!(decided(&mut eureka, "PUT", "/apps/ORDERS/a/status?value=OUT_OF_SERVICE"), 200);
     wait_for_ports(&[]);
-    once_served(|| nacos.call("DELETE", stock));
+    wait_until("the deletion", || nacos.call("DELETE", stock));
     wait_for_list(&mut eureka, &["a OUT_OF_SERVICE"]);
 }
 
@@ -138,8 +138,8 @@ fn why_names_an_override_and_an_expiry_in_the_configured_namespace() {
     let [mut client, ..] = clients(&ensemble);
     let mut silent = registration("orders", "silent", 82);
     silent["instance"]["leaseInfo"] = json!({"renewalIntervalInSecs": 1, "durationInSecs": 1});
-    once_served(|| client.register(&silent));
-    once_served(|| client.register(&lasting("orders", "a", 81)));
+    wait_until("a registration", || client.register(&silent));
+    wait_until("a registration", || client.register(&lasting("orders", "a", 81)));
     assert_eq!(decided(&mut client, "PUT", "/apps/ORDERS/a/status?value=OUT_OF_SERVICE"), 200);
 
     let admin = ensemble.member("m2").admin.as_str();

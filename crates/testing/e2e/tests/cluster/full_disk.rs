@@ -1,14 +1,15 @@
 //! A disk that is full, and one that refuses a write: real ones, and what becomes of real members on them.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::load::Load;
 use conclave_e2e::small_disk::SmallDisk;
-use conclave_e2e::{WAIT_TIMEOUT, admin, process};
+use conclave_e2e::{admin, process};
 use etcd_client::{Client, DeleteOptions, GetOptions};
 use serde_json::Value;
+use test_kit::{Random, eventually, wait_until};
 
 use crate::storage::{diary, wait_for_same_state, wait_for_words};
 
@@ -26,14 +27,7 @@ const VALUE_BYTES: usize = 20_000;
 
 /// A value that no two keys share, and that nothing makes shorter.
 fn value(number: u64) -> Vec<u8> {
-    let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state.to_le_bytes()[3]
-    };
-    std::iter::repeat_with(&mut next).take(VALUE_BYTES).collect()
+    Random::new(number).bytes(VALUE_BYTES)
 }
 
 /// Puts one value after the other, until that is refused for want of space.
@@ -49,32 +43,20 @@ impl Writer {
 
     /// Puts the next value. False if there is no space for it; what fails otherwise, while leadership changes, is put again.
     async fn put(&mut self) -> bool {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let Err(problem) = self.client.put(key(self.next), value(self.next), None).await else {
-                self.next += 1;
-                return true;
-            };
-            if problem.to_string().contains("database space exceeded") {
-                return false;
-            }
-            assert!(Instant::now() < deadline, "put {}: {problem}", self.next);
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let put = async || match self.client.put(key(self.next), value(self.next), None).await {
+            Err(problem) if problem.to_string().contains("database space exceeded") => Ok(false),
+            outcome => outcome.map(|_| true),
+        };
+        let is_written = eventually("the answer to a put", put).await;
+        self.next += u64::from(is_written);
+        is_written
     }
 
     /// Looks whether all that was put is there. A read that met a member that is gone is tried again: the client takes the
     /// members in turn.
     async fn check(&mut self) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         for number in 0..self.next {
-            let found = loop {
-                match self.client.get(key(number), None).await {
-                    Ok(found) => break found,
-                    Err(problem) => assert!(Instant::now() < deadline, "get {number}: {problem}"),
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            };
+            let found = eventually("a read", async || self.client.get(key(number), None).await).await;
             assert!(found.kvs()[0].value() == value(number), "key {number} of {}", self.next);
         }
     }
@@ -141,7 +123,7 @@ async fn a_leader_on_a_full_disk_hands_over_and_goes_on_by_itself_when_there_is_
     disk.empty().unwrap();
     admin::ask_until(&full.admin, "room", |report| report["shortage"].is_null()).unwrap();
     wait_for_words("the diary", || diary(&full), &["waiting writes are done", "disk has space again"]);
-    wait_for_words("the list of alarms", || format!("none: {}", alarms(&other).trim().is_empty()), &["none: true"]);
+    wait_until("the end of the alarm", || alarms(&other).trim().is_empty());
     for _ in 0..10 {
         assert!(writer.put().await);
     }
@@ -216,11 +198,11 @@ async fn a_write_that_fails_stops_the_member_with_its_file_and_offset_and_nothin
     process::limit_file_size(ensemble.member(&name).pid, 100_000).unwrap();
     let mut writer = Writer::to(&ensemble.etcd()).await;
     let gone = ensemble.member(&name).pid;
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while process::is_there(gone).unwrap() {
-        assert!(Instant::now() < deadline, "{name} goes on beyond the limit");
+    eventually("the end of the member at the limit", async || {
         assert!(writer.put().await);
-    }
+        !process::is_there(gone).unwrap()
+    })
+    .await;
     ensemble.forget(&name).unwrap();
     let log = std::fs::read_to_string(ensemble.member(&name).config.with_extension("log")).unwrap();
     let told =

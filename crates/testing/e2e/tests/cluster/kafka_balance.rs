@@ -1,13 +1,14 @@
 //! Real Kafka brokers under load that Conclave balances. Kafka's own tools tell where replicas and throttles are.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::kafka::{Brokers, Controllers, Setup, Tools, ask};
 use conclave_e2e::process::Process;
-use conclave_e2e::{WAIT_TIMEOUT, admin};
 use serde_json::Value;
+use test_kit::Wait;
 
 /// Brokers 1, 4 and 5 share a rack, so its replicas can move.
 const RACKS: [&str; 5] = ["a", "b", "c", "a", "a"];
@@ -58,12 +59,11 @@ impl Cluster {
 
     /// Looks again and again, until `look` has no objection.
     fn wait(&mut self, mut look: impl FnMut(&mut Cluster) -> Result<(), String>) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while let Err(objection) = look(self) {
-            assert!(Instant::now() < deadline, "{objection}\n{:#}", self.command("balance status"));
+        let outcome = Wait::new("the balancer").interval(Duration::from_millis(250)).until(|| {
             self.brokers.keep_logs().unwrap();
-            std::thread::sleep(Duration::from_millis(250));
-        }
+            look(self)
+        });
+        outcome.unwrap_or_else(|error| panic!("{error}\n{:#}", self.command("balance status")));
     }
 
     /// The throttles of the topic and of these brokers, without their resources.

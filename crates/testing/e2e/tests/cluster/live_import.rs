@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::{Ensemble, Member};
@@ -16,6 +16,7 @@ use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
 use etcd_client::Client as EtcdClient;
 use rustix::process::Signal;
 use serde_json::Value;
+use test_kit::wait_until;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -32,14 +33,6 @@ fn stage(member: &Member, protocol: &str) -> String {
     let lines: Value = heard.unwrap_or_default();
     let line = lines.as_array().into_iter().flatten().find(|line| line["protocol"] == protocol);
     line.and_then(|line| line["stage"].as_str()).unwrap_or_default().to_owned()
-}
-
-fn wait_for_stage(member: &Member, protocol: &str, wanted: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while stage(member, protocol) != wanted {
-        assert!(Instant::now() < deadline, "{} does not say {wanted:?}", member.name);
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// Writes one key after another, each until it is acknowledged, by any server at the address.
@@ -119,7 +112,7 @@ async fn clients_of_a_running_etcd_go_on_with_an_ensemble() {
 
     let source = ["etcd", "--endpoints", &old.address];
     let follower = follow(&source, &new);
-    wait_for_stage(&second, "etcd", "following");
+    wait_until("the stage following", || stage(&second, "etcd") == "following");
     drop(follower);
     assert!(TcpStream::connect(&second.etcd).is_err(), "a part of the data must not be served");
     let mut follower = follow(&source, &new);

@@ -4,7 +4,6 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::{Ensemble, Member};
@@ -14,23 +13,12 @@ use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::nodes::create;
 use conclave_e2e::zookeeper::request::{NodePath, Request};
-use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
+use conclave_e2e::{admin, binary};
 use serde_json::{Value, json};
+use test_kit::wait_until;
 
 use crate::backups::refused;
 use crate::storage::{text, well};
-
-/// Waits until an attempt succeeds: a member opens its ports a moment after the load.
-pub(crate) fn once_served<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        match attempt() {
-            Ok(result) => return result,
-            Err(error) => assert!(Instant::now() < deadline, "{error:#}"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
 
 fn save(ensemble: &Ensemble, name: &str) -> PathBuf {
     let file = ensemble.data().join(name);
@@ -47,7 +35,7 @@ pub(crate) fn loading<'a>(
     [&["snapshot", "load", text(backup), "--protocol", protocol, "--admin", &member.admin], options].concat()
 }
 
-/// Loads, and waits until this member has the new data.
+/// Loads, and waits until this member has the new data. It opens its ports a moment later.
 pub(crate) fn load(member: &Member, backup: &Path, protocol: &str, options: &[&str]) -> String {
     let told = well(&loading(member, backup, protocol, &[options, &["--yes"]].concat()));
     page(member, "/load");
@@ -55,7 +43,7 @@ pub(crate) fn load(member: &Member, backup: &Path, protocol: &str, options: &[&s
 }
 
 fn page(member: &Member, path: &str) -> String {
-    once_served(|| {
+    wait_until(path, || {
         let (code, body) = admin::get(&member.admin, path)?;
         anyhow::ensure!(code == 200, "{path}: {code} {body}");
         Ok(body)
@@ -70,11 +58,11 @@ fn etcd(member: &Member, path: &str, request: &Value) -> anyhow::Result<Value> {
 
 /// All keys with their values and numbers. After a load, it waits until the member serves the new ones.
 pub(crate) fn keys(member: &Member) -> Value {
-    once_served(|| etcd(member, "kv/range", &json!({"key": "AA==", "range_end": "AA=="})))["kvs"].clone()
+    wait_until("the keys", || etcd(member, "kv/range", &json!({"key": "AA==", "range_end": "AA=="})))["kvs"].clone()
 }
 
 fn session(member: &Member, session: Session) -> (Connection, Session) {
-    once_served(|| Connection::open(&member.zookeeper, session, 40_000))
+    wait_until("a session", || Connection::open(&member.zookeeper, session, 40_000))
 }
 
 /// The data and numbers of a node.
@@ -145,7 +133,7 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
     let (mut client, _) = session(from, Session::default());
     client.ask(&create(1, "/node", Some(b"data"), 0, 0)).unwrap();
     let saved_node = node(&mut client, "/node").unwrap();
-    once_served(|| register_broker(from));
+    wait_until("a registration", || register_broker(from));
     let backup = save(&source, "all");
     // The first load has a higher revision than the cluster, and the later ones have a lower one.
     for (order, imports) in [(["etcd", "zookeeper", "kafka"], true), (["kafka", "zookeeper", "etcd"], false)] {
@@ -162,7 +150,7 @@ fn three_protocols_move_into_one_cluster_in_any_order() {
         assert_eq!(node(&mut session(member, Session::default()).0, "/node").unwrap(), saved_node);
         // The export and the load each raise Kafka's epoch by 100,000. The loads of other protocols do not.
         let raised = 100_000 * (1 + u64::from(imports));
-        let cluster = once_served(|| {
+        let cluster = wait_until("the new epoch", || {
             let cluster = kafka_cluster(member);
             anyhow::ensure!(cluster["epoch"].as_u64() > Some(raised), "the epoch has not begun: {cluster}");
             Ok(cluster)
@@ -283,7 +271,7 @@ mod slow {
         kill_load_at(&members[1], &backup, "committed");
         ensemble.kill("m1").unwrap();
         let wait_for_new_keys = |member: &Member| {
-            once_served(|| {
+            wait_until("the new keys", || {
                 anyhow::ensure!(count(member)? == KEYS, "{} still has the old keys", member.name);
                 Ok(())
             });
@@ -331,7 +319,7 @@ fn the_registry_of_a_backup_replaces_the_services_and_leaves_the_configurations(
     nacos.call("POST", "/v1/cs/configs?dataId=a&group=G&content=later").unwrap();
 
     load(member, &backup, "registry", &["--replace"]);
-    once_served(|| {
+    wait_until("the loaded instances", || {
         let ports = nacos.healthy_ports("database")?;
         anyhow::ensure!(ports == [1], "the member lists {ports:?}");
         Ok(())

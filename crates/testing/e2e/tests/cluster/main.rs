@@ -1,5 +1,5 @@
-//! End-to-end tests with real processes and real clients. One program, so that its parts share what they are linked with; run one
-//! test at a time: each has an ensemble of its own and the machine has few processors.
+//! End-to-end tests with real processes and real clients. One program, so that its parts share what they are linked with.
+//! Each test has an ensemble of its own.
 
 #![expect(clippy::unwrap_used, reason = "a test states what must hold; when it does not, a panic is the report")]
 

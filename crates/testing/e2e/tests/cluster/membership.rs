@@ -1,11 +1,9 @@
 //! Members come and go while clients work.
 
-use std::time::Instant;
-
-use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::load::Load;
 use serde_json::Value;
+use test_kit::wait_until;
 
 /// Writes that every writer must have been acknowledged after each change.
 const WRITES: u64 = 20;
@@ -88,11 +86,11 @@ fn what_may_not_be_is_refused_and_a_preferred_member_leads() {
     wait_for_standings(&ensemble, &[("m1", "voter"), ("m2", "learner")]);
 
     // Refused until it has the whole log, which nobody but the leader sees coming.
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while let Err(refusal) = ensemble.member_command(&["promote", "m2"]) {
-        assert!(refusal.to_string().contains("member 2 is not caught up yet"), "{refusal}");
-        assert!(Instant::now() < deadline, "{refusal}");
-    }
+    wait_until("the promotion", || {
+        ensemble
+            .member_command(&["promote", "m2"])
+            .inspect_err(|refusal| assert!(refusal.to_string().contains("member 2 is not caught up yet"), "{refusal}"))
+    });
     // Whoever is wished for as leader takes over, once it was well for a while.
     ensemble.member_command(&["update", "m2", "--set", "priority=9"]).unwrap();
     ensemble.wait_for_list("its priority", |members| members[1]["priority"] == 9).unwrap();
@@ -125,8 +123,8 @@ async fn a_member_that_was_away_while_all_others_were_replaced_comes_back() {
         ensemble.remove(name).unwrap();
     }
     ensemble.restart("m3").unwrap();
+    let leader = ensemble.leader_known_by("m3").unwrap();
     let member = ensemble.member("m3");
     before.check("m3", &member.etcd, &member.zookeeper).await.unwrap();
-    let leader = ensemble.leader_known_by("m3").unwrap();
     assert!(["m3", "m4", "m5"].contains(&leader.as_str()), "{leader}");
 }

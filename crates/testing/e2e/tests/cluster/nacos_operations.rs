@@ -6,9 +6,10 @@ use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::nacos::grpc::Connection;
 use conclave_e2e::nacos::http::Client;
 use serde_json::{Value, json};
+use test_kit::wait_until;
 
 use crate::backups::refused;
-use crate::loading::{load, loading, once_served};
+use crate::loading::{load, loading};
 use crate::storage::{conclave, text, wait_for_words, well};
 
 const NO_CHECKS: &[&str] = &["nacos.health_checks=false"];
@@ -17,7 +18,7 @@ const INSTANCES: &str = "/v1/ns/catalog/instances?serviceName=G@@store&clusterNa
 
 /// The body of the first answer with the status 200. A new cluster refuses writes until its leader has met all members.
 fn ask(member: &Member, method: &str, path: &str) -> String {
-    once_served(|| Client::new(&member.nacos).call(method, path))
+    wait_until(path, || Client::new(&member.nacos).call(method, path))
 }
 
 fn read(member: &Member, path: &str) -> Value {

@@ -6,12 +6,12 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::clients::{etcdctl, script};
 use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::free_addresses;
 use conclave_e2e::process::Process;
-use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
+use test_kit::wait_until;
 
 #[test]
 fn a_c_core_client_calls_with_several_addresses_and_compressed() {
@@ -39,7 +39,7 @@ fn haproxy_finds_every_member_healthy_by_its_plain_check() {
     let socket = folder.path().join("socket");
     let mut configuration = format!(
         "global\n  stats socket {}\ndefaults\n  mode tcp\n  timeout connect 60s\n  timeout client 60s\n  timeout server 60s\n\
-         listen etcd\n  bind {address}\n  option httpchk\n  default-server check inter 100ms\n",
+         listen etcd\n  bind {address}\n  option httpchk\n  timeout check 60s\n  default-server check inter 100ms\n",
         socket.display()
     );
     for member in ensemble.members() {
@@ -57,16 +57,11 @@ fn haproxy_finds_every_member_healthy_by_its_plain_check() {
 
 /// Waits until so many servers have answered a check with success. One that answers anything else is a failure.
 fn wait_for_checks(socket: &Path, servers: usize) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    wait_until("a check of each server", || {
         let table = statistics(socket).unwrap_or_default();
         assert!(!table.contains(",L7STS,"), "a check was answered with an error:\n{table}");
-        if table.matches(",L7OK,").count() == servers {
-            return;
-        }
-        assert!(Instant::now() < deadline, "not every server was checked:\n{table}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        if table.matches(",L7OK,").count() == servers { Ok(()) } else { Err(table) }
+    });
 }
 
 fn statistics(socket: &Path) -> std::io::Result<String> {

@@ -7,6 +7,7 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{self, CommandOutput};
 use etcd_client::{Client, Compare, CompareOp, EventType, KeyValue, PutOptions, Txn, TxnOp, WatchOptions};
 use serde_json::{Value, json};
+use test_kit::wait_until;
 use tokio::runtime::Runtime;
 
 const PREFIX: &str = "/conclave/placement/jobs/";
@@ -39,6 +40,7 @@ impl Jobs {
         let mut client = runtime.block_on(Client::connect([endpoint], None)).unwrap();
         let all = Some(WatchOptions::new().with_prefix());
         let mut watch = runtime.block_on(client.watch(format!("{PREFIX}assignments/"), all)).unwrap();
+        assert!(runtime.block_on(watch.message()).unwrap().unwrap().created());
         let jobs = Jobs { endpoint: endpoint.to_owned(), client: client.clone(), runtime };
         jobs.runtime.spawn(async move {
             while let Some(response) = watch.message().await? {
@@ -150,10 +152,10 @@ fn an_operator_promotes_a_stale_replica() {
     jobs.join(SILENT, "b");
     jobs.ok("apply jobs -", &spec(2));
     let wait_for = |field: &str, value: Value| {
-        let deadline = std::time::Instant::now() + conclave_e2e::WAIT_TIMEOUT;
-        while jobs.shard(0)[field] != value {
-            assert!(std::time::Instant::now() < deadline, "{field} is not {value}: {}", jobs.shard(0));
-        }
+        wait_until(&format!("{value} as {field}"), || {
+            let shard = jobs.shard(0);
+            if shard[field] == value { Ok(()) } else { Err(shard) }
+        });
     };
     wait_for("replicas", json!(["a1", SILENT]));
     jobs.leave("a1");

@@ -2,9 +2,10 @@
 
 use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
+use test_kit::wait_until;
 use zookeeper_client::{Acls, CreateMode};
 
-use crate::storage::diary;
+use crate::storage::{diary, wait_for_words};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
@@ -22,7 +23,7 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     let mut etcd = etcd_client::Client::connect([&member.etcd], None).await.unwrap();
     etcd.put("a", vec![7; 80_000], None).await.unwrap();
     etcd.lease_grant(600, None).await.unwrap();
-    assert_eq!(admin::get(&member.etcd, "/health").unwrap().0, 200);
+    wait_until("a healthy member", || admin::get(&member.etcd, "/health").unwrap().0 == 200);
     let Err(etcd_client::Error::GRpcStatus(refused)) = etcd.put("b", vec![7; 30_000], None).await else {
         panic!("etcd.quota_bytes refuses nothing");
     };
@@ -36,7 +37,6 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     assert_eq!(status["protocol_quota_bytes"], serde_json::json!({"etcd": 102_400}));
     let metrics = admin::get(&member.admin, "/metrics").unwrap().1;
     assert!(metrics.contains("conclave_protocol_bytes{protocol=\"zookeeper\"} 205"), "{metrics}");
-    let diary = diary(member);
-    assert!(diary.contains("write of zookeeper refused: quota exceeded"), "{diary}");
+    wait_for_words("the diary", || diary(member), &["write of zookeeper refused: quota exceeded"]);
     ensemble.stop().unwrap();
 }

@@ -11,8 +11,9 @@ use anyhow::ensure;
 use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::send;
-use conclave_e2e::redis::{Client, ReplicaSet, Reply, Server, Writer, debian_server, wait_for};
+use conclave_e2e::redis::{Client, ReplicaSet, Reply, Server, Writer, debian_server};
 use rustix::process::Signal;
+use test_kit::wait_until;
 
 const NAME: &str = "orders";
 const PATIENT: [&str; 4] = [
@@ -53,7 +54,7 @@ fn wait_for_field(sentinel: &str, name: &str, expected: &str) {
         ensure!(value == expected, "{name} is {value}");
         Ok(())
     };
-    wait_for(expected, check).unwrap();
+    wait_until(expected, check);
 }
 
 /// Waits until `conclave status` has this problem, or no longer has it.
@@ -64,7 +65,7 @@ fn wait_for_problem(ensemble: &Ensemble, kind: &str, is_open: bool) {
         ensure!(problems.iter().any(|problem| problem["kind"] == kind) == is_open, "{problems:?}");
         Ok(())
     };
-    wait_for(kind, check).unwrap();
+    wait_until(kind, check);
 }
 
 /// Waits until `conclave why` has this text.
@@ -74,7 +75,7 @@ fn wait_for_explanation(ensemble: &Ensemble, text: &str) {
         ensure!(explanation.contains(text), "{explanation}");
         Ok(())
     };
-    wait_for(text, check).unwrap();
+    wait_until(text, check);
 }
 
 /// Waits until the failover away from `old` has ended on all servers and in the row. Returns the new master.
@@ -94,7 +95,7 @@ fn write_everywhere(set: &ReplicaSet, master: usize, key: &str) {
             ensure!(has_key(server, key), "{} lacks {key}", server.address());
             Ok(())
         };
-        wait_for("the key", check).unwrap();
+        wait_until("the key", check);
     }
 }
 
@@ -199,7 +200,7 @@ fn broken_connections_and_a_slow_command_change_no_master() {
             ensure!(clients.text().unwrap().contains("cmd=info"), "{clients:?}");
             Ok(())
         };
-        wait_for("a new connection of the member", check).unwrap();
+        wait_until("a new connection of the member", check);
     };
     for _ in 0..5 {
         // The replicas lose their links too, as after a fault of the network.
@@ -230,24 +231,24 @@ fn the_fence_stops_a_master_that_is_cut_off_but_not_the_last_server() {
         send(member, Signal::STOP)?;
         set.servers[0].info("min_slaves_good_slaves")
     };
-    wait_for("the fence", stop_while_fenced).unwrap();
+    wait_until("the fence", stop_while_fenced);
     set.servers[1..].iter().for_each(Server::pause);
     let is_refused = || match write(&set.servers[0])? {
         Reply::Error(error) if error.starts_with("NOREPLICAS") => Ok(()),
         reply => anyhow::bail!("the master answers {reply:?}"),
     };
-    wait_for("a refused write", is_refused).unwrap();
+    wait_until("a refused write", is_refused);
 
     set.servers[0].kill();
     set.servers[1..].iter().for_each(Server::resume);
     send(member, Signal::CONT).unwrap();
     let master = wait_for_failover(&set, &sentinel, 0);
-    wait_for("the fence of the new master", || set.servers[master].info("min_slaves_good_slaves")).unwrap();
+    wait_until("the fence of the new master", || set.servers[master].info("min_slaves_good_slaves"));
 
     set.servers[3 - master].kill();
     let is_lifted = || {
         ensure!(set.servers[master].info("min_slaves_good_slaves").is_err(), "the fence holds");
         set.servers[master].client()?.ok(&["SET", "key", "2"])
     };
-    wait_for("a write without a replica", is_lifted).unwrap();
+    wait_until("a write without a replica", is_lifted);
 }

@@ -1,42 +1,36 @@
 //! `conclave status`, the typed view behind it, and the roles of the admin address.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::admin::{get, post};
+use conclave_e2e::binary;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{CommandOutput, run};
-use conclave_e2e::{WAIT_TIMEOUT, binary};
 use etcd_client::{AlarmAction, AlarmType};
 use serde_json::{Value, json};
-
-/// Asks again until the answer is as wanted: no event tells of a change of figures, and a member can be slow to answer.
-fn poll<T: std::fmt::Debug>(ask: impl Fn() -> T, is_wanted: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let answer = ask();
-        if is_wanted(&answer) {
-            return answer;
-        }
-        assert!(Instant::now() < deadline, "the last answer is {answer:#?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
+use test_kit::wait_until;
 
 fn status(ensemble: &Ensemble, options: &[&str]) -> CommandOutput {
     run(Command::new(binary()).args(["status", "--data"]).arg(ensemble.data()).args(options), "").unwrap()
 }
 
 fn wait_for_screen(ensemble: &Ensemble, parts: &[&str]) {
-    poll(|| status(ensemble, &[]), |shown| shown.success && parts.iter().all(|part| shown.output.contains(part)));
+    wait_until(&format!("{parts:?} in the status"), || {
+        let shown = status(ensemble, &[]);
+        let has_all = shown.success && parts.iter().all(|part| shown.output.contains(part));
+        if has_all { Ok(()) } else { Err(shown.output + &shown.errors) }
+    });
 }
 
 fn wait_for_json(ensemble: &Ensemble, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    poll(|| serde_json::from_str(&status(ensemble, &["--json"]).output).unwrap_or_default(), is_wanted)
+    wait_until("the status as JSON", || {
+        let shown: Value = serde_json::from_str(&status(ensemble, &["--json"]).output).unwrap_or_default();
+        if is_wanted(&shown) { Ok(shown) } else { Err(shown) }
+    })
 }
 
 fn wait_for_metric(admin: &str, series: &str) {
-    poll(|| get(admin, "/metrics").unwrap().1, |page| page.lines().any(|line| line == series));
+    wait_until(series, || get(admin, "/metrics").unwrap().1.lines().any(|line| line == series));
 }
 
 /// One field of each item of a list.

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::{Ensemble, Member, serve};
 use conclave_e2e::load::Load;
 use conclave_e2e::process::{CommandOutput, run};
-use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
+use conclave_e2e::{admin, binary};
 use serde_json::Value;
+use test_kit::wait_until;
 
 /// Writes of every writer before a log is damaged.
 const WRITES: u64 = 30;
@@ -45,32 +45,22 @@ fn dump(data: &Path) -> (Vec<Value>, bool) {
     (printed.output.lines().map(|line| serde_json::from_str(line).unwrap()).collect(), printed.success)
 }
 
-/// Waits until what is written there contains all of these words.
-pub(crate) fn wait_for_words(what: &str, read: impl Fn() -> String, words: &[&str]) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+/// Waits until what is written there contains all of these words, and returns it.
+pub(crate) fn wait_for_words(what: &str, read: impl Fn() -> String, words: &[&str]) -> String {
+    wait_until(&format!("{words:?} in {what}"), || {
         let told = read();
-        if words.iter().all(|word| told.contains(word)) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{what} does not say {words:?}:\n{told}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        if words.iter().all(|word| told.contains(word)) { Ok(told) } else { Err(told) }
+    })
 }
 
 /// Waits until a member has applied all that another has, and compares the hashes there. What is applied is no standing of
 /// which members tell by themselves.
 pub(crate) fn wait_for_same_state(member: &Member, other: &Member) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    let [own, others] = wait_until("the same applied entry", || {
         let [own, others] = [member, other].map(|one| admin::status(&one.admin).unwrap());
-        if own["hash_at"] == others["hash_at"] {
-            assert_eq!(own["hash"], others["hash"], "at {}", own["hash_at"]);
-            return;
-        }
-        assert!(Instant::now() < deadline, "{own} did not come to {others}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        if own["hash_at"] == others["hash_at"] { Ok([own, others]) } else { Err(format!("{own} and {others}")) }
+    });
+    assert_eq!(own["hash"], others["hash"], "at {}", own["hash_at"]);
 }
 
 pub(crate) fn diary(member: &Member) -> String {
@@ -213,6 +203,9 @@ fn an_emptied_folder_under_an_old_id_is_refused_by_the_peers() {
         let mut others = ensemble.members().iter().filter(|member| member.name != leader);
         [(); 2].map(|()| others.next().unwrap().clone())
     };
+    // An ensemble commits before its followers have met each other.
+    let has_met = |report: &Value| report["members"].as_array().unwrap().iter().all(|one| one["connected"] == true);
+    admin::ask_until(&peer.admin, "connections to all members", has_met).unwrap();
     etcdctl(&peer.etcd, &["put", "key", "value"], "").unwrap();
     ensemble.kill(&lost.name).unwrap();
     std::fs::remove_dir_all(&lost.data).unwrap();

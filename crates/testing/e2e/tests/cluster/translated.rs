@@ -13,6 +13,7 @@ use conclave_e2e::ensemble::serve;
 use conclave_e2e::etcd::server::RealServer;
 use conclave_e2e::process::{Process, run};
 use conclave_e2e::{admin, free_addresses};
+use test_kit::wait_until;
 
 use crate::backups::{OF_THE_MACHINE, refused};
 use crate::storage::{text, well};
@@ -91,7 +92,7 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
 
     drop(old);
     assert!(well(&open).contains("at etcd's revision 3. etcd is stopped or did not answer"));
-    admin::ask_until(&admins[0], "the old address", |_| TcpStream::connect(&clients[0]).is_ok()).unwrap();
+    wait_until("the old address", || TcpStream::connect(&clients[0]));
     assert_eq!(etcdctl(&clients[0], &["get", "key"], "").unwrap(), "key\nnewer\n");
 }
 

@@ -4,13 +4,13 @@ pub(crate) mod subjects;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
 
 use conclave_e2e::admin::{get, status};
+use conclave_e2e::binary;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::Process;
-use conclave_e2e::{WAIT_TIMEOUT, binary};
 use serde_json::Value;
+use test_kit::wait_until;
 
 use crate::storage::wait_for_words;
 
@@ -93,11 +93,10 @@ fn a_leader_whose_disk_hangs_hands_over_and_says_so() {
     let tracer = Process::start("strace", tracer.args(["-p", &pid])).unwrap();
     // A change of the membership is a write like any other; the first ones may come before the tracer is there. What
     // becomes of each is not the question here.
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while status(&other.admin).unwrap()["leader"] == leader.as_str() {
+    wait_until("the hand-over", || {
         let _ = ensemble.member_command(&["update", &other.name, "--set", "priority=0"]);
-        assert!(Instant::now() < deadline, "{leader} leads on with a disk that hangs");
-    }
+        status(&other.admin).unwrap()["leader"] != leader.as_str()
+    });
     let successor = ensemble.leader_other_than(&other.name, &leader).unwrap();
     drop(tracer);
     let expected = [&format!("{successor} leads since "), "slow disk: a write exceeded the election timeout"];

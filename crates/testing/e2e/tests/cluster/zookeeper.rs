@@ -2,12 +2,12 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::{zkcli, zkcli_read_only, zkcli_with};
 use conclave_e2e::ensemble::Ensemble;
+use test_kit::wait_until;
 
 /// `user:hash` of who may do anything: `super:admin`.
 const SUPER_DIGEST: &str = "zookeeper.super_digest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";
@@ -92,14 +92,6 @@ fn word(address: &str, word: &str) -> String {
     report
 }
 
-fn wait_for_isro(address: &str, expected: &str) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while word(address, "isro") != expected {
-        assert!(Instant::now() < deadline, "{address} does not answer isro with {expected}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
 #[test]
 fn the_java_client_reads_from_a_member_that_is_cut_off() {
     let mut ensemble = Ensemble::start_with(3, &["zookeeper.read_only_mode=true"]).unwrap();
@@ -109,7 +101,7 @@ fn the_java_client_reads_from_a_member_that_is_cut_off() {
     for gone in ["m2", "m3"] {
         ensemble.kill(gone).unwrap();
     }
-    wait_for_isro(&server, "ro");
+    wait_until("read-only mode", || word(&server, "isro") == "ro");
     assert!(word(&server, "srvr").contains("READ-ONLY mode; serving only read-only clients"));
     let printed = zkcli_read_only(&server, &["set /n other", "create /m", "get /n", "ls /n"]).unwrap();
     for expected in ["ConnectedReadOnly", "value", "[child]"] {
@@ -118,7 +110,7 @@ fn the_java_client_reads_from_a_member_that_is_cut_off() {
     assert_eq!(printed.matches("Not a read-only call").count(), 2, "{printed}");
 
     ensemble.restart("m2").unwrap();
-    wait_for_isro(&server, "rw");
+    wait_until("the end of read-only mode", || word(&server, "isro") == "rw");
     let printed = zkcli_read_only(&server, &["set /n other", "get /n"]).unwrap();
     assert!(printed.contains("other"), "{printed}");
 }

@@ -5,9 +5,9 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::grpc::Connection;
 use conclave_e2e::nacos::http::Client;
 use serde_json::json;
+use test_kit::wait_until;
 
 use super::members::{between, operator};
-use crate::loading::once_served;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_publication_shows_which_clients_of_all_members_have_it() {
@@ -17,10 +17,12 @@ async fn a_publication_shows_which_clients_of_all_members_have_it() {
     const ITEM: &str = "protocol=nacos&collection=configurations&name=public/G/app";
     // No timer sends the listeners away.
     let mut ensemble = Ensemble::start_with(3, &["nacos.isolation_timeout=1h", "nacos.keepalive_interval=1h"]).unwrap();
-    once_served(|| Client::new(&ensemble.member("m1").nacos).call("POST", &format!("{CONFIG}&content=a")));
+    wait_until("the publication", || {
+        Client::new(&ensemble.member("m1").nacos).call("POST", &format!("{CONFIG}&content=a"))
+    });
     let mut clients = Vec::new();
     for name in ["m1", "m3"] {
-        once_served(|| Client::new(&ensemble.member(name).nacos).call("GET", CONFIG));
+        wait_until("the configuration", || Client::new(&ensemble.member(name).nacos).call("GET", CONFIG));
         let mut client = Connection::ready(&ensemble.member(name).nacos, "config").await.unwrap();
         let request = json!({"listen": true, "configListenContexts": [{"group": "G", "dataId": "app", "md5": MD5}]});
         client.call("ConfigBatchListenRequest", &request).await.unwrap();

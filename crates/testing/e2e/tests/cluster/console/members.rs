@@ -1,14 +1,13 @@
 //! The pages Members and Backups by HTTP: previews, orders, and the files and commands that the pages give.
 
 use std::fs;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::ensemble::{Ensemble, serve};
-use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
+use conclave_e2e::free_addresses;
 use serde_json::Value;
 
 use super::{Visitor, etcd, link, logged};
-use crate::storage::{text, well};
+use crate::storage::{text, wait_for_words, well};
 
 const OUTDATED: &str = "the members changed since the preview";
 
@@ -32,15 +31,7 @@ fn members(ensemble: &Ensemble) -> Value {
 impl Visitor {
     /// Loads a page until it has this text.
     pub(super) fn wait_for(&self, page: &str, part: &str) -> String {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let shown = self.get(page).1;
-            if shown.contains(part) {
-                return shown;
-            }
-            assert!(Instant::now() < deadline, "{page} lacks {part}:\n{shown}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_for_words(page, || self.get(page).1, &[part])
     }
 
     fn preview(&self, order: &str) -> String {

@@ -1,10 +1,9 @@
 //! The console beside each protocol's own port: logins, client certificates, and a state that no leader has confirmed.
 
-use std::time::{Duration, Instant};
-
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
+use conclave_e2e::free_addresses;
+use test_kit::wait_until;
 
 use super::{Visitor, etcd, logged};
 
@@ -14,15 +13,10 @@ const UNCONFIRMED: &str = "no leader has confirmed";
 impl Visitor {
     /// The first list of a protocol, as soon as `is_ready` accepts it.
     fn list_when(&self, protocol: &str, is_ready: impl Fn(u16, &str) -> bool) -> (u16, String) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        wait_until(&format!("the list of {protocol}"), || {
             let (status, page) = self.get(&format!("data?protocol={protocol}"));
-            if is_ready(status, &page) {
-                return (status, page);
-            }
-            assert!(Instant::now() < deadline, "{protocol}: {page}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            if is_ready(status, &page) { Ok((status, page)) } else { Err(page) }
+        })
     }
 
     /// The status of that list, once the member serves the protocol.

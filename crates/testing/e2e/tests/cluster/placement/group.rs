@@ -1,15 +1,10 @@
 //! The keys of the group `test`, as an operator and a worker use them. It knows only what `docs/placement.md` says.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use conclave_e2e::WAIT_TIMEOUT;
 use etcd_client::{Client, Compare, CompareOp, ConnectOptions, GetOptions, KeyValue, PutOptions, Txn, TxnOp};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
-
-/// The pause between two looks at a key.
-pub(super) const PAUSE: Duration = Duration::from_millis(50);
+use test_kit::eventually;
 
 /// No lease of a played worker ends by itself.
 const TTL_SECONDS: i64 = 3600;
@@ -64,14 +59,11 @@ impl Group {
     }
 
     async fn wait_for_item(&self, key: &str, wanted: impl Fn(&KeyValue) -> bool) -> KeyValue {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            match self.item(key).await {
-                Some(item) if wanted(&item) => return item,
-                other => assert!(Instant::now() < deadline, "{key} stays {:?}", other.as_ref().map(value)),
-            }
-            sleep(PAUSE).await;
-        }
+        eventually(key, async || match self.item(key).await {
+            Some(item) if wanted(&item) => Ok(item),
+            other => Err(format!("{:?}", other.as_ref().map(value))),
+        })
+        .await
     }
 
     /// The first status that has considered this revision.

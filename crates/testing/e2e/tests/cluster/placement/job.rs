@@ -5,14 +5,13 @@ use std::fs::OpenOptions;
 use std::path::Path;
 use std::process::Command;
 
-use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{Process, run};
 use rustix::process::Signal;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use test_kit::eventually;
 
-use super::group::{Group, PAUSE, primaries};
+use super::group::{Group, primaries};
 
 /// Workers join and leave, and the leader is killed. All workers append to one file, which shows the order of their work.
 pub(super) async fn share_a_job(program: impl Fn() -> Command) {
@@ -64,13 +63,9 @@ pub(super) async fn share_a_job(program: impl Fn() -> Command) {
 
 /// Waits until the primary of each shard has worked on it in the present epoch.
 async fn wait_for_work(log: &Path, shards: &BTreeMap<String, Value>) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     for (name, shard) in shards {
         let line = format!("{} works on {name} in epoch {}\n", shard["primary"].as_str().unwrap(), shard["epoch"]);
-        while !std::fs::read_to_string(log).unwrap().contains(&line) {
-            assert!(Instant::now() < deadline, "the log lacks: {line}");
-            sleep(PAUSE).await;
-        }
+        eventually(&line, async || std::fs::read_to_string(log).unwrap().contains(&line)).await;
     }
 }
 

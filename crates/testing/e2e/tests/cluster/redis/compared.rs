@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::redis::{Client, Reply, Server, debian_server};
-use conclave_e2e::zookeeper::random::Random;
+use test_kit::Random;
 
 /// Levels of rules that choose freely.
 const DEPTH_MAX: usize = 6;
@@ -69,7 +69,7 @@ impl Pair {
 
     fn draw(&mut self, rule: &str, depth: usize) -> String {
         let choices = &self.rules[rule];
-        let mut parts = if depth < DEPTH_MAX { *self.random.pick(choices) } else { choices[0] }.split('@');
+        let mut parts = if depth < DEPTH_MAX { self.random.pick(choices) } else { choices[0] }.split('@');
         let mut text = parts.next().unwrap().to_owned();
         for part in parts {
             let plain = part.split_at(part.bytes().take_while(u8::is_ascii_lowercase).count());

@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::send;
-use conclave_e2e::redis::{Client, Reply, wait_for};
+use conclave_e2e::redis::{Client, Reply};
 use rustix::process::Signal;
+use test_kit::{Wait, wait_until};
 
 const TTL: Duration = Duration::from_millis(400);
 /// The time for which a client holds the lock, and then leaves it to the others.
@@ -75,7 +76,7 @@ impl Competition {
     fn wait_for_turns(&self, absent: Option<usize>) -> anyhow::Result<()> {
         let read = || self.turns.each_ref().map(|turns| turns.load(Ordering::Relaxed));
         let before = read();
-        wait_for("grants", || {
+        Wait::new("grants").until(|| {
             let now = read();
             ensure!((0..3).all(|at| Some(at) == absent || now[at] > before[at]), "{now:?} after {before:?}");
             Ok(())
@@ -102,7 +103,7 @@ impl Competition {
 
 /// Repeats a command until the members have a leader that answers it.
 fn ask(address: &str, words: &[&str]) -> Reply {
-    wait_for(words[0], || Client::connect(address)?.ok(words)).unwrap()
+    wait_until(words[0], || Client::connect(address)?.ok(words))
 }
 
 #[test]

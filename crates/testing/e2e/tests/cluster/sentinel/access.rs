@@ -2,7 +2,8 @@
 
 use anyhow::ensure;
 use conclave_e2e::certificates::certificates;
-use conclave_e2e::redis::{Addresses, ReplicaSet, Server, debian_server, wait_for};
+use conclave_e2e::redis::{Addresses, ReplicaSet, Server, debian_server};
+use test_kit::wait_until;
 
 use super::{
     NAME, field, has_key, start_members, tell, wait_for_explanation, wait_for_failover, wait_for_field,
@@ -44,7 +45,7 @@ fn a_password_and_renamed_commands_are_used_and_a_wrong_password_changes_no_mast
         ensure!(failures.trim_start_matches("count=").parse::<u32>()? >= 3, "{failures}");
         Ok(())
     };
-    wait_for("failed logins", has_failed_logins).unwrap();
+    wait_until("failed logins", has_failed_logins);
     assert_eq!(field(&sentinel, "flags"), "master");
 
     tell(&sentinel, "SET", &["auth-pass", "secret"]);

@@ -4,7 +4,8 @@
 
 use anyhow::ensure;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::redis::{Addresses, Gate, Hold, ReplicaSet, Trap, debian_server, wait_for};
+use conclave_e2e::redis::{Addresses, Gate, Hold, ReplicaSet, Trap, debian_server};
+use test_kit::wait_until;
 
 use super::{
     NAME, assert_nothing_lost, field, has_key, start_members, start_writer, tell, wait_for_failover, wait_for_field,
@@ -44,7 +45,7 @@ impl Trial {
             }
             Ok(self.trap.held())
         };
-        wait_for("a step or the end of the failover", check).unwrap()
+        wait_until("a step or the end of the failover", check)
     }
 
     /// Kills the leader at the held step, and checks that its successor ends the failover. Returns the held command.
@@ -62,7 +63,7 @@ impl Trial {
                     ensure!(self.trap.is_closed_by_server(), "the dead leader's {command:?} can still run");
                     Ok(())
                 };
-                wait_for("the end of the dead leader's connection", is_fenced).unwrap();
+                wait_until("the end of the dead leader's connection", is_fenced);
             }
             self.ensemble.restart(&leader).unwrap();
         }

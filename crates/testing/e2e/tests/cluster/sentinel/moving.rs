@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use conclave_e2e::redis::{Client, ReplicaSet, Reply, debian_server, wait_for};
+use conclave_e2e::redis::{Client, ReplicaSet, Reply, debian_server};
+use test_kit::wait_until;
 
 use super::{NAME, start_members, tell, wait_for_failover, wait_for_field};
 
@@ -22,7 +23,7 @@ fn members_only_follow_a_running_sentinel_and_take_over_when_it_stops() {
     for replica in set.running() {
         assert!(replica.info("cmdstat_slaveof").is_err(), "{} got SLAVEOF", replica.address());
     }
-    wait_for("a failover of the Sentinel", || sentinel.client()?.ok(&["SENTINEL", "FAILOVER", NAME])).unwrap();
+    wait_until("a failover of the Sentinel", || sentinel.client()?.ok(&["SENTINEL", "FAILOVER", NAME]));
     let second = wait_for_failover(&set, &member, 0);
     assert_eq!(set.master_at(sentinel.address()).unwrap(), second);
     assert_eq!(tell(sentinel.address(), "SENTINELS", &[]).list(), [], "the Sentinel counts the member as its peer");

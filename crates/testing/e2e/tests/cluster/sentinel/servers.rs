@@ -1,7 +1,8 @@
 //! Servers in unusual states: full, cut off from the leader, or at the address of another server.
 
 use anyhow::ensure;
-use conclave_e2e::redis::{Addresses, Client, Gate, ReplicaSet, Server, Trap, debian_server, wait_for};
+use conclave_e2e::redis::{Addresses, Client, Gate, ReplicaSet, Server, Trap, debian_server};
+use test_kit::wait_until;
 
 use super::{
     NAME, field, has_key, start, start_members, tell, wait_for_explanation, wait_for_failover, wait_for_field,
@@ -42,7 +43,7 @@ fn an_idle_master_that_only_the_leader_cannot_reach_keeps_its_role() {
         ensure!(links > 2, "{links} new links");
         Ok(())
     };
-    wait_for("two tests of the links", is_tested_twice).unwrap();
+    wait_until("two tests of the links", is_tested_twice);
     wait_for_problem(&ensemble, "server_errors", true);
     assert_eq!(set.servers[0].info("sync_full").unwrap(), full_copies);
 
@@ -69,7 +70,7 @@ fn the_master_of_another_set_at_the_address_of_a_replica_keeps_its_data() {
         ensure!(member.ok(&["SENTINEL", "MASTER", "other"])?.field("runid") != Some(""), "it has no run ID");
         Ok(())
     };
-    wait_for("the claim of the other set", is_claimed).unwrap();
+    wait_until("the claim of the other set", is_claimed);
 
     tell(&sentinel, "SET", &["auth-pass", "secret"]);
     wait_for_explanation(&ensemble, "a server of another set has its address");
@@ -94,5 +95,5 @@ fn connections_to_servers_take_at_most_half_of_the_limit_on_connections() {
         ensure!(connections == 8, "the member has {connections} connections");
         Ok(())
     };
-    wait_for("half of the limit", is_full).unwrap();
+    wait_until("half of the limit", is_full);
 }

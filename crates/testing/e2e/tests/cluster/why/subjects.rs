@@ -2,7 +2,6 @@
 
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use conclave_e2e::admin::get;
 use conclave_e2e::clients::etcdctl;
@@ -13,8 +12,9 @@ use conclave_e2e::process::{CommandOutput, run};
 use conclave_e2e::rocketmq::{SET, ask, frame};
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::request::Request;
-use conclave_e2e::{WAIT_TIMEOUT, binary, free_addresses};
+use conclave_e2e::{binary, free_addresses};
 use serde_json::{Value, json};
+use test_kit::wait_until;
 
 use crate::storage::wait_for_words;
 
@@ -29,20 +29,15 @@ fn why(ensemble: &Ensemble, arguments: &[&str]) -> CommandOutput {
 /// Waits until the action of the subject's last decision has these whole words. Checks that `conclave why` prints its cause and its evidence,
 /// and returns its record.
 pub(crate) fn last_decision(ensemble: &Ensemble, subject: &str, action: &str) -> Value {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     // "unfenced" must not pass for "fenced".
     let words = format!(" {action} ");
-    let record = loop {
+    let record = wait_until(&format!("the decision {action:?} about {subject}"), || {
         let printed = why(ensemble, &[subject, "--json"]);
         let explanation: Value = serde_json::from_str(&printed.output).unwrap_or_default();
         let last = explanation["decisions"].as_array().and_then(|records| records.last());
         let has_action = |record: &&Value| format!(" {} ", record["action"].as_str().unwrap()).contains(&words);
-        if let Some(record) = last.filter(has_action) {
-            break record.clone();
-        }
-        assert!(Instant::now() < deadline, "the last decision about {subject} is not {action:?}: {printed:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    };
+        last.filter(has_action).cloned().ok_or_else(|| format!("{printed:?}"))
+    });
     let (cause, evidence) = (record["cause"].as_str().unwrap(), record["evidence"].as_str().unwrap());
     assert!(!cause.is_empty() && !evidence.is_empty(), "{record}");
     wait_for_words(subject, || why(ensemble, &[subject]).output, &[cause, evidence]);
@@ -55,12 +50,11 @@ fn assert_has(record: &Value, field: &str, words: &str) {
 
 /// A new cluster records once its leader has met all founders.
 fn wait_until_recording(leader: &str) {
-    let read = || {
+    wait_until("a leader that records decisions", || {
         let (code, body) = get(leader, "/etcd/why").unwrap();
         let waits = body.contains("conclave upgrade status") || !body.contains("\"is_current\":true");
-        format!("{code}, waits: {waits}")
-    };
-    wait_for_words("the leader", read, &["200, waits: false"]);
+        if code == 200 && !waits { Ok(()) } else { Err(body) }
+    });
 }
 
 /// Returns the ID of a new lease.

@@ -8,17 +8,18 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::Duration;
 
 use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::free_addresses;
 use conclave_e2e::process::{CommandOutput, Process, run, wait_gone};
-use conclave_e2e::{WAIT_TIMEOUT, free_addresses};
 use rustix::process::{Signal, geteuid};
 use serde_json::json;
 use tempfile::TempDir;
+use test_kit::wait_until;
 
 use crate::manual::root;
-use crate::placement::group::{Group, PAUSE, primaries};
+use crate::placement::group::{Group, primaries};
 
 const SEGMENTS: usize = 3;
 const PASSWORD: &str = "secret";
@@ -81,17 +82,6 @@ impl Example {
     }
 }
 
-fn wait_until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "no success within {WAIT_TIMEOUT:?}: {what}");
-        std::thread::sleep(PAUSE);
-    }
-}
-
 /// A running `host.py`. Dropping it kills it, and waits for the end of its servers.
 struct Host<'a> {
     example: &'a Example,
@@ -144,7 +134,7 @@ impl Writer {
                 rows.extend(ids(&result.output));
                 count.store(rows.len(), Ordering::Relaxed);
                 if !result.success {
-                    std::thread::sleep(PAUSE * 10);
+                    std::thread::sleep(Duration::from_millis(500));
                 }
             }
             rows
@@ -168,7 +158,7 @@ impl Drop for Writer {
 fn advance(writers: &[Writer]) {
     let goals: Vec<usize> = writers.iter().map(|writer| writer.committed.load(Ordering::Relaxed) + BATCH).collect();
     for (writer, goal) in writers.iter().zip(goals) {
-        wait_until("further commits", || (writer.committed.load(Ordering::Relaxed) > goal).then_some(()));
+        wait_until("further commits", || writer.committed.load(Ordering::Relaxed) > goal);
     }
 }
 
@@ -192,9 +182,7 @@ async fn hang(host: &mut Host<'_>, group: &Group, segment: usize, port: usize) {
 
     let mut late = Process::start("psql", &mut psql("insert into rows values (-1)")).unwrap();
     let waits = "select 1 from pg_stat_activity where wait_event = 'SyncRep' and query like '%(-1)'";
-    wait_until("a commit that waits for the mirror", || {
-        (run(&mut psql(waits), "").unwrap().output == "1\n").then_some(())
-    });
+    wait_until("a commit that waits for the mirror", || run(&mut psql(waits), "").unwrap().output == "1\n");
     host.process.signal(Signal::CONT).unwrap();
     assert!(!host.process.ended().unwrap().0.success(), "a host ends once its lease has");
     assert!(!late.ended().unwrap().0.success(), "a deposed primary has acknowledged a commit");
