@@ -1,6 +1,7 @@
-//! The long runs: what takes minutes or hours, and is not part of the test command. Each builds what it needs in release
-//! mode and passes on its output; current figures stand in `docs/benchmarks.md`. If `CONCLAVE_BINARY` names a binary, that
-//! one is tried, and the program beside it is built with the debug profile.
+//! The long runs: what takes minutes or hours. Each builds what it needs and passes on its output.
+//!
+//! Measurements take the profile `release`, and all other runs the profile `quick`. `CONCLAVE_PROFILE` chooses another one. If
+//! `CONCLAVE_BINARY` names a server, that one is tried, and the program beside it is not optimised.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -8,9 +9,15 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context as _;
 
-use crate::pinned;
 use crate::screen::say;
 use crate::test::install;
+use crate::{cargo, pinned};
+
+/// The package and the program of the long runs.
+pub(crate) const PACKAGE: &str = "conclave-long-runs";
+
+/// The variable that chooses Cargo's profile.
+pub(crate) const PROFILE: &str = "CONCLAVE_PROFILE";
 
 /// The ClickHouse that is tried: its server as a Python library. A version, so that it fails for our reasons only.
 const CLICKHOUSE: &str = "chdb-core==26.9.0";
@@ -62,54 +69,38 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     run_it.env("CONCLAVE_OLD_ZOOKEEPERS", pinned::old_zookeepers(root)?);
     run_it.env("CONCLAVE_JARS", pinned::jars(root)?).env("CONCLAVE_KAFKA", pinned::kafka(root)?);
     run_it.env("CONCLAVE_KAFKA_OLDEST", pinned::kafka_oldest(root)?);
-    install_rocketmq(root)?;
+    pinned::rocketmq_servers(root)?;
     run_it.envs(pinned::rocketmq(root)?);
     run(root, run_it.env("CONCLAVE_LIBRDKAFKA", pinned::librdkafka(root)?).args(names))
 }
 
-/// `cargo xtask bench rocketmq`: members beside the real servers.
-pub(crate) fn rocketmq(root: &Path) -> anyhow::Result<ExitCode> {
-    install_rocketmq(root)?;
-    run(root, &mut built(root, "bench_rocketmq")?)
-}
+/// The versions whose members are replaced without downtime, the newest first.
+pub(crate) const OLD_VERSIONS: [&str; 3] = ["d22321b", "82c7595", "00e08fa"];
 
-fn install_rocketmq(root: &Path) -> anyhow::Result<()> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(install::rocketmq(root))
-}
-
-/// `cargo xtask h2spec`: the conformance tests of HTTP/2 against the etcd port.
-pub(crate) fn h2spec(root: &Path) -> anyhow::Result<ExitCode> {
-    run(root, built(root, "h2spec")?.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?))
-}
-
-/// `cargo xtask kubernetes`: the API server of Kubernetes and its controllers on three members.
-pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<ExitCode> {
-    run(root, built(root, "kubernetes")?.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?))
-}
-
-/// The versions whose members are replaced without downtime.
-const OLD_VERSIONS: [&str; 2] = ["82c7595", "00e08fa"];
-
-/// `cargo xtask upgrade`: members of each of [`OLD_VERSIONS`] are replaced by those of this tree.
-pub(crate) fn upgrade(root: &Path) -> anyhow::Result<ExitCode> {
-    for version in OLD_VERSIONS {
-        let old = built_at(root, version, "dev")?.join("debug/conclave");
-        must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).current_dir(root))?;
+/// `cargo xtask upgrade`: members of each of these commits are replaced by those of this tree.
+pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    for commit in commits {
+        let old = built_at(root, commit, "dev")?;
+        must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).args(arguments).current_dir(root))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// `cargo xtask compare`: members beside the real servers, or beside members of another commit.
 pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    anyhow::ensure!(
+        commit.is_none() || std::env::var(PROFILE).ok().is_none_or(|profile| profile == "release"),
+        "--commit compares two release builds: unset {PROFILE}"
+    );
     let mut run_it = built(root, "compare")?;
     match commit {
-        Some(commit) => run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?.join("release/conclave")),
+        Some(commit) => run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?),
         None => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
     };
     run(root, run_it.args(arguments))
 }
 
-/// Builds the server of a commit below `target/commits`, and returns its target folder.
+/// Builds the server of a commit below `target/commits`, and returns its path.
 fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
     let mut resolve = Command::new("git");
     resolve.args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).current_dir(root);
@@ -122,41 +113,54 @@ fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf>
         let mut checkout = Command::new("git");
         must_succeed(checkout.args(["worktree", "add", "--force", "--detach"]).arg(&tree).arg(hash).current_dir(root))?;
     }
-    let mut build = Command::new("cargo");
+    let mut build = cargo::command();
     build.args(["build", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
+    // It is built once, and nobody debugs it.
+    build.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     must_succeed(build.current_dir(&tree))?;
-    Ok(tree.join("target"))
+    Ok(tree.join("target").join(cargo::folder_of(profile)).join("conclave"))
 }
 
 pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
-    let status = command.status().with_context(|| format!("{command:?}"))?;
-    anyhow::ensure!(status.success(), "{command:?} failed");
+    let status = command.status().with_context(|| shown(command))?;
+    anyhow::ensure!(status.success(), "{} failed", shown(command));
     Ok(())
 }
 
-/// The Debian packages with the real servers or clients beside which a program runs the release build.
+/// The command with the variables that it sets.
+fn shown(command: &Command) -> String {
+    let variables = command.get_envs().filter_map(|(name, value)| Some(format!("{}={:?}", name.display(), value?)));
+    let words = std::iter::once(command.get_program()).chain(command.get_args()).map(|word| format!("{word:?}"));
+    variables.chain(words).collect::<Vec<_>>().join(" ")
+}
+
+/// The Debian packages with the real servers or clients that a long run needs.
 fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
-        "bench_ranges" => &["etcd-server"],
-        "bench_redis" => &["redis-server"],
+        "bench ranges" => &["etcd-server"],
+        "bench redis" => &["redis-server"],
         "clients" => &["etcd-client"],
-        "bench_console" => &["chromium", "chromium-driver"],
+        "bench console" => &["chromium", "chromium-driver"],
         "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
         _ => &[],
     }
 }
 
-/// `cargo xtask failover`, `oracle …`, `storm …`, `screenshots` and some of `bench …`: one of the programs of the crate `e2e`,
-/// against the release build.
+/// `cargo xtask failover`, `oracle …`, `storm …`, most of `bench …` and others: a command of [`PACKAGE`], with the real servers that
+/// it needs.
 pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, program)?;
     match program {
-        "oracle_etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
-        "oracle_zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
-        "bench_nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
-        "oracle_eureka" | "bench_eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
+        "oracle etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
+        "oracle zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
+        "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
+        "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
-        "storm_kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
+        "h2spec" => run_it.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?),
+        "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
+        "bench rocketmq" => run_it.env("CONCLAVE_ROCKETMQ", pinned::rocketmq_servers(root)?),
+        "oracle kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?.join("*")),
+        "storm kafka" | "bench kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,
     };
     run(root, run_it.args(arguments))
@@ -165,46 +169,42 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
 /// `cargo xtask replay …`: recorded requests to a member, whose responses are compared with the recorded ones.
 pub(crate) fn replay(root: &Path, protocol: &str, folder: &Path) -> anyhow::Result<ExitCode> {
     let folder = folder.canonicalize().with_context(|| format!("cannot open the folder {}", folder.display()))?;
-    trial(root, &format!("replay_{protocol}"), &[folder.into_os_string()])
+    trial(root, &format!("replay {protocol}"), &[folder.into_os_string()])
 }
 
-/// `cargo xtask oracle kafka`: the decisions alone are compared, so no member is built.
-pub(crate) fn oracle_kafka(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let mut oracle = Command::new("cargo");
-    oracle.args(["run", "--release", "--quiet", "--package", "conclave-e2e", "--features", "kafka-oracle"]);
-    oracle.args(["--bin", "oracle_kafka", "--"]).args(arguments);
-    oracle.env("CONCLAVE_KAFKA", format!("{}/*", pinned::kafka(root)?.display()));
-    run(root, &mut oracle)
-}
-
-/// `cargo xtask bench kafka`: brokers under an ensemble, and under Kafka's own controllers.
-pub(crate) fn kafka(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let mut run_it = built(root, "bench_kafka")?;
-    run(root, run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?).args(arguments))
-}
-
-/// The command that runs a program of the crate `e2e`: it and the release build are built, and what they need is installed.
+/// The command of a long run, such as `oracle etcd`. Its program and the server are built, and their Debian packages installed.
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
-    let source = root.join("crates/testing/e2e/src/bin").join(program);
-    let exists = source.join("main.rs").exists() || source.with_extension("rs").exists();
-    anyhow::ensure!(exists, "there is no such program: {} is missing", source.display());
-    let packages: Vec<&str> = [&install::BUILT_WITH, peers_of(program)].concat();
-    install::need(&packages)?;
-    if std::env::var_os("CONCLAVE_BINARY").is_some() {
-        cargo(root, ["build", "--package", "conclave-e2e", "--features", "long", "--bin", program])?;
-        return Ok(Command::new(root.join("target/debug").join(program)));
+    install::need(&[&install::BUILT_WITH, peers_of(program)].concat())?;
+    let server = std::env::var_os("CONCLAVE_BINARY").map(PathBuf::from);
+    let usual = if server.is_some() { "dev" } else { profile_of(program) };
+    let profile = std::env::var(PROFILE).unwrap_or_else(|_| usual.to_owned());
+    if profile == "test" {
+        crate::test::build_everything(root)?;
+    } else if program == "oracle kafka" {
+        // The decisions alone are compared, so no server is built.
+        build(root, &profile, &["--package", PACKAGE, "--features", "kafka-oracle"])?;
+    } else {
+        // Two builds, so that the clients add no features to the server's dependencies.
+        if server.is_none() {
+            build(root, &profile, &["--package", "conclave"])?;
+        }
+        build(root, &profile, &["--package", PACKAGE])?;
     }
-    cargo(root, ["build", "--release", "--package", "conclave"])?;
-    cargo(root, ["build", "--release", "--package", "conclave-e2e", "--features", "long", "--bin", program])?;
-    let mut command = Command::new(root.join("target/release").join(program));
-    command.env("CONCLAVE_BINARY", root.join("target/release/conclave"));
+    let programs = cargo::programs(root, &profile)?;
+    let mut command = Command::new(programs.join(PACKAGE));
+    command.args(program.split(' ')).env("CONCLAVE_BINARY", server.unwrap_or_else(|| programs.join("conclave")));
     Ok(command)
+}
+
+fn profile_of(program: &str) -> &'static str {
+    let measures = matches!(program.split(' ').next(), Some("bench" | "compare" | "failover" | "storm"));
+    if measures { "release" } else { "quick" }
 }
 
 /// `cargo xtask soak …`: the soak test of a crate in `crates/core`. It is built as a benchmark, so that it is optimised.
 pub(crate) fn soak(root: &Path, name: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let package = soak_package(root, name)?;
-    run(root, Command::new("cargo").args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
+    run(root, cargo::command().args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
 }
 
 /// The package of the crate `name`, if it has a soak test.
@@ -214,25 +214,20 @@ fn soak_package(root: &Path, name: &str) -> anyhow::Result<String> {
     Ok(format!("conclave-{name}"))
 }
 
-/// `cargo xtask sim …`: the simulator, with whatever it is told.
-pub(crate) fn sim(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    cargo(root, ["build", "--profile", "sim", "--package", "conclave-sim", "--bin", "conclave-sim"])?;
-    run(root, Command::new(root.join("target/sim/conclave-sim")).args(arguments))
+/// `cargo xtask sim …` and `model …`: the program of this package, with whatever it is told.
+pub(crate) fn simulation(root: &Path, package: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let mut simulation = cargo::command();
+    simulation.args(["run", "--profile", "sim", "--package", package, "--all-features", "--"]);
+    run(root, simulation.args(arguments))
 }
 
-/// `cargo xtask model …`: the model check, with whatever it is told.
-pub(crate) fn model(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    cargo(root, ["build", "--profile", "sim", "--package", "conclave-sim", "--bin", "model"])?;
-    run(root, Command::new(root.join("target/sim/model")).args(arguments))
-}
-
-fn cargo<const N: usize>(root: &Path, arguments: [&str; N]) -> anyhow::Result<()> {
-    must_succeed(Command::new("cargo").args(arguments).current_dir(root))
+fn build(root: &Path, profile: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    must_succeed(cargo::command().args(["build", "--profile", profile]).args(arguments).current_dir(root))
 }
 
 pub(crate) fn run(root: &Path, command: &mut Command) -> anyhow::Result<ExitCode> {
-    say(&format!("{command:?}"));
-    let status = command.current_dir(root).status().with_context(|| format!("{command:?}"))?;
+    say(&shown(command));
+    let status = command.current_dir(root).status().with_context(|| shown(command))?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -3,6 +3,7 @@
 //! It knows the repository's layout and the commands of its tools; it links no crate of the project.
 
 mod bench;
+mod cargo;
 mod example;
 mod guard;
 mod lint;
@@ -37,7 +38,7 @@ struct Arguments {
 enum Command {
     /// Install missing tools, then run the checks and tests
     Test {
-        /// Run the slow tests instead: crash sites, damaged files, the model check, known bugs, live imports and others
+        /// Run the slow tests instead: crash sites, damaged files, the model check, known bugs, oracles, the upgrade and others
         #[arg(long)]
         slow: bool,
     },
@@ -69,7 +70,8 @@ enum Command {
     },
     /// Send random requests to a real server and to Conclave, and compare the responses: `oracle zookeeper -- --help`
     Oracle {
-        /// `etcd`, `zookeeper`, `kafka` or `eureka`
+        /// The protocol
+        #[arg(value_parser = ["etcd", "zookeeper", "kafka", "eureka"])]
         protocol: String,
         /// Arguments of the oracle
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -77,14 +79,16 @@ enum Command {
     },
     /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos FOLDER`
     Replay {
-        /// `nacos`
+        /// The protocol
+        #[arg(value_parser = ["nacos"])]
         protocol: String,
         /// Folder with the recordings
         folder: PathBuf,
     },
     /// Run a load test while servers are killed: `storm etcd`, `storm zookeeper`, and an hour of kills and pauses: `storm kafka`
     Storm {
-        /// `etcd`, `zookeeper` or `kafka`
+        /// The protocol
+        #[arg(value_parser = ["etcd", "zookeeper", "kafka"])]
         protocol: String,
         /// Arguments of the load test
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -104,7 +108,7 @@ enum Command {
     },
     /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
     H2spec,
-    /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs` and Ruff on the scripts in other languages
+    /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on all files in other languages
     Lint,
     /// Add the example protocol to a copy of this tree by two lines, and use it
     Example,
@@ -112,7 +116,14 @@ enum Command {
     #[command(subcommand)]
     Package(package::Package),
     /// Replace the members of a running ensemble one by one: from each supported version to this tree, and back
-    Upgrade,
+    Upgrade {
+        /// The older versions
+        #[arg(default_values = long::OLD_VERSIONS)]
+        commits: Vec<String>,
+        /// Arguments of the upgrade
+        #[arg(last = true)]
+        arguments: Vec<OsString>,
+    },
     /// Test a real kube-apiserver with its controllers (conda-forge, 250 MB) on three members while leaders are killed
     Kubernetes,
     /// Test a real ClickHouse (PyPI, 180 MB) with three members as its Keeper while leaders are killed
@@ -142,23 +153,22 @@ fn main() -> ExitCode {
         Command::Bench { benchmark } => bench::run(&root(), &benchmark),
         Command::Failover => long::trial(&root(), "failover", &[]),
         Command::Compare { commit, arguments } => long::compare(&root(), commit.as_deref(), &arguments),
-        Command::Oracle { protocol, arguments } if protocol == "kafka" => long::oracle_kafka(&root(), &arguments),
-        Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle_{protocol}"), &arguments),
+        Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle {protocol}"), &arguments),
         Command::Replay { protocol, folder } => long::replay(&root(), &protocol, &folder),
-        Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm_{protocol}"), &arguments),
+        Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm {protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
         Command::Screenshots { arguments } => long::trial(&root(), "screenshots", &arguments),
-        Command::H2spec => long::h2spec(&root()),
+        Command::H2spec => long::trial(&root(), "h2spec", &[]),
         Command::Lint => lint::run(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
-        Command::Upgrade => long::upgrade(&root()),
-        Command::Kubernetes => long::kubernetes(&root()),
+        Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
+        Command::Kubernetes => long::trial(&root(), "kubernetes", &[]),
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Soak { name, arguments } => long::soak(&root(), &name, &arguments),
         Command::Sanitize => sanitize::run(&root()),
-        Command::Sim { arguments } => long::sim(&root(), &arguments),
-        Command::Model { arguments } => long::model(&root(), &arguments),
+        Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
+        Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),
         Command::Mutants(wishes) => guard::run(arguments.guarded_by, || mutants::run(root(), wishes)),
         Command::Test { slow } => {
             let selection = if slow { test::Selection::Slow } else { test::Selection::Ordinary };

@@ -73,6 +73,14 @@ const fn kafka_of(version: &'static str) -> [Jar; 4] {
 const KAFKA: [Jar; 4] = kafka_of("4.4.0");
 const KAFKA_OLDEST: [Jar; 4] = kafka_of("4.0.0");
 
+/// RocketMQ's servers, client and tools.
+const ROCKETMQ_SERVERS: [Jar; 4] = [
+    ("org.apache.rocketmq", "rocketmq-broker", "5.5.0"),
+    ("org.apache.rocketmq", "rocketmq-namesrv", "5.5.0"),
+    ("org.apache.rocketmq", "rocketmq-controller", "5.5.0"),
+    ("org.apache.rocketmq", "rocketmq-tools", "5.5.0"),
+];
+
 /// Further parts of RocketMQ, each a class path of its own, with the variable that names it.
 const ROCKETMQ: [(&str, Jar); 4] = [
     ("CONCLAVE_ROCKETMQ_OLD_BROKER", ("org.apache.rocketmq", "rocketmq-broker", "4.9.4")),
@@ -170,6 +178,8 @@ fn go_module(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
 fn go_tool(root: &Path) -> Command {
     let (folder, mut go) = (folder(root), Command::new("go"));
     go.env("GOFLAGS", "-modcacherw -buildvcs=false").env("CGO_ENABLED", "0");
+    // The compiler then collects its garbage less often.
+    go.env("GOGC", "400");
     go.env("GOMODCACHE", folder.join("modules")).env("GOCACHE", folder.join("cache"));
     go
 }
@@ -194,6 +204,11 @@ pub(crate) fn vet(root: &Path, package: &Path) -> anyhow::Result<()> {
         None => vet.arg("vet").current_dir(root.join(package)),
     };
     must_succeed(&mut vet).with_context(|| format!("go vet failed in {}", package.display()))
+}
+
+/// The folder with the jars of RocketMQ.
+pub(crate) fn rocketmq_servers(root: &Path) -> anyhow::Result<PathBuf> {
+    copied(&folder(root).join("rocketmq"), &ROCKETMQ_SERVERS)
 }
 
 /// The class paths of RocketMQ's proxy, old broker and further clients, by their variables. Its Go clients join [`go_clients`].
@@ -255,6 +270,8 @@ fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies"]).current_dir(folder);
         maven.arg(format!("-DoutputDirectory={}", jars.display()));
+        // Maven ends before the optimising compiler of the JVM pays.
+        maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", std::env::var("MAVEN_OPTS").unwrap_or_default()));
         must_succeed(maven.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display())))?;
         mark.set()?;
     }
@@ -262,7 +279,7 @@ fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
 }
 
 /// A Maven project that depends on these jars.
-pub(crate) fn project(wanted: &[Jar]) -> String {
+fn project(wanted: &[Jar]) -> String {
     let dependency = |(group, name, version): &Jar| {
         format!(
             "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>\n"

@@ -2,12 +2,12 @@
 
 use std::ffi::OsString;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
-use crate::long;
+use crate::{cargo, long};
 
 pub(super) fn run(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let mut measure = Command::new("cargo");
+    let mut measure = cargo::command();
     measure.args(["bench", "--package", "conclave-node", "--bench", "leases", "--"]);
     long::run(root, measure.args(arguments))
 }

@@ -41,12 +41,19 @@ impl Checks {
         let more = if only_scripts {
             None
         } else {
-            let both = ["--bin", "model", "--bin", "conclave-sim"];
-            let mut build = vec!["build", "--profile", "test", "--package", "conclave-sim"];
-            build.extend(both);
+            let build = [
+                "build",
+                "--profile",
+                "test",
+                "--all-features",
+                "--package",
+                "conclave-sim",
+                "--package",
+                "conclave-model",
+            ];
             let programs = built(&copy, &build).await?;
             let named = |name: &str| programs.iter().find(|path| path.ends_with(name)).cloned();
-            Some((named("model").context("no model")?, named("conclave-sim").context("no simulator")?))
+            Some((named("conclave-model").context("no model")?, named("conclave-sim").context("no simulator")?))
         };
         Ok(Self { copy, tests, more })
     }

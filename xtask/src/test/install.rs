@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 
 use super::step::{self, Step};
-use crate::pinned::project;
 use crate::screen::say;
 
 /// A Debian package, what the tests need it for, and the files below `/usr` or `/usr/local` by which it is known to be there.
@@ -112,6 +111,9 @@ const GO_SOURCES: [&str; 18] = [
 /// Our programs that are built with them: folders of `crates/testing/e2e/scripts`.
 const GO_PROGRAMS: [&str; 3] = ["concurrency", "recipes", "zookeeper"];
 
+/// These programs mostly wait, and the compiler is much quicker without optimising and symbols.
+const GO_UNOPTIMISED: &str = "-gcflags=all=-N -l -dwarf=false";
+
 /// What the tests and the programs beside them are built with.
 pub(crate) const BUILT_WITH: [&str; 2] = ["protobuf-compiler", "libprotobuf-dev"];
 
@@ -203,7 +205,7 @@ async fn environment(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf
     say(&format!("  Python environment: making one with {}", mark.content));
     let folder = folder.to_str().context("the repository's path is not text")?;
     must_succeed(step::command(Path::new("python3"), &["-m", "venv", "--clear", folder])).await?;
-    let pip = step::command(&python, &["-m", "pip", "install", "-q", "--disable-pip-version-check"]);
+    let pip = step::command(&python, &["-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-compile"]);
     must_succeed(pip.and(packages)).await?;
     mark.set()?;
     Ok(python)
@@ -236,38 +238,19 @@ pub(super) async fn go(root: &Path) -> anyhow::Result<PathBuf> {
     for program in GO_PROGRAMS {
         let sources = root.join("crates/testing/e2e/scripts").join(program);
         let output = programs.join(program);
-        let build =
-            step::command(Path::new("go"), &["build", "-o", output.to_str().context("a path that is no text")?]);
+        let build = step::command(
+            Path::new("go"),
+            &["build", GO_UNOPTIMISED, "-ldflags=-s -w", "-o", output.to_str().context("a path that is no text")?],
+        );
         // Nothing but what lies in that folder: no modules, no network, no C compiler.
         let build = build.with("GOPATH", folder.join("usr/share/gocode")).with("GOCACHE", folder.join("cache"));
-        must_succeed_in(&sources, build.with("GO111MODULE", "off").with("CGO_ENABLED", "0").with("GOFLAGS", ""))
-            .await?;
+        must_succeed_in(
+            &sources,
+            build.with("GOGC", "400").with("GO111MODULE", "off").with("CGO_ENABLED", "0").with("GOFLAGS", ""),
+        )
+        .await?;
     }
     Ok(programs)
-}
-
-/// RocketMQ's servers, client and tools.
-const ROCKETMQ: [(&str, &str, &str); 4] = [
-    ("org.apache.rocketmq", "rocketmq-broker", "5.5.0"),
-    ("org.apache.rocketmq", "rocketmq-namesrv", "5.5.0"),
-    ("org.apache.rocketmq", "rocketmq-controller", "5.5.0"),
-    ("org.apache.rocketmq", "rocketmq-tools", "5.5.0"),
-];
-
-/// Copies the jars of RocketMQ to where the tests look for them.
-pub(crate) async fn rocketmq(root: &Path) -> anyhow::Result<()> {
-    let folder = root.join("target/clients/rocketmq");
-    let mark = Mark { file: folder.join("copied"), content: format!("{ROCKETMQ:?}") };
-    if mark.stands() {
-        say("  jars of RocketMQ: there");
-        return Ok(());
-    }
-    say("  jars of RocketMQ: copying them with Maven");
-    std::fs::create_dir_all(&folder).context("the folder for the jars of RocketMQ cannot be made")?;
-    std::fs::write(folder.join("pom.xml"), project(&ROCKETMQ))?;
-    let copy = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=jars"];
-    must_succeed_in(&folder, step::command(Path::new("mvn"), &copy)).await?;
-    mark.set()
 }
 
 /// A file by which something made is known to be complete, and made of what is wanted now.

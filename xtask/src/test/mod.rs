@@ -1,8 +1,8 @@
 //! `cargo xtask test`: installs what is missing, then the checks and tests, and a table of how long each took. With `--slow` it runs
 //! the other tests of the same build.
 //!
-//! All tests are built once, beside the installation of the real clients. Then two suites run side by side: the tests with real clients,
-//! which mostly wait, and all others.
+//! The tests with real clients mostly wait. So they are built first, beside the installation of the clients, and run while all other
+//! tests are built and run.
 
 mod count;
 pub(crate) mod install;
@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 
-use crate::pinned;
 use crate::screen::{Turns, in_turns, say};
+use crate::{cargo, lint, long, pinned};
 use count::Count;
-use programs::Program;
+use programs::{Program, Targets};
 pub(crate) use slow::Selection;
 use step::Step;
 
@@ -29,9 +29,12 @@ use step::Step;
 const SEEDS: [&str; 2] = ["10", "100"];
 const SECONDS: &str = "60";
 
-/// The program of the tests with real clients, and how many of its tests run at a time. Each has an ensemble of its own.
-const CLUSTER_TESTS: &str = "cluster";
-const CLUSTER_TEST_THREADS: &str = "4";
+/// The program of the tests with real clients.
+const CLUSTER_TESTS: &str = "e2e/cluster";
+
+/// How many tests of one program run at a time. Most of them wait for timers, so these are more than a small machine has cores.
+const TEST_THREADS: &str = "4";
+const ORDINARY_CLUSTER_TEST_THREADS: &str = "6";
 
 /// What one part came to.
 struct Part {
@@ -43,6 +46,8 @@ struct Part {
 /// One run of the command.
 struct Run<'a> {
     root: &'a Path,
+    /// The folder of the programs that Cargo builds.
+    binaries: PathBuf,
     selection: Selection,
     turns: Turns,
     parts: RefCell<Vec<Part>>,
@@ -52,28 +57,34 @@ struct Run<'a> {
 pub(crate) async fn run(root: PathBuf, selection: Selection) -> anyhow::Result<ExitCode> {
     let begin = Instant::now();
     let parts = in_turns(async |turns| {
-        let run = Run { root: &root, selection, turns, parts: RefCell::default() };
+        let run =
+            Run { root: &root, binaries: cargo::programs(&root, "test")?, selection, turns, parts: RefCell::default() };
         run.everything().await?;
         anyhow::Ok(run.parts.into_inner())
     });
     Ok(close(&parts.await?, begin.elapsed()))
 }
 
+/// Builds the server and the long runs as the slow tests do.
+pub(crate) fn build_everything(root: &Path) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(programs::built(root, Targets::Everything)).map(drop)
+}
+
 impl Run<'_> {
     async fn everything(&self) -> anyhow::Result<()> {
         install::packages_named(&install::BUILT_WITH).await?;
-        let (clients, programs) = tokio::try_join!(self.clients(), self.programs())?;
-        let (cluster_tests, programs): (Vec<Program>, _) =
-            programs.into_iter().partition(|program| program.name == CLUSTER_TESTS);
-        let cluster_tests = cluster_tests.first().context("the tests with real clients were not built")?;
+        let (clients, program) = tokio::try_join!(self.clients(), self.first_build())?;
         let selected = self.selection.arguments(CLUSTER_TESTS).context("no test with real clients is selected")?;
         let shared = [selected, slow::ALONE.iter().flat_map(|(_, tests)| ["--skip", tests]).collect()].concat();
-        let shared = self.cluster_tests("real clients, real kills", cluster_tests, &shared, &clients);
-        tokio::try_join!(self.others(&programs), shared)?;
-        if self.selection == Selection::Slow {
-            for (title, tests) in slow::ALONE {
-                self.cluster_tests(title, cluster_tests, &[tests], &clients).await?;
-            }
+        let shared = self.cluster_tests("real clients, real kills", &program, &shared, &clients);
+        if self.selection == Selection::Ordinary {
+            return tokio::try_join!(self.ordinary_tests(), shared).map(drop);
+        }
+        tokio::try_join!(self.slow_tests(), shared)?;
+        self.commands().await?;
+        for (title, tests) in slow::ALONE {
+            self.cluster_tests(title, &program, &[tests], &clients).await?;
         }
         Ok(())
     }
@@ -86,12 +97,12 @@ impl Run<'_> {
             say("\ninstall: what the tests need and is missing");
             install::packages().await?;
             let root = self.root.to_owned();
-            let kafka = async { tokio::task::spawn_blocking(move || pinned::kafka(&root)).await? };
-            let (python, go, rocketmq) =
-                (install::python(self.root), install::go(self.root), install::rocketmq(self.root));
-            let nacos = install::nacos_python(self.root);
-            let (python, go, kafka, (), _) = tokio::try_join!(python, go, kafka, rocketmq, nacos)?;
+            let jars = move || pinned::rocketmq_servers(&root).and_then(|_| pinned::kafka(&root));
+            let kafka = async { tokio::task::spawn_blocking(jars).await? };
+            let (python, nacos) = (install::python(self.root), install::nacos_python(self.root));
+            let (python, go, kafka, _) = tokio::try_join!(python, install::go(self.root), kafka, nacos)?;
             if self.selection == Selection::Slow {
+                install::packages_named(&lint::PACKAGES).await?;
                 let (root, programs) = (self.root.to_owned(), go.clone());
                 tokio::task::spawn_blocking(move || pinned::placement::build_go_worker(&root, &programs)).await??;
             }
@@ -102,51 +113,81 @@ impl Run<'_> {
         clients.context("nothing was installed")
     }
 
-    /// The quick checks, which often fail, then the build of all tests.
-    async fn programs(&self) -> anyhow::Result<Vec<Program>> {
-        self.step(step::cargo(&["fmt", "--all", "--", "--check", "-l"]).titled("format")).await?;
-        self.step(step::cargo(&["xtask", "tidy"]).titled("tidy")).await?;
+    /// The quick checks, which often fail, then the build of the tests with real clients.
+    async fn first_build(&self) -> anyhow::Result<Program> {
+        let format = self.step(step::cargo(&["fmt", "--all", "--", "--check", "-l"]).titled("format"));
+        tokio::try_join!(format, self.step(xtask(&["tidy"]).titled("tidy")))?;
+        let programs = self.build("build and lint: server", Targets::Cluster).await?;
+        programs
+            .into_iter()
+            .find(|program| program.name == CLUSTER_TESTS)
+            .context("the tests with real clients were not built")
+    }
+
+    async fn build(&self, title: &'static str, targets: Targets) -> anyhow::Result<Vec<Program>> {
         let mut programs = Vec::new();
         let build = async {
             let lints;
-            (programs, lints) = programs::built(self.root).await?;
+            (programs, lints) = programs::built(self.root, targets).await?;
             Ok(lints)
         };
-        self.part("build and lint", build).await?;
+        self.part(title, build).await?;
         Ok(programs)
     }
 
-    /// All tests without real clients, one after another.
-    async fn others(&self, programs: &[Program]) -> anyhow::Result<()> {
-        self.tests(programs).await?;
-        let (step, seeds) = match self.selection {
-            Selection::Ordinary => {
-                (programs::cargo_test(&["--doc"]).counted().titled("examples in the docs"), SEEDS[0])
-            }
-            Selection::Slow => {
-                (step::cargo(&["xtask", "mutants", "--scripts"]).titled("known bugs, put back"), SEEDS[1])
-            }
+    /// The ordinary tests without real clients.
+    async fn ordinary_tests(&self) -> anyhow::Result<()> {
+        let programs = self.build("build and lint: tests", Targets::Ordinary).await?;
+        let others = async {
+            self.step(programs::documentation_tests().titled("examples in the docs")).await?;
+            self.simulation(SEEDS[0]).await
         };
-        self.step(step).await?;
-        if self.selection == Selection::Slow {
-            self.step(step::cargo(&["xtask", "lint"]).titled("lints of other languages")).await?;
-        }
-        let simulator = self.root.join("target/debug/conclave-sim");
-        self.step(step::command(&simulator, &["--seeds", seeds, "--simulate", SECONDS]).titled("simulation")).await
+        tokio::try_join!(self.tests(programs), others).map(drop)
     }
 
-    async fn tests(&self, programs: &[Program]) -> anyhow::Result<()> {
-        let tests = async {
-            let mut sum = Count::default();
-            for program in programs {
-                let Some(selected) = self.selection.arguments(&program.name) else { continue };
-                let step = step::command(&program.path, &["--quiet"]).and(&selected).counted();
+    /// The slow tests without real clients.
+    async fn slow_tests(&self) -> anyhow::Result<()> {
+        let mut programs = self.build("build and lint: long runs", Targets::Everything).await?;
+        programs.extend(self.build("build and lint: model", Targets::Model).await?);
+        self.tests(programs).await?;
+        self.simulation(SEEDS[1]).await
+    }
+
+    /// The commands of the slow part, on the programs of this build.
+    async fn commands(&self) -> anyhow::Result<()> {
+        two_at_a_time(slow::COMMANDS, async |(title, arguments)| {
+            let command =
+                xtask(arguments).with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave"));
+            self.step(command.titled(title)).await
+        })
+        .await
+    }
+
+    async fn simulation(&self, seeds: &str) -> anyhow::Result<()> {
+        let arguments = ["--seeds", seeds, "--simulate", SECONDS, "--jobs", "2"];
+        self.step(step::command(&self.binaries.join("conclave-sim"), &arguments).titled("simulation")).await
+    }
+
+    async fn tests(&self, mut programs: Vec<Program>) -> anyhow::Result<()> {
+        programs.retain(|program| program.name != CLUSTER_TESTS);
+        // Cargo's order differs from run to run.
+        programs.sort_by(|one, other| one.name.cmp(&other.name));
+        let (begin, sum) = (Instant::now(), RefCell::new(Count::default()));
+        two_at_a_time(programs, async |program| {
+            let Some(selected) = self.selection.arguments(&program.name) else { return Ok(()) };
+            let step =
+                step::command(&program.path, &["--quiet", "--test-threads", TEST_THREADS]).and(&selected).counted();
+            let run = async {
                 say(&format!("\ntests of {}: {}", program.name, step.shown()));
-                sum.add(step.run(&program.folder).await?);
-            }
-            Ok(sum)
-        };
-        self.part("unit and script tests", tests).await
+                step.run(&program.folder).await
+            };
+            let count = self.turns.take(run).await?;
+            sum.borrow_mut().add(count);
+            Ok(())
+        })
+        .await?;
+        self.parts.borrow_mut().push(Part { title: "unit and script tests", took: begin.elapsed(), count: sum.take() });
+        Ok(())
     }
 
     async fn cluster_tests(
@@ -156,9 +197,9 @@ impl Run<'_> {
         selected: &[&str],
         [python, go, kafka]: &[PathBuf; 3],
     ) -> anyhow::Result<()> {
-        let cluster_tests =
-            step::command(&program.path, &["--test-threads", CLUSTER_TEST_THREADS]).and(selected).counted();
-        let binary = self.root.join("target/debug/conclave");
+        let threads = if self.selection == Selection::Slow { TEST_THREADS } else { ORDINARY_CLUSTER_TEST_THREADS };
+        let cluster_tests = step::command(&program.path, &["--test-threads", threads]).and(selected).counted();
+        let binary = self.binaries.join("conclave");
         let cluster_tests =
             cluster_tests.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
         let cluster_tests = cluster_tests.with("CONCLAVE_KAFKA", kafka);
@@ -180,6 +221,25 @@ impl Run<'_> {
         self.parts.borrow_mut().push(Part { title, took: begin.elapsed(), count });
         Ok(())
     }
+}
+
+fn xtask(arguments: &[&str]) -> Step {
+    step::cargo(&["xtask"]).and(arguments)
+}
+
+/// Does the work for each item, in their order.
+async fn two_at_a_time<T>(
+    items: impl IntoIterator<Item = T>,
+    work: impl AsyncFn(T) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let items = RefCell::new(items.into_iter());
+    let worker = async || {
+        for item in std::iter::from_fn(|| items.borrow_mut().next()) {
+            work(item).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::try_join!(worker(), worker()).map(drop)
 }
 
 /// Prints the table and the sum. Parts that ran side by side take longer than all together.

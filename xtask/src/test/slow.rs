@@ -1,30 +1,46 @@
 //! The list of the slow tests, which only `cargo xtask test --slow` runs. Each tries every case of something, or moves many data.
 
-/// Programs of tests, with the beginning of the names of their slow tests. An empty beginning stands for all tests.
-const SLOW: &[(&str, &str)] = &[
-    ("integration", "crash_sites::"),
-    ("integration", "corruption::"),
-    ("integration", "damage::"),
-    ("integration", "salvage::"),
-    ("integration", "drill::"),
-    ("integration", "model::"),
-    ("integration", "worlds::"),
-    ("integration", "kit::"),
-    ("conclave_backup", "archive::tests::faults::"),
-    ("conclave_kafka", "prepare::tests::large::the_largest"),
-    ("conclave_kafka", "testing::replication::"),
-    ("conclave_zookeeper", "migration::follow::"),
-    ("cluster", "backups::a_backup_comes"),
-    ("cluster", "browser::"),
-    ("cluster", ALONE[0].1),
-    ("cluster", ALONE[1].1),
-    ("cluster", "live_import::"),
-    ("cluster", "loading::slow::"),
-    ("cluster", "placement::slow::"),
-    ("cluster", "redis::"),
-    ("cluster", "secure_cluster::"),
-    ("cluster", "sentinel::"),
-    ("cluster", "storm::"),
+use crate::long::OLD_VERSIONS;
+
+/// Programs of tests as `CRATE/TARGET`, with a part of the names of their slow tests. An empty part stands for all tests.
+const SLOW: &[(&str, &[&str])] = &[
+    ("conclave/integration", &["crash_sites::", "kit::"]),
+    ("node/integration", &["corruption::"]),
+    ("log/integration", &["damage::", "salvage::"]),
+    ("sim/integration", &["drill::", "worlds::"]),
+    ("model/model", &[""]),
+    ("model/conclave_model", &[""]),
+    ("backup/conclave_backup", &["archive::tests::faults::"]),
+    ("kafka/conclave_kafka", &["prepare::tests::large::the_largest", "testing::replication::"]),
+    ("zookeeper/conclave_zookeeper", &["migration::follow::"]),
+    (
+        "e2e/cluster",
+        &[
+            "backups::a_backup_comes",
+            "browser::",
+            ALONE[0].1,
+            ALONE[1].1,
+            "live_import::",
+            "loading::slow::",
+            "placement::slow::",
+            "redis::",
+            "secure_cluster::",
+            "sentinel::",
+            "storm::",
+        ],
+    ),
+];
+
+/// Commands of `cargo xtask` that belong to the slow tests, with their titles.
+pub(super) const COMMANDS: [(&str, &[&str]); 8] = [
+    ("rolling upgrade", &["upgrade", OLD_VERSIONS[0], "--", "--writes", "10", "--longest-write", "180"]),
+    ("lints of other languages", &["lint"]),
+    ("oracle of etcd", &["oracle", "etcd", "--operations", "3000"]),
+    ("oracle of ZooKeeper", &["oracle", "zookeeper", "--operations", "3000"]),
+    ("oracle of Kafka", &["oracle", "kafka", "--operations", "100"]),
+    ("oracle of Eureka", &["oracle", "eureka", "--cases", "3"]),
+    ("sanitizer", &["sanitize"]),
+    ("known bugs, put back", &["mutants", "--scripts"]),
 ];
 
 /// The slow tests that run after all others, each kind alone, with their titles. Five brokers use both cores, and would starve a test
@@ -42,11 +58,11 @@ pub(crate) enum Selection {
 impl Selection {
     /// The arguments with which a program runs these tests. `None`: it has none of them.
     pub(super) fn arguments(self, program: &str) -> Option<Vec<&'static str>> {
-        let slow: Vec<&str> = SLOW.iter().filter(|(name, _)| *name == program).map(|(_, tests)| *tests).collect();
+        let slow = SLOW.iter().find(|(name, _)| *name == program).map_or(&[][..], |(_, tests)| tests);
         match self {
-            Selection::Slow => (!slow.is_empty()).then_some(slow),
+            Selection::Slow => (!slow.is_empty()).then(|| slow.to_vec()),
             Selection::Ordinary if slow.contains(&"") => None,
-            Selection::Ordinary => Some(slow.into_iter().flat_map(|tests| ["--skip", tests]).collect()),
+            Selection::Ordinary => Some(slow.iter().flat_map(|tests| ["--skip", tests]).collect()),
         }
     }
 }
@@ -58,21 +74,9 @@ mod tests {
     #[test]
     fn each_test_is_in_exactly_one_selection() {
         let both = |program| [Selection::Ordinary, Selection::Slow].map(|selection| selection.arguments(program));
-        assert_eq!(both("healing"), [Some(vec![]), None]);
-        let slow = [
-            "backups::a_backup_comes",
-            "browser::",
-            "kafka_balance::",
-            "large_values::",
-            "live_import::",
-            "loading::slow::",
-            "placement::slow::",
-            "redis::",
-            "secure_cluster::",
-            "sentinel::",
-            "storm::",
-        ];
-        let skipped = slow.iter().flat_map(|tests| ["--skip", tests]).collect();
-        assert_eq!(both("cluster"), [Some(skipped), Some(slow.to_vec())]);
+        assert_eq!(both("state/integration"), [Some(vec![]), None]);
+        assert_eq!(both("model/model"), [None, Some(vec![""])]);
+        let (skipped, slow) = (vec!["--skip", "drill::", "--skip", "worlds::"], vec!["drill::", "worlds::"]);
+        assert_eq!(both("sim/integration"), [Some(skipped), Some(slow)]);
     }
 }

@@ -53,6 +53,13 @@ impl Step {
         self
     }
 
+    /// The command takes only the processor time that tests beside it leave.
+    pub(super) fn low_priority(mut self) -> Step {
+        let program = std::mem::replace(&mut self.program, "nice".into());
+        self.arguments.insert(0, program.into());
+        self
+    }
+
     /// The output tells numbers of tests.
     pub(super) fn counted(mut self) -> Step {
         self.counted = true;
@@ -70,6 +77,9 @@ impl Step {
     fn built(&self, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
+        for name in crate::cargo::package_variables() {
+            command.env_remove(name);
+        }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command
     }

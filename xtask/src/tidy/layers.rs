@@ -28,7 +28,7 @@ const LAYERS: [Layer; 7] = [
     Layer { folder: "protocols", may_use: &["frame", "formats", "core/node", "core/state"] },
     Layer { folder: "services", may_use: &["protocols", "frame", "core/node", "core/state"] },
     Layer { folder: "conclave", may_use: &["services", "protocols", "frame", "core/node", "core/backup"] },
-    Layer { folder: "testing", may_use: &["core", "frame", "protocols", "services", "testing"] },
+    Layer { folder: "testing", may_use: &["core", "frame", "protocols", "services"] },
 ];
 
 /// The most dependencies from outside of a small crate.
@@ -51,8 +51,8 @@ const SMALL: [(&str, &[&str], usize); 10] = [
 /// Crates that use none of ours. The end-to-end tests know the program only as a process.
 const INDEPENDENT: [&str; 3] = ["frame/tls", "testing/e2e", "xtask"];
 
-/// The one exception: behind a feature of its own, an oracle compares the decisions of a protocol without a member.
-const ORACLE: (&str, &str) = ("testing/e2e", "protocols/kafka");
+/// So do the long runs, but for one oracle: behind a feature of its own, it compares Kafka's decisions without a member.
+const LONG_RUNS: (&str, &[&str]) = ("testing/long-runs", &["testing/e2e", "protocols/kafka"]);
 
 /// Names by which asynchronous crates are known.
 const ASYNC: [&str; 8] = ["tokio", "futures", "async", "hyper", "tonic", "axum", "tower", "smol"];
@@ -73,7 +73,8 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         for dependency in ours {
             let other = folder(root, &dependency["path"]);
             let is_simulation = other == SIM && layer_of(name) == "protocols" && dependency["kind"] == "dev";
-            let is_exception = is_simulation || other == TEST_KIT || (name, other) == ORACLE;
+            let is_for_tests = dependency["kind"] == "dev" || layer_of(name) == "testing";
+            let is_exception = is_simulation || (other == TEST_KIT && is_for_tests);
             let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
             if (!is_exception && !is_below) || (other == CONSOLE && name != "conclave") {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));
@@ -99,6 +100,9 @@ fn layer_of(name: &str) -> &str {
 fn may_use(name: &str) -> Option<&'static [&'static str]> {
     if INDEPENDENT.contains(&name) {
         return Some(&[]);
+    }
+    if name == LONG_RUNS.0 {
+        return Some(LONG_RUNS.1);
     }
     let small = SMALL.iter().find(|(small, ..)| *small == name).map(|(_, may_use, _)| *may_use);
     small.or_else(|| LAYERS.iter().find(|layer| layer.folder == layer_of(name)).map(|layer| layer.may_use))

@@ -40,7 +40,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     collect(root, root, &mut files)?;
     files.sort_by(|one, other| one.path.cmp(&other.path));
 
-    let mut findings = layers::check(&metadata(root)?);
+    let mut findings = layers::check(&crate::cargo::metadata(root)?);
     let functions = claims::functions(&files);
     let headings = pages::headings(&files);
     let facts = facts::Facts::collect(&files, scripts);
@@ -58,17 +58,6 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     let count = findings.len();
     say(&format!("tidy: {} files, {count} things out of order", files.len()));
     Ok(if count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// What cargo knows of the workspace's packages.
-fn metadata(root: &Path) -> anyhow::Result<serde_json::Value> {
-    let output = std::process::Command::new("cargo")
-        .args(["metadata", "--no-deps", "--format-version", "1"])
-        .current_dir(root)
-        .output()
-        .context("cargo metadata cannot be started")?;
-    anyhow::ensure!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(serde_json::from_slice(&output.stdout)?)
 }
 
 /// Folders that hold nothing of ours.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use serde_json::Value;
+use test_kit::Wait;
 use ureq::http::Response;
 use ureq::{Agent, Body};
 
@@ -43,15 +44,10 @@ pub fn status(address: &str) -> anyhow::Result<Value> {
 /// # Errors
 /// Fails after [`WAIT_TIMEOUT`], with the last standing heard.
 pub fn wait_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let mut last = None;
-    while Instant::now() < deadline {
-        match follow(address, deadline, &mut last, &mut wanted) {
-            Ok(report) => return Ok(report),
-            Err(_) => std::thread::sleep(Duration::from_millis(20)),
-        }
-    }
-    bail!("{address}: {what} did not come within {WAIT_TIMEOUT:?}; last heard: {last:?}")
+    let (deadline, mut last) = (Instant::now() + WAIT_TIMEOUT, None);
+    let report =
+        Wait::new(what).interval(Duration::from_millis(20)).until(|| follow(address, deadline, &mut last, &mut wanted));
+    report.with_context(|| format!("the last status of {address} is {last:?}"))
 }
 
 /// Asks a member again and again until its report is as `wanted`: for what is no change of role, term, leader or members,
@@ -60,16 +56,10 @@ pub fn wait_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> b
 /// # Errors
 /// Fails after [`WAIT_TIMEOUT`], with the last report heard.
 pub fn ask_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let mut last = None;
-    while Instant::now() < deadline {
-        match status(address) {
-            Ok(report) if wanted(&report) => return Ok(report),
-            heard => last = heard.ok().or(last),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    bail!("{address}: {what} did not come within {WAIT_TIMEOUT:?}; last heard: {last:?}")
+    Wait::new(&format!("{what} at {address}")).interval(Duration::from_millis(20)).until(|| match status(address) {
+        Ok(report) if wanted(&report) => Ok(report),
+        last => Err(format!("{last:?}")),
+    })
 }
 
 fn follow(

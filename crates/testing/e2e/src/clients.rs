@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::ensure;
 use tempfile::TempDir;
 
+use crate::java::{QUICK_START, compiler};
 use crate::process::{CommandOutput, Process, run};
 use crate::python;
 
@@ -72,7 +73,7 @@ pub fn zkcli_read_only(server: &str, commands: &[&str]) -> anyhow::Result<String
 
 fn run_zkcli(arguments: &[&str], commands: &[&str], options: &str) -> anyhow::Result<String> {
     let mut command = Command::new("/usr/share/zookeeper/bin/zkCli.sh");
-    let options = format!("-Xmx64m -XX:TieredStopAtLevel=1 {options}");
+    let options = format!("-Xmx64m {} {options}", QUICK_START.join(" "));
     command.args(arguments).env("JVMFLAGS", options);
     let CommandOutput { success, output, errors, .. } = run(&mut command, &format!("{}\nquit\n", commands.join("\n")))?;
     ensure!(success, "zkCli.sh {arguments:?}:\n{output}\n{errors}");
@@ -156,7 +157,7 @@ impl Curator {
         let jars = CURATOR.map(|name| format!("/usr/share/java/{name}.jar")).join(":");
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/curator");
         let sources = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
-        let mut command = Command::new("javac");
+        let mut command = compiler();
         command.args(["-cp", &jars, "-d"]).arg(classes.path()).args(sources);
         let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
         ensure!(success, "javac:\n{output}{errors}");
@@ -170,15 +171,8 @@ impl Curator {
     pub fn run(&self, members: [&str; 2], below: &str) -> anyhow::Result<()> {
         let path = format!("{}:{}", self.jars, self.classes.path().display());
         let mut command = Command::new("sh");
-        command.args([
-            "-c",
-            "exec java \"$0\" \"$@\" 2>&1",
-            "-Xmx128m",
-            "-XX:TieredStopAtLevel=1",
-            "-cp",
-            &path,
-            "Recipes",
-        ]);
+        command.args(["-c", "exec java \"$0\" \"$@\" 2>&1", "-Xmx128m"]).args(QUICK_START);
+        command.args(["-cp", &path, "Recipes"]);
         let mut recipes = Process::start("Curator", command.args(members).arg(below))?;
         // It has a line for each of its parts, and each may take its time.
         while recipes.wait_for_line("its next part", |line| line == "well" || line.starts_with("visited "))? != "well" {

@@ -1,6 +1,7 @@
 //! Fills a member with keys, many to a transaction, as fast as it takes them.
 
 use etcd_client::{Client, Txn, TxnOp};
+use test_kit::Random;
 use tokio::task::JoinSet;
 
 /// How many keys, and how many bytes each holds.
@@ -83,12 +84,5 @@ async fn fill_share(
 
 /// Bytes that no two keys share, so that nothing is saved by their being alike.
 fn value(number: usize, length: usize) -> Vec<u8> {
-    let mut state = number as u64 ^ 0x9e37_79b9_7f4a_7c15;
-    let mut bytes = Vec::with_capacity(length + 8);
-    while bytes.len() < length {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        bytes.extend_from_slice(&state.to_le_bytes());
-    }
-    bytes.truncate(length);
-    bytes
+    Random::new(number as u64).bytes(length)
 }

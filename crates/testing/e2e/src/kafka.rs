@@ -1,8 +1,6 @@
 //! Real Kafka brokers that an ensemble or Kafka's own controllers coordinate, and programs with the Java client.
 
 mod controllers;
-mod fencing;
-mod guarded;
 pub mod stand_in;
 mod tools;
 
@@ -11,25 +9,25 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
+use test_kit::Wait;
 
-pub use self::controllers::{Controllers, KafkaControllers, controller_addresses};
-pub use self::fencing::compare_fencing;
-pub use self::guarded::{Layout, move_with_guards};
+pub use self::controllers::{CLUSTER_ID, Controllers, KafkaControllers, controller_addresses, format_storage};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;
+use crate::java::compiler;
 use crate::process::{CommandOutput, Process, run};
-use crate::{WAIT_TIMEOUT, chosen, free_addresses};
+use crate::{chosen, free_addresses};
 
 /// Java that starts quickly: none of these processes lives long.
-const JAVA: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.apache.logging.log4j.level=INFO"];
+pub const JAVA: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.apache.logging.log4j.level=INFO"];
 
 /// What a server prints when it serves.
-const SERVES: &str = "Kafka Server started";
+pub const SERVES: &str = "Kafka Server started";
 
 /// Brokers with everything that belongs to them. All are killed when this is dropped.
 pub struct Brokers {
@@ -95,16 +93,16 @@ pub fn jars() -> anyhow::Result<String> {
 }
 
 /// A server that dies with the thread that starts it, even if that is killed outright.
-fn server(title: &str, java: &[&str], jars: &str, properties: &Path) -> anyhow::Result<Process> {
+pub fn server(title: &str, java: &[&str], jars: &str, properties: &Path) -> anyhow::Result<Process> {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "java"]).args(java).args(["-cp", jars, "kafka.Kafka"]).arg(properties);
     Process::start(title, command.stderr(Stdio::inherit()))
 }
 
 /// Compiles one of the programs in `scripts/kafka`, and returns the command that runs it.
-fn program(name: &str, jars: &str, classes: &Path) -> anyhow::Result<Command> {
+pub fn program(name: &str, jars: &str, classes: &Path) -> anyhow::Result<Command> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/kafka").join(name).with_extension("java");
-    let mut compile = Command::new("javac");
+    let mut compile = compiler();
     compile.args(["-cp", jars, "-d"]).arg(classes).arg(source);
     let CommandOutput { success, output, errors, .. } = run(&mut compile, "")?;
     ensure!(success, "javac:\n{output}{errors}");
@@ -326,17 +324,13 @@ impl Brokers {
 /// Waits until all replicas of a topic's partitions are in sync, on three brokers.
 ///
 /// # Errors
-/// Fails if the client does not answer, or they are not within [`WAIT_TIMEOUT`].
+/// Fails if the client does not answer, or they are not within [`test_kit::WAIT_TIMEOUT`].
 pub fn wait_for_replicas(client: &mut Process, topic: &str) -> anyhow::Result<()> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let described = ask(client, &format!("describe {topic}"))?;
-        if described.split(' ').all(|partition| partition.ends_with("[1,2,3]")) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "replicas of {topic} are not in sync after {WAIT_TIMEOUT:?}: {described}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    let (event, command) = (format!("all replicas of {topic} in sync"), format!("describe {topic}"));
+    Wait::new(&event).interval(Duration::from_millis(100)).until(|| match ask(client, &command) {
+        Ok(described) if !described.split(' ').all(|partition| partition.ends_with("[1,2,3]")) => Err(described),
+        result => Ok(result.map(drop)),
+    })?
 }
 
 /// Tells the client something and returns its answer.

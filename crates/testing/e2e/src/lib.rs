@@ -9,12 +9,13 @@
 //! | [`certificates`] | certificates, made by openssl |
 //! | [`clients`] | etcdctl, zkCli.sh, Python and Go programs |
 //! | [`rocketmq`] | real brokers of RocketMQ, and programs with its client |
-//! | [`etcd`] | random requests to a real etcd and to a member of ours, compared |
-//! | [`eureka`] | a lean client of Eureka, and the real server |
+//! | [`etcd`] | a real etcd, and the messages of its API |
+//! | [`eureka`] | a lean client of Eureka |
+//! | [`java`] | a cheap start for Java and its compiler |
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`nacos`] | lean clients of Nacos, and kills of members under the official ones |
 //! | [`redis`] | real servers and Sentinels of Redis, and a small client |
-//! | [`zookeeper`] | random requests to a real ZooKeeper and to an ensemble of ours, compared |
+//! | [`zookeeper`] | real ZooKeeper servers, and a lean client |
 //! | [`proxy`] | a proxy between members that breaks once |
 //! | [`relay`] | a proxy between members whose answers can be held back |
 //! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
@@ -30,12 +31,12 @@ pub mod admin;
 pub mod browser;
 pub mod certificates;
 pub mod clients;
-pub mod command_line;
 pub mod cpu_clock;
 pub mod ensemble;
 pub mod etcd;
 pub mod eureka;
 pub mod fill;
+pub mod java;
 pub mod kafka;
 pub mod load;
 pub mod measure;
@@ -51,15 +52,14 @@ pub mod storm;
 pub mod zookeeper;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-/// How long anything may take before a test gives up. No test waits that long when all is well.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
+pub use test_kit::WAIT_TIMEOUT;
 
-/// The binary under test: `CONCLAVE_BINARY`, or the one that the tests build.
+/// The binary under test: `CONCLAVE_BINARY`, or the one that the tests build. A relative `CARGO_TARGET_DIR` starts at the repository.
 #[must_use]
 pub fn binary() -> PathBuf {
-    let binary = chosen("CONCLAVE_BINARY", "target/debug/conclave");
+    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
+    let binary = chosen("CONCLAVE_BINARY", target.join("debug/conclave"));
     assert!(binary.exists(), "{} is missing: cargo test --workspace --no-run", binary.display());
     binary
 }
@@ -94,7 +94,13 @@ pub fn rocketmq_jars() -> String {
     format!("{}/*", jars.display())
 }
 
-fn chosen(variable: &str, otherwise: &str) -> PathBuf {
+/// The folder of our programs in other languages.
+#[must_use]
+pub fn scripts() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")
+}
+
+fn chosen(variable: &str, otherwise: impl AsRef<Path>) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     std::env::var_os(variable).map_or_else(|| root.join(otherwise), PathBuf::from)
 }

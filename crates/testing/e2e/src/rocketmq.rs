@@ -1,6 +1,5 @@
 //! Real brokers of RocketMQ, its other servers, our programs with its clients, and `mqadmin`.
 
-pub mod classic;
 pub mod moving;
 
 use std::fs::File;
@@ -10,13 +9,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_kit::Wait;
 
+use crate::java::{QUICK_START, compiler};
 use crate::process::{CommandOutput, Process, run};
-use crate::{WAIT_TIMEOUT, free_addresses, rocketmq_jars};
+use crate::{free_addresses, rocketmq_jars};
 
 /// Options of Java 17 for RocketMQ. Without TLS, because a server makes its own RSA keys at each start:
 /// that alone takes 20 seconds on a busy machine.
@@ -30,9 +31,6 @@ const JAVA: [&str; 8] = [
     "-Xmx384m",
     "-XX:MaxDirectMemorySize=256m",
 ];
-
-/// Options for a start in two seconds. Name servers and controllers run without them, because benchmarks measure these.
-const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /// The options with which `runserver.sh` runs a name server or a controller. They override those of [`JAVA`]: without a limit of its
 /// own, direct memory may grow as large as the heap.
@@ -53,8 +51,8 @@ const AS_SHIPPED: [&str; 11] = [
 /// The name of the set that all brokers belong to.
 pub const SET: &str = "bset";
 
-/// The same as [`default_java`], with a quick start.
-fn java(jars: &str, home: &Path) -> Command {
+/// Runs a Java program with these jars and a quick start, in a home of its own.
+pub fn java(jars: &str, home: &Path) -> Command {
     let mut command = default_java(jars, home);
     command.args(QUICK_START);
     command
@@ -202,7 +200,7 @@ impl BrokerSet {
 /// Waits until both brokers are in sync, and returns what the server `asked` says of the set.
 ///
 /// # Errors
-/// Fails if they are not within [`WAIT_TIMEOUT`].
+/// Fails if they are not within [`test_kit::WAIT_TIMEOUT`].
 pub fn wait_for_both(asked: &str) -> anyhow::Result<Value> {
     wait_for(asked, "two replicas in sync", are_both_in_sync)
 }
@@ -277,7 +275,7 @@ fn server(folder: &Path, class: &str, settings: &str) -> anyhow::Result<Process>
 }
 
 /// The ports of a broker: for clients, and for slaves. A broker listens two below the first as well.
-fn ports() -> anyhow::Result<(u16, u16)> {
+pub fn ports() -> anyhow::Result<(u16, u16)> {
     let reserved: [String; 8] = free_addresses();
     let reserved = reserved.iter().map(|address| Ok(port(address)?.parse()?)).collect::<anyhow::Result<Vec<u16>>>()?;
     let own = reserved.iter().find(|own| reserved.contains(&(**own - 2))).context("no three free ports")?;
@@ -325,7 +323,7 @@ pub fn replicas(member: &str) -> anyhow::Result<Value> {
 }
 
 /// Sends a frame on a new connection, and reads the body of the answer as JSON.
-fn ask_json(server: &str, frame: &[u8]) -> anyhow::Result<Value> {
+pub fn ask_json(server: &str, frame: &[u8]) -> anyhow::Result<Value> {
     let mut stream = TcpStream::connect(server)?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     Ok(serde_json::from_slice(&ask(&mut stream, frame)?)?)
@@ -334,21 +332,17 @@ fn ask_json(server: &str, frame: &[u8]) -> anyhow::Result<Value> {
 /// Waits until a member says of the set what is wanted.
 ///
 /// # Errors
-/// Fails if it does not within [`WAIT_TIMEOUT`].
+/// Fails if it does not within [`test_kit::WAIT_TIMEOUT`].
 pub fn wait_for(member: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
     poll(|| replicas(member), wanted).with_context(|| format!("{member} does not tell {what}"))
 }
 
-/// Asks until the answer is the wanted one, for at most [`WAIT_TIMEOUT`].
-fn poll(ask: impl Fn() -> anyhow::Result<Value>, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        match ask() {
-            Ok(answer) if wanted(&answer) => return Ok(answer),
-            last if Instant::now() > deadline => bail!("the last answer is {last:?}"),
-            _ => std::thread::sleep(Duration::from_millis(20)),
-        }
-    }
+/// Asks until the answer is the wanted one, for at most [`test_kit::WAIT_TIMEOUT`].
+pub fn poll(ask: impl Fn() -> anyhow::Result<Value>, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
+    Wait::new("the wanted answer").interval(Duration::from_millis(20)).until(|| match ask() {
+        Ok(answer) if wanted(&answer) => Ok(answer),
+        last => Err(format!("{last:?}")),
+    })
 }
 
 /// One of our programs in `scripts/rocketmq`.
@@ -366,7 +360,7 @@ impl JavaProgram {
     pub fn compile(name: &'static str, jars: &str) -> anyhow::Result<JavaProgram> {
         let classes = tempfile::tempdir()?;
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scripts/rocketmq/{name}.java"));
-        let mut command = Command::new("javac");
+        let mut command = compiler();
         command.args(["-cp", jars, "-d"]).arg(classes.path()).arg(source);
         let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
         ensure!(success, "javac:\n{output}{errors}");
@@ -385,7 +379,7 @@ impl JavaProgram {
 /// Waits until the program `Messages` has got further acknowledgements.
 ///
 /// # Errors
-/// Fails if it does not within [`WAIT_TIMEOUT`].
+/// Fails if it does not within [`test_kit::WAIT_TIMEOUT`].
 pub fn wait_for_messages(messages: &mut Process) -> anyhow::Result<()> {
     const FURTHER: usize = 50;
     // Earlier acknowledgements do not count.

@@ -20,7 +20,6 @@ pub mod drill;
 pub mod ensemble;
 pub mod fault;
 pub mod invariants;
-pub mod model;
 pub mod neighbours;
 pub mod network;
 pub mod plan;

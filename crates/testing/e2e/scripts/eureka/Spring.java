@@ -21,7 +21,7 @@ import org.springframework.cloud.client.discovery.event.HeartbeatEvent;
 import org.springframework.context.ApplicationListener;
 
 /**
- * A Spring Cloud Netflix application behind the lines that src/bin/clients/eureka/program.rs describes.
+ * A Spring Cloud Netflix application behind the lines that long-runs/src/clients/eureka/program.rs describes.
  * It has no component scan, since the old Spring cannot read classes of Java 17.
  */
 @SpringBootConfiguration(proxyBeanMethods = false)

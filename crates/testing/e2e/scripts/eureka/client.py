@@ -1,4 +1,4 @@
-"""py_eureka_client behind the lines that src/bin/clients/eureka/program.rs describes."""
+"""py_eureka_client behind the lines that long-runs/src/clients/eureka/program.rs describes."""
 
 import asyncio
 import logging

@@ -1,4 +1,4 @@
-// eureka-js-client behind the lines that src/bin/clients/eureka/program.rs describes. It fetches deltas if USE_DELTA is `true`.
+// eureka-js-client behind the lines that long-runs/src/clients/eureka/program.rs describes. It fetches deltas if USE_DELTA is `true`.
 import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import process from "node:process";

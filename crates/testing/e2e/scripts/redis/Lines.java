@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Scanner;
 
-/** The lines that src/bin/clients/redis/program.rs describes. A program overrides the commands that its library has. */
+/** The lines that long-runs/src/clients/redis/program.rs describes. A program overrides the commands that its library has. */
 abstract class Lines {
     /** The password of Sentinels and servers, or null. */
     static final String PASSWORD = System.getenv("PASSWORD");

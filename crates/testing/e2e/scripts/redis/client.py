@@ -1,4 +1,4 @@
-"""redis-py behind the lines that src/bin/clients/redis/program.rs describes."""
+"""redis-py behind the lines that long-runs/src/clients/redis/program.rs describes."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-// ioredis and node-redlock behind the lines that src/bin/clients/redis/program.rs describes. REDLOCK is its major version, 4 or 5.
+// ioredis and node-redlock behind the lines that long-runs/src/clients/redis/program.rs describes. REDLOCK is its major version, 4 or 5.
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { Redis } from "ioredis";

@@ -1,4 +1,4 @@
-//! Headless Chromium as a user of the console. All calls block, and all waits end at [`WAIT_TIMEOUT`].
+//! Headless Chromium as a user of the console. All calls block, and all waits end at [`test_kit::WAIT_TIMEOUT`].
 //!
 //! | module | job |
 //! |---|---|
@@ -11,7 +11,7 @@ pub mod pages;
 pub mod sample;
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
@@ -19,11 +19,12 @@ use fantoccini::Locator;
 use fantoccini::elements::Element;
 use fantoccini::wd::WindowHandle;
 use serde_json::{Value, json};
+use test_kit::Wait;
 use tokio::runtime::Runtime;
 
 use self::driver::Driver;
 use crate::ensemble::Member;
-use crate::{WAIT_TIMEOUT, binary, process};
+use crate::{binary, process};
 
 /// WebDriver's character for the key Tab.
 pub const TAB: &str = "\u{e004}";
@@ -102,18 +103,13 @@ impl Browser {
 
     /// Runs a script until its result is not `null` or `false`, and returns that result.
     pub fn wait_until(&self, script: &str, arguments: &[Value]) -> anyhow::Result<Value> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            // A script fails while the browser changes the page.
-            match self.run(script, arguments) {
-                Ok(value) if !value.is_null() && value != false => return Ok(value),
-                last if Instant::now() > deadline => {
-                    let page = self.text("body").unwrap_or_default();
-                    bail!("no result within {WAIT_TIMEOUT:?}: {script} with {arguments:?}: {last:?}\n{page}")
-                }
-                _ => std::thread::sleep(POLL),
-            }
-        }
+        let event = format!("a result of {script} with {arguments:?}");
+        // A script fails while the browser changes the page.
+        let result = Wait::new(&event).interval(POLL).until(|| match self.run(script, arguments) {
+            Ok(value) if !value.is_null() && value != false => Ok(value),
+            last => Err(format!("{last:?}")),
+        });
+        result.map_err(|error| anyhow::anyhow!("{error}\n{}", self.text("body").unwrap_or_default()))
     }
 
     /// Waits for an element that matches `selector` and contains `text`. The page is not loaded again.

@@ -1,20 +1,14 @@
-//! A real etcd and a member of ours, asked the same: `cargo xtask oracle etcd`.
+//! A real etcd, the messages of its API, and the cases of `cargo xtask oracle etcd`.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | [`case`] | requests in a form that means the same on both sides, drawn from a seed |
-//! | [`generate`] | the random choices |
 //! | [`crash_filter`] | leaves out what the real server does not survive |
-//! | [`side`] | one server: sends the requests of a case and writes down the answers, with its own ids made alike |
-//! | [`watching`] | the watches of a case |
 //! | [`server`] | the real server |
 
 pub mod case;
 pub mod crash_filter;
-pub mod generate;
 pub mod server;
-pub mod side;
-mod watching;
 
 /// The public API, generated from its descriptions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]

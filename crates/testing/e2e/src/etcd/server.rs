@@ -4,12 +4,12 @@ use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::ensure;
+use test_kit::Wait;
 
+use crate::free_addresses;
 use crate::process::Process;
-use crate::{WAIT_TIMEOUT, free_addresses};
 
 /// One whose connections are broken is gone, or about to be: the system closes them when it ends.
 const DYING: Duration = Duration::from_millis(200);
@@ -52,11 +52,7 @@ impl RealServer {
         let errors = folder.join("errors");
         command.stdin(Stdio::null()).stderr(File::create(&errors)?);
         let process = Process::start("the real server", &mut command)?;
-        let begin = Instant::now();
-        while TcpStream::connect(client).is_err() {
-            ensure!(begin.elapsed() < WAIT_TIMEOUT, "the real server does not serve at {client}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        Wait::new(&format!("the real server at {client}")).until(|| TcpStream::connect(client))?;
         Ok(RealServer { process, errors, address: client.to_owned() })
     }
 

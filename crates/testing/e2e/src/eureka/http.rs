@@ -2,11 +2,11 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use flate2::read::GzDecoder;
 use serde_json::Value;
+use test_kit::Wait;
 
 use crate::WAIT_TIMEOUT;
 
@@ -69,14 +69,9 @@ impl Client {
     /// # Errors
     /// Fails after [`WAIT_TIMEOUT`], with the last response.
     pub fn when_up(address: &str) -> anyhow::Result<Client> {
-        let (mut client, deadline) = (Client::new(address), Instant::now() + WAIT_TIMEOUT);
-        loop {
-            match client.json("/apps/delta") {
-                Ok(_) => return Ok(client),
-                last if Instant::now() > deadline => bail!("{address} is not up after {WAIT_TIMEOUT:?}: {last:?}"),
-                _ => std::thread::sleep(Duration::from_millis(50)),
-            }
-        }
+        let mut client = Client::new(address);
+        Wait::new(&format!("Eureka at {address}")).until(|| client.json("/apps/delta"))?;
+        Ok(client)
     }
 
     /// Sends one request. `path` lies below `/eureka` and includes the query.

@@ -1,7 +1,6 @@
-//! Helpers for tests and measurements of Eureka: a lean HTTP client, and the real server.
+//! Helpers for tests and measurements of Eureka: a lean HTTP client, and registrations.
 
 pub mod http;
-pub mod server;
 
 use std::path::{Path, PathBuf};
 

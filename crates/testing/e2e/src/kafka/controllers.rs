@@ -24,7 +24,7 @@ const AS_SHIPPED: [&str; 8] = [
 ];
 
 /// Any IDs do.
-pub(super) const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
+pub const CLUSTER_ID: &str = "hYv6ErMhQUC93bEqWBO0Sw";
 const DIRECTORIES: [&str; 3] = ["JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A", "07R5amHmR32VDA6jHkGbTA"];
 
 /// A quorum of controllers, as brokers are told of it.
@@ -56,7 +56,7 @@ pub fn controller_addresses<const N: usize>() -> [String; N] {
 }
 
 /// Runs `kafka-storage format` for the node with these properties.
-pub(super) fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
+pub fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
     let mut format = Command::new("java");
     format.args(&JAVA[..2]).args(["-cp", jars, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID]);
     let CommandOutput { success, output, errors, .. } = run(format.args(options).arg("-c").arg(properties), "")?;

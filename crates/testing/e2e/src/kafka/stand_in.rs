@@ -4,8 +4,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::{JoinHandle, sleep};
-use std::time::{Duration, Instant};
+use std::thread::JoinHandle;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
     FetchRequest, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request};
+use test_kit::Wait;
 use uuid::Uuid;
 
 use crate::{WAIT_TIMEOUT, free_addresses};
@@ -35,18 +36,12 @@ impl ControllerClient {
     /// # Errors
     /// Fails if it does not become that.
     pub fn connect(address: &str) -> anyhow::Result<ControllerClient> {
-        let begin = Instant::now();
-        loop {
-            let active = ControllerClient::open(address, WAIT_TIMEOUT).and_then(|mut client| {
-                // The first fetch begins the metadata log of an ensemble.
-                client.ask(&FetchRequest::default(), 17)?;
-                client.high_watermark().map(|_| client)
-            });
-            if active.is_ok() || begin.elapsed() > WAIT_TIMEOUT {
-                return active;
-            }
-            sleep(PAUSE);
-        }
+        Wait::new("an active controller").interval(PAUSE).until(|| {
+            let mut client = ControllerClient::open(address, WAIT_TIMEOUT)?;
+            // The first fetch begins the metadata log of an ensemble.
+            client.ask(&FetchRequest::default(), 17)?;
+            client.high_watermark().map(|_| client)
+        })
     }
 
     fn open(address: &str, time_limit: Duration) -> anyhow::Result<ControllerClient> {
@@ -108,16 +103,13 @@ impl ControllerClient {
     /// # Errors
     /// Fails if the controller refuses it.
     pub fn register(&mut self, cluster_id: &str, broker: i32) -> anyhow::Result<i64> {
-        let (request, begin) = (registration(cluster_id, broker)?, Instant::now());
+        let request = registration(cluster_id, broker)?;
         // Kafka's controller leads its log before it takes registrations.
-        let epoch = loop {
-            let answer = self.ask(&request, 4)?;
-            if answer.error_code == 0 {
-                break answer.broker_epoch;
-            }
-            ensure!(begin.elapsed() < WAIT_TIMEOUT, "registration of broker {broker}: error {}", answer.error_code);
-            sleep(PAUSE);
-        };
+        let event = format!("the registration of broker {broker}");
+        let epoch = Wait::new(&event).interval(PAUSE).until(|| match self.ask(&request, 4) {
+            Ok(answer) if answer.error_code != 0 => Err(format!("error {}", answer.error_code)),
+            result => Ok(result.map(|answer| answer.broker_epoch)),
+        })??;
         ensure!(!self.heartbeat(broker, epoch, i64::MAX)?, "broker {broker} stays fenced");
         Ok(epoch)
     }

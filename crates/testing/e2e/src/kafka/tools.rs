@@ -2,12 +2,12 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::ensure;
+use test_kit::Wait;
 
 use super::{Brokers, program};
-use crate::WAIT_TIMEOUT;
 use crate::process::Process;
 
 /// The tools in one process, because each would take seconds to start.
@@ -52,14 +52,14 @@ impl Tools {
     }
 
     /// Runs a tool that must print this.
-    pub(super) fn says(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    pub fn says(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let output = self.run(name, arguments)?;
         ensure!(output.contains(wanted), "{name} {} does not say {wanted:?}:\n{output}", arguments.join(" "));
         Ok(())
     }
 
     /// Runs a tool that must fail with these words.
-    pub(super) fn refuses(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    pub fn refuses(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let (succeeded, output) = self.try_run(name, arguments)?;
         let is_right = !succeeded && output.contains(wanted);
         ensure!(is_right, "{name} {} does not fail with {wanted:?}:\n{output}", arguments.join(" "));
@@ -67,15 +67,8 @@ impl Tools {
     }
 
     /// Repeats a tool until it prints this.
-    pub(super) fn comes_to_say(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let said = self.says(wanted, name, arguments);
-            if said.is_ok() || Instant::now() > deadline {
-                return said;
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
+    pub fn comes_to_say(&mut self, wanted: &str, name: &str, arguments: &[&str]) -> anyhow::Result<()> {
+        Wait::new(wanted).interval(Duration::from_millis(100)).until(|| self.says(wanted, name, arguments))
     }
 }
 

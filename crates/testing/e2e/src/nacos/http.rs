@@ -1,9 +1,8 @@
 //! Requests to the HTTP API of Nacos, on connections that stay open.
 
-use std::time::{Duration, Instant};
-
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
+use test_kit::Wait;
 use ureq::Agent;
 use ureq::http::{HeaderMap, Request};
 
@@ -42,14 +41,12 @@ impl Client {
     /// # Errors
     /// Fails after [`WAIT_TIMEOUT`], with the last response.
     pub fn when_up(address: &str) -> anyhow::Result<Client> {
-        let (client, deadline) = (Client::new(address), Instant::now() + WAIT_TIMEOUT);
-        loop {
-            match client.call("GET", "/v1/ns/operator/metrics") {
-                Ok(body) if body.contains("\"UP\"") => return Ok(client),
-                last if Instant::now() > deadline => bail!("{address} is not up after {WAIT_TIMEOUT:?}: {last:?}"),
-                _ => std::thread::sleep(Duration::from_millis(20)),
-            }
-        }
+        let client = Client::new(address);
+        Wait::new(&format!("Nacos at {address}")).until(|| match client.call("GET", "/v1/ns/operator/metrics") {
+            Ok(body) if body.contains("\"UP\"") => Ok(()),
+            last => Err(format!("{last:?}")),
+        })?;
+        Ok(client)
     }
 
     /// Sends one request. `path` lies below `/nacos` and includes the query. Only POST and PUT carry `body`.

@@ -7,16 +7,14 @@ mod set;
 mod writer;
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use test_kit::Wait;
 
 pub use self::client::{Client, Reply};
 pub use self::gate::{Gate, Hold, Trap};
 pub use self::server::{Addresses, Server};
 pub use self::set::{ReplicaSet, master_address};
 pub use self::writer::{Writer, Written};
-use crate::WAIT_TIMEOUT;
 use crate::ensemble::Ensemble;
 
 /// The program of the server: `CONCLAVE_REDIS_SERVER`, or that of Debian's package `redis-server`.
@@ -32,23 +30,9 @@ pub fn debian_server() -> PathBuf {
 pub fn ensemble(count: usize) -> anyhow::Result<Ensemble> {
     let ensemble = Ensemble::start(count)?;
     for member in ensemble.members() {
-        wait_for("the Sentinel port", || Client::connect(&member.sentinel)?.call(&["PING"]))?;
+        Wait::new("the Sentinel port").until(|| Client::connect(&member.sentinel)?.call(&["PING"]))?;
     }
     Ok(ensemble)
-}
-
-/// Repeats a check until it passes. Redis has no event for most changes of its state.
-///
-/// # Errors
-/// Fails after [`WAIT_TIMEOUT`], with the last error of the check.
-pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        match check() {
-            Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(10)),
-            result => return result.with_context(|| format!("waited {WAIT_TIMEOUT:?} for {what}")),
-        }
-    }
 }
 
 /// The host and the port of `host:port`.

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use test_kit::Wait;
 
-use super::{Addresses, Client, Reply, Server, host_and_port, wait_for};
+use super::{Addresses, Client, Reply, Server, host_and_port};
 
 /// A master and its replicas.
 pub struct ReplicaSet {
@@ -56,7 +57,7 @@ impl ReplicaSet {
             servers.push(Server::start_at(program, addresses.clone(), &lines)?);
         }
         let set = ReplicaSet { name: name.to_owned(), servers };
-        wait_for("linked replicas", || set.check_roles(0))?;
+        Wait::new("linked replicas").until(|| set.check_roles(0))?;
         Ok(set)
     }
 
@@ -87,7 +88,7 @@ impl ReplicaSet {
     /// # Errors
     /// Fails if it does not.
     pub fn wait_for_replicas(&self, sentinel: &str) -> anyhow::Result<()> {
-        wait_for("healthy replicas at the Sentinel", || self.check_replicas(sentinel))
+        Wait::new("healthy replicas at the Sentinel").until(|| self.check_replicas(sentinel))
     }
 
     /// The same check, once.
@@ -118,7 +119,7 @@ impl ReplicaSet {
     /// # Errors
     /// Fails if that does not happen.
     pub fn wait_for_one_master(&self, sentinel: &str) -> anyhow::Result<usize> {
-        wait_for("one master", || {
+        Wait::new("one master").until(|| -> anyhow::Result<_> {
             let master = self.master_at(sentinel)?;
             self.check_roles(master)?;
             Ok(master)
@@ -130,7 +131,7 @@ impl ReplicaSet {
     /// # Errors
     /// Fails if that does not happen.
     pub fn wait_for_other_master(&self, sentinel: &str, old: usize) -> anyhow::Result<usize> {
-        wait_for("another master", || {
+        Wait::new("another master").interval(Duration::from_millis(10)).until(|| -> anyhow::Result<_> {
             let master = self.master_at(sentinel)?;
             ensure!(master != old, "{sentinel} still names {}", self.servers[old].address());
             Ok(master)
@@ -151,7 +152,7 @@ impl ReplicaSet {
         let sentinels = sentinels.collect::<anyhow::Result<Vec<_>>>()?;
         for sentinel in &sentinels {
             self.wait_for_replicas(sentinel.address())?;
-            wait_for("the other Sentinels", || {
+            Wait::new("the other Sentinels").until(|| -> anyhow::Result<_> {
                 let others = sentinel.client()?.ok(&["SENTINEL", "SENTINELS", name])?;
                 ensure!(others.list().len() + 1 == count, "{} lists {others:?}", sentinel.address());
                 Ok(())

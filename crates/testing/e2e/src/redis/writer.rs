@@ -9,8 +9,9 @@ use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use test_kit::Wait;
 
-use super::{Client, master_address, wait_for};
+use super::{Client, master_address};
 
 /// The pause after each write, and after each error.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -60,7 +61,7 @@ impl Writer {
     /// Fails if none is.
     pub fn wait_for_progress(&self) -> anyhow::Result<()> {
         let before = self.shared.written().0.len();
-        wait_for("an acknowledged write", || {
+        Wait::new("an acknowledged write").until(|| -> anyhow::Result<_> {
             ensure!(self.shared.written().0.len() > before + 1, "the writer stays at {before} writes");
             Ok(())
         })

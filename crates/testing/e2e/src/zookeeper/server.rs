@@ -4,12 +4,11 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use test_kit::Wait;
 
 use super::connection::{Connection, Session};
-use crate::WAIT_TIMEOUT;
 use crate::process::Process;
 
 /// Debian's: its code and what it needs.
@@ -111,14 +110,8 @@ impl RealServer {
 
     /// Waits until it serves.
     pub(super) fn wait(&self) -> anyhow::Result<()> {
-        let begin = Instant::now();
-        loop {
-            // A session, because a port that is open need not be served yet.
-            match Connection::open(&self.address, Session::default(), 4000) {
-                Ok(_) => return Ok(()),
-                Err(error) if begin.elapsed() > WAIT_TIMEOUT => return Err(error.context("the real server")),
-                Err(_) => std::thread::sleep(Duration::from_millis(50)),
-            }
-        }
+        // A session, because a port that is open need not be served yet.
+        Wait::new("a session at the real server")
+            .until(|| Connection::open(&self.address, Session::default(), 4000).map(drop))
     }
 }

@@ -1,9 +1,8 @@
-//! Tests on simulated ensembles, and the model check.
+//! Tests on simulated ensembles.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod checkers;
 mod drill;
-mod model;
 mod neighbours;
 mod placement;
 mod worlds;

@@ -1,4 +1,4 @@
-// go-redis behind the lines that src/bin/clients/redis/program.rs describes. It only writes.
+// go-redis behind the lines that long-runs/src/clients/redis/program.rs describes. It only writes.
 package main
 
 import (

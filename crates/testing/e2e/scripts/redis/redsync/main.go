@@ -1,4 +1,4 @@
-// redsync behind the lines that src/bin/clients/redis/program.rs describes. It only locks.
+// redsync behind the lines that long-runs/src/clients/redis/program.rs describes. It only locks.
 package main
 
 import (

@@ -1,0 +1,112 @@
+//! Compares three members with one `rnacos` under the same load of Nacos clients. Prints medians as Markdown.
+//! CPU time is that of all processes of a side together.
+
+mod rates;
+mod scale;
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::nacos::{grpc_address, http};
+use conclave_e2e::process::Process;
+use conclave_e2e::statistics::with_commas;
+use conclave_e2e::{admin, free_addresses};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::runtime::Runtime;
+
+use super::rounds::medians;
+use crate::command_line::{numbers, say};
+use rates::Load;
+
+/// The rounds of each side, and the length of one.
+const ROUNDS: usize = 5;
+const ROUND: Duration = Duration::from_secs(2);
+
+/// The servers of one product.
+pub(crate) struct Side {
+    /// Their main addresses.
+    addresses: Vec<String>,
+    processes: Vec<u32>,
+}
+
+impl Side {
+    /// The address for the client with this number. Clients spread evenly.
+    fn address(&self, client: usize) -> &str {
+        &self.addresses[client % self.addresses.len()]
+    }
+}
+
+pub(crate) fn main() -> anyhow::Result<()> {
+    let [listeners, instances] = numbers([("--listeners", 10_000), ("--instances", 100_000)])?;
+    let (listeners, instances) = (usize::try_from(listeners)?, usize::try_from(instances)?);
+    // Each listener is a connection. The servers inherit the limit.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+
+    let (runtime, folder) = (Runtime::new()?, tempfile::tempdir()?);
+    let ensemble = Ensemble::start_as_shipped(3, &[])?;
+    let members = ensemble.members().iter();
+    let (addresses, processes) = members.map(|member| (member.nacos.clone(), member.pid)).unzip();
+    let (rnacos, address) = start_rnacos(folder.path())?;
+    let sides = [Side { addresses, processes }, Side { addresses: vec![address], processes: vec![rnacos.number()] }];
+    let leader = &ensemble.member(&ensemble.leader_known_by("m1")?).admin;
+    let entries = || admin::status(leader)?["commit"].as_u64().context("the status has no commit");
+
+    say("| | Conclave, three members | rnacos, one server | ratio |\n|---|---|---|---|")?;
+    for load in [Load::Beats, Load::ConfigQueries, Load::ServiceQueries] {
+        sides.iter().try_for_each(|side| rates::prepare(side, load))?;
+        let before = entries()?;
+        let figures = medians(ROUNDS, |side| rates::measure(&runtime, &sides[side], load, ROUND))?;
+        for (place, unit) in ["second", "CPU second"].into_iter().enumerate() {
+            let [ours, theirs] = figures.map(|side| side[place]);
+            row(&format!("{} per {unit}", load.title()), [ours, theirs], "", ours / theirs)?;
+        }
+        if load == Load::Beats {
+            say(&format!("| log entries during all beats | {} | – | – |", entries()? - before))?;
+        }
+    }
+
+    let ours = runtime.block_on(scale::measure(&sides[0], listeners, instances))?;
+    // The end of so many connections would take processor time from the other side.
+    ensemble.stop()?;
+    let theirs = runtime.block_on(scale::measure(&sides[1], listeners, instances))?;
+    let [listeners, instances] = [listeners, instances].map(|count| with_commas(count as f64));
+    let times = [ours.push_milliseconds, theirs.push_milliseconds];
+    row(&format!("time until a change has reached {listeners} listeners"), times, " ms", times[1] / times[0])?;
+    let sizes = [ours, theirs].map(|side| side.resident_bytes as f64 / 1e6);
+    row(
+        &format!("memory of the largest process with them and {instances} instances"),
+        sizes,
+        " MB",
+        sizes[1] / sizes[0],
+    )
+}
+
+/// Prints the figures of both sides. A ratio above 1 means that Conclave is faster or smaller.
+fn row(title: &str, figures: [f64; 2], unit: &str, ratio: f64) -> anyhow::Result<()> {
+    let [ours, theirs] = figures.map(with_commas);
+    say(&format!("| {title} | {ours}{unit} | {theirs}{unit} | {ratio:.2} |"))
+}
+
+/// Starts `rnacos` on loopback without its console. Returns it with its main address.
+fn start_rnacos(folder: &Path) -> anyhow::Result<(Process, String)> {
+    let program = std::env::var_os("CONCLAVE_RNACOS").context("CONCLAVE_RNACOS is not set: cargo xtask sets it")?;
+    let (main, grpc) = loop {
+        let [main] = free_addresses();
+        let grpc = grpc_address(&main)?;
+        if std::net::TcpListener::bind(&grpc).is_ok() {
+            break (main, grpc);
+        }
+    };
+    let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
+    let mut command = Command::new(program);
+    command.current_dir(folder).env("RNACOS_DATA_DIR", folder).env("RUST_LOG", "error");
+    command.env("RNACOS_SDK_HOST", "127.0.0.1").env("RNACOS_HTTP_CONSOLE_PORT", "0");
+    command.env("RNACOS_HTTP_PORT", port(&main)).env("RNACOS_GRPC_PORT", port(&grpc));
+    let process = Process::start("rnacos", command.env("RNACOS_RAFT_NODE_ADDR", &grpc))?;
+    http::Client::when_up(&main)?;
+    Ok((process, main))
+}

@@ -1,0 +1,48 @@
+//! Compares three members with three real Sentinels in failovers, and with one Redis server in locks. Measures the members with many sets.
+//! Prints Markdown, and fails if the members miss a target.
+
+mod failovers;
+mod locks;
+mod report;
+mod scale;
+mod small_servers;
+mod trial;
+
+use conclave_e2e::redis::{Server, debian_server};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::command_line::{numbers, say};
+use report::Targets;
+
+pub(crate) fn main() -> anyhow::Result<()> {
+    // A 0 leaves a part out.
+    let [failovers, lock_rounds, sets] = numbers([("--failovers", 5), ("--lock-rounds", 5), ("--sets", 1000)])?;
+    // The leader has four connections for each set. The members inherit the limit.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+
+    say(&format!("Redis {}", Server::start(&debian_server(), &[])?.info("redis_version")?))?;
+    let mut targets = Targets::default();
+    if failovers > 0 {
+        failovers::compare(usize::try_from(failovers)?, &mut targets)?;
+    }
+    if lock_rounds > 0 {
+        locks::compare(usize::try_from(lock_rounds)?)?;
+    }
+    if sets > 0 {
+        scale::measure(usize::try_from(sets)?, &mut targets)?;
+    }
+    targets.conclude()
+}
+
+/// Runs `work` for all items at once, each on its own thread.
+fn side_by_side<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> anyhow::Result<T> + Sync,
+) -> anyhow::Result<Vec<T>> {
+    std::thread::scope(|scope| {
+        let work = &work;
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(move || work(item))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("the work does not panic")).collect()
+    })
+}

@@ -1,0 +1,158 @@
+//! `cargo xtask compare`: a cluster of Conclave and one of real servers, loaded in turns on this machine. If `CONCLAVE_OLD_BINARY`
+//! names another build of Conclave, its members take the place of the real servers.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`lines`] | the loads |
+//! | [`side`] | the members of one server |
+//! | [`floor`] | the time of one sync and two round trips |
+//! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
+//! | [`report`] | medians and ratios, as Markdown |
+//! | [`counts`] | instructions and allocations per operation |
+//! | [`etcd`], [`zookeeper`] | the clients of each protocol |
+
+mod counts;
+mod etcd;
+mod floor;
+mod lines;
+mod report;
+mod side;
+mod speed;
+mod zookeeper;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use conclave_e2e::binary;
+
+use crate::command_line::{numbers, say};
+use lines::{Cluster, LINES, Line, Measured, Protocol, QUICK_LINES};
+use side::Side;
+use speed::{Rounds, Run};
+
+/// The shortest round under callgrind, which slows the members down.
+const COUNTED: Duration = Duration::from_secs(2);
+
+/// The settings of both sides beside another commit. A new leader would change the path of a lone client. Each new cluster waits
+/// for one election timeout, so longer ones would leave time for fewer runs.
+const LONG_ELECTIONS: [&str; 2] = ["timing.election_min=2s", "timing.election_max=3s"];
+
+/// The lines of one protocol, and their results so far.
+struct Table {
+    protocol: Protocol,
+    titles: Vec<&'static str>,
+    rows: Vec<(Line, Vec<Run>)>,
+}
+
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn main() -> anyhow::Result<()> {
+    let old = std::env::var_os("CONCLAVE_OLD_BINARY").map(PathBuf::from);
+    // Two commits differ little, so they need many samples. Real servers need long rounds, and Java a cluster that lives long.
+    let (runs, rounds, milliseconds, last) =
+        if old.is_some() { (30, 4, 200, QUICK_LINES) } else { (1, 6, 1000, LINES.len() as u64) };
+    let [runs, seconds, rounds, milliseconds, first, last, alone, counts] = numbers([
+        ("--runs", runs),
+        ("--seconds", 460),
+        ("--rounds", rounds),
+        ("--milliseconds", milliseconds),
+        ("--first-line", 1),
+        ("--last-line", last),
+        ("--alone", 0),
+        ("--counts", 0),
+    ])?;
+    ensure!(runs > 0 && rounds > 0, "--runs and --rounds must be at least 1");
+    let most = LINES.len() as u64;
+    ensure!(first <= last.min(most), "no row is between --first-line {first} and --last-line {last}: use 1 to {most}");
+    let rounds = Rounds { count: usize::try_from(rounds)?, lasts: Duration::from_millis(milliseconds) };
+    let mut tables = Vec::new();
+    for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
+        let mut lines: Vec<(u64, Line)> = (1..).zip(LINES).collect();
+        lines.retain(|(number, (.., measured))| (first..=last).contains(number) && measured.protocol() == protocol);
+        if lines.is_empty() {
+            continue;
+        }
+        if counts == 0 {
+            let rows = lines.into_iter().map(|(_, line)| (line, Vec::new())).collect();
+            tables.push(Table { protocol, titles: Vec::new(), rows });
+        } else {
+            counts::print(&lines, protocol, rounds.lasts.max(COUNTED)).await?;
+        }
+    }
+    if tables.is_empty() {
+        return Ok(());
+    }
+    say(&floor::measure(tables.iter().flat_map(|table| &table.rows).map(|((_, cluster, _), _)| cluster.distance))?)?;
+    let (begin, mut longest) = (Instant::now(), Duration::ZERO);
+    let mut outcome = Ok(());
+    for number in 1..=runs {
+        let run_begin = Instant::now();
+        outcome = run(&mut tables, old.as_deref(), alone != 0, rounds, number.is_multiple_of(2)).await;
+        longest = longest.max(run_begin.elapsed());
+        say(&format!("run {number} ended after {} s", begin.elapsed().as_secs()))?;
+        if outcome.is_err() || begin.elapsed() + longest > Duration::from_secs(seconds) {
+            break;
+        }
+    }
+    // The rows before a failure are valid, and took minutes.
+    for table in tables.iter().filter(|table| !table.titles.is_empty()) {
+        say(&format!("\n{}", report::head(&table.titles, old.is_some())))?;
+        for (line, runs) in table.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
+            say(&report::row(*line, runs, old.is_some()))?;
+        }
+    }
+    outcome
+}
+
+/// Measures each line once, on new clusters. With `is_swapped`, the other side starts first and has the first round.
+async fn run(
+    tables: &mut [Table],
+    old: Option<&Path>,
+    is_alone: bool,
+    rounds: Rounds,
+    is_swapped: bool,
+) -> anyhow::Result<()> {
+    for table in tables {
+        let protocol = table.protocol;
+        let (mut sides, mut running) = (Vec::new(), None);
+        for ((title, cluster, measured), runs) in &mut table.rows {
+            // Memory that an earlier line has freed would hide the growth.
+            let is_memory = matches!(measured, Measured::Memory { .. });
+            if is_memory || running != Some(*cluster) {
+                sides.clear();
+                sides = start(old, is_alone, is_swapped, *cluster, protocol).await?;
+                table.titles = sides.iter().map(|side| side.title).collect();
+            }
+            running = (!is_memory).then_some(*cluster);
+            let first = usize::from(is_swapped && !is_alone);
+            runs.push(speed::measure(*measured, &sides, rounds, first).await.context(*title)?);
+        }
+    }
+    Ok(())
+}
+
+/// Conclave's side, and the other one unless it `is_alone`.
+async fn start(
+    old: Option<&Path>,
+    is_alone: bool,
+    is_swapped: bool,
+    cluster: Cluster,
+    protocol: Protocol,
+) -> anyhow::Result<Vec<Side>> {
+    let (program, settings): (_, &[&str]) = (binary(), if old.is_some() { &LONG_ELECTIONS } else { &[] });
+    let own = Side::conclave("Conclave", &program, settings, cluster, protocol);
+    let other = async {
+        match old {
+            Some(old) => Side::conclave("the other commit", old, settings, cluster, protocol).await,
+            None => Side::real(cluster, protocol).await,
+        }
+    };
+    Ok(if is_alone {
+        vec![own.await?]
+    } else if is_swapped {
+        let other = other.await?;
+        vec![own.await?, other]
+    } else {
+        vec![own.await?, other.await?]
+    })
+}

@@ -1,0 +1,159 @@
+//! One side of the comparison: the members of one server, filled with keys, and the clients that load them.
+
+use std::any::Any;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::fill::{Fill, fill};
+use conclave_e2e::free_addresses;
+use conclave_e2e::process::resident_bytes;
+use conclave_e2e::relay::Relay;
+use conclave_e2e::zookeeper::server::{Purpose, classes};
+use conclave_e2e::zookeeper::servers::Servers;
+
+use super::etcd::peers::Peers;
+use super::etcd::watchers::Watchers;
+use super::lines::{Cluster, KEYS, Load, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
+use super::{etcd, zookeeper};
+
+/// Java compiles ZooKeeper while it runs. These are the times of load before the first line, and before each line.
+const JAVA_FIRST_WARM_UP: Duration = Duration::from_secs(20);
+const JAVA_WARM_UP: Duration = Duration::from_secs(4);
+
+/// Members of one server. They stop when this is dropped.
+pub(crate) struct Side {
+    pub(crate) title: &'static str,
+    /// The leader's is the last one.
+    pub(crate) addresses: Vec<String>,
+    pub(crate) processes: Vec<u32>,
+    /// The shortest time of load before the first round of a line.
+    pub(crate) warm_up: Duration,
+    _members: Box<dyn Any>,
+}
+
+impl Side {
+    /// New members of Conclave, which run this program.
+    pub(crate) async fn conclave(
+        title: &'static str,
+        program: &Path,
+        settings: &[&str],
+        cluster: Cluster,
+        protocol: Protocol,
+    ) -> anyhow::Result<Side> {
+        let mut ensemble = Ensemble::start_all(program, tempfile::tempdir()?, cluster.members, settings)?;
+        if !cluster.distance.is_zero() {
+            move_apart(&mut ensemble, cluster.distance)?;
+        }
+        Side::of(title, ensemble, protocol).await
+    }
+
+    /// Running members of Conclave.
+    pub(crate) async fn of(title: &'static str, ensemble: Ensemble, protocol: Protocol) -> anyhow::Result<Side> {
+        let members = ensemble.members().iter();
+        let addresses = match protocol {
+            Protocol::Etcd => ensemble.etcd(),
+            Protocol::ZooKeeper => members.clone().map(|member| member.zookeeper.clone()).collect(),
+        };
+        let processes = members.map(|member| member.pid).collect();
+        Side { title, addresses, processes, warm_up: Duration::ZERO, _members: Box::new(ensemble) }
+            .prepared(protocol)
+            .await
+    }
+
+    /// The real servers of a protocol.
+    pub(crate) async fn real(cluster: Cluster, protocol: Protocol) -> anyhow::Result<Side> {
+        let side = match protocol {
+            Protocol::Etcd => {
+                let peers = Peers::start(cluster).await?;
+                let (addresses, processes) = (peers.addresses.clone(), peers.processes());
+                Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
+            }
+            Protocol::ZooKeeper => {
+                ensure!(cluster == Cluster::USUAL, "ZooKeeper is compared only with three members on loopback");
+                let addresses = free_addresses::<3>().to_vec();
+                let servers = Servers::start(&classes(), &addresses, Purpose::Benchmark)?;
+                let processes = servers.processes();
+                Side { title: "ZooKeeper", addresses, processes, warm_up: JAVA_WARM_UP, _members: Box::new(servers) }
+            }
+        };
+        let side = side.prepared(protocol).await?;
+        if protocol == Protocol::ZooKeeper {
+            side.clients(ZOOKEEPER_MIXED).await?.run(0, JAVA_FIRST_WARM_UP).await?;
+        }
+        Ok(side)
+    }
+
+    async fn prepared(mut self, protocol: Protocol) -> anyhow::Result<Side> {
+        match protocol {
+            Protocol::Etcd => fill(&self.addresses[0], Fill { keys: KEYS, value: VALUE }).await?,
+            Protocol::ZooKeeper => zookeeper::fill(&self.addresses[0], KEYS).await?,
+        }
+        for place in 0..self.addresses.len() {
+            let leads = match protocol {
+                Protocol::Etcd => etcd::leads(&self.addresses[place]).await?,
+                Protocol::ZooKeeper => zookeeper::leads(&self.addresses[place]).await?,
+            };
+            if leads {
+                self.addresses.rotate_left(place + 1);
+                return Ok(self);
+            }
+        }
+        bail!("no member of {} is the leader", self.title)
+    }
+
+    /// Resident memory of an average member.
+    pub(crate) fn memory(&self) -> anyhow::Result<u64> {
+        let all = self.processes.iter().map(|process| resident_bytes(*process)).sum::<anyhow::Result<u64>>()?;
+        Ok(all / self.processes.len() as u64)
+    }
+
+    /// Connects the clients of a line.
+    pub(crate) async fn clients(&self, measured: Measured) -> anyhow::Result<Clients> {
+        let used_by = |load: Load| &self.addresses[if load.is_at_leader { self.addresses.len() - 1 } else { 0 }..];
+        Ok(match measured {
+            Measured::Etcd(load) => Clients::Etcd(etcd::load::Clients::connect(load, used_by(load)).await?),
+            Measured::ZooKeeper(load) => Clients::ZooKeeper(zookeeper::Clients::connect(load, used_by(load))?),
+            Measured::Events(watches) => Clients::Watchers(Watchers::open(&self.addresses, watches).await?),
+            Measured::Memory { .. } => bail!("the line of memory has no clients"),
+        })
+    }
+}
+
+/// Starts the members again, each behind a relay at its old address for peers.
+fn move_apart(ensemble: &mut Ensemble, distance: Duration) -> anyhow::Result<()> {
+    let listed = ensemble.member_command(&["list"])?;
+    let members = ensemble.members().to_vec();
+    members.iter().try_for_each(|member| ensemble.kill(&member.name))?;
+    for member in &members {
+        let mut listed = listed["members"].as_array().into_iter().flatten();
+        let peer = listed.find(|listed| listed["name"] == member.name).and_then(|listed| listed["peer"].as_str());
+        let Some(peer) = peer else { bail!("`conclave member list` has no peer address of {}", member.name) };
+        let [listens] = free_addresses();
+        let configuration = std::fs::read_to_string(&member.config)?;
+        std::fs::write(&member.config, format!("{configuration}\n[listen]\npeer = \"{listens}\"\n"))?;
+        Relay::delaying(peer, listens, distance / 2)?;
+    }
+    let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+    ensemble.restart_together(&names)?;
+    names.iter().try_for_each(|name| ensemble.leader_known_by(name).map(drop))
+}
+
+/// The clients of one line on one side.
+pub(crate) enum Clients {
+    Etcd(etcd::load::Clients),
+    ZooKeeper(zookeeper::Clients),
+    Watchers(Watchers),
+}
+
+impl Clients {
+    /// Loads the members for this long, and returns the time of each operation. No two rounds of a line have the same number.
+    pub(crate) async fn run(&mut self, round: usize, lasts: Duration) -> anyhow::Result<Vec<Duration>> {
+        match self {
+            Clients::Etcd(clients) => clients.run(round, lasts).await,
+            Clients::ZooKeeper(clients) => clients.run(round, lasts).await,
+            Clients::Watchers(watchers) => watchers.run(VALUE, lasts).await,
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The real Eureka server of Spring Cloud Netflix, from the class path `CONCLAVE_EUREKA_SERVER`, on a port of its own.
+
+use std::fs::File;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use conclave_e2e::eureka::http::Client;
+use conclave_e2e::java::compiler;
+use conclave_e2e::process::{self, Process};
+use conclave_e2e::zookeeper::server::Purpose;
+use tempfile::TempDir;
+
+/// The server has no peers, and does not look up its own name or address.
+const STANDALONE: [&str; 6] = [
+    "--server.address=127.0.0.1",
+    "--eureka.client.register-with-eureka=false",
+    "--eureka.client.fetch-registry=false",
+    "--eureka.instance.hostname=127.0.0.1",
+    "--eureka.instance.ip-address=127.0.0.1",
+    "--spring.cloud.inetutils.ignored-interfaces=.*",
+];
+
+/// Each change is in the next answer, and leases end on time.
+const PROMPT: [&str; 3] = [
+    "--eureka.server.use-read-only-response-cache=false",
+    "--eureka.server.enable-self-preservation=false",
+    "--eureka.server.eviction-interval-timer-in-ms=1000",
+];
+
+/// A real server. Stopped when dropped.
+pub(crate) struct RealServer {
+    process: Process,
+    /// Where it serves, as `host:port`.
+    pub(crate) address: String,
+    _folder: TempDir,
+}
+
+impl RealServer {
+    /// Starts one and waits until it serves. For a benchmark, Eureka and Java have their default settings.
+    ///
+    /// # Errors
+    /// Fails if the server is not installed, or does not serve in time.
+    pub(crate) fn start(purpose: Purpose) -> anyhow::Result<RealServer> {
+        RealServer::start_with(purpose, &[])
+    }
+
+    /// The same, with further options of Java.
+    ///
+    /// # Errors
+    /// Fails if the server is not installed, or does not serve in time.
+    pub(crate) fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
+        let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
+        let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
+        let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
+        // Java can also start from the source, but the compiler would then count as the server's memory.
+        let mut javac = compiler();
+        javac.args(["-cp", &jars, "-d"]).arg(folder.path()).arg(conclave_e2e::eureka::source("Server.java"));
+        let compiled = process::run(&mut javac, "")?;
+        ensure!(compiled.success, "Server.java does not compile: {}", compiled.errors);
+
+        let (options, properties): (&[&str], &[&str]) = match purpose {
+            Purpose::Test => (&["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"], &PROMPT),
+            Purpose::Benchmark => (&[], &[]),
+        };
+        let (log, port) = (folder.path().join("log"), address.rsplit(':').next().context("an address has a port")?);
+        let mut java = Command::new("java");
+        java.args(options).args(further).arg(format!("-Djava.io.tmpdir={}", folder.path().display()));
+        java.arg("-cp").arg(format!("{}:{jars}", folder.path().display())).arg("trial.Server");
+        java.args(STANDALONE).args(properties).arg(format!("--server.port={port}"));
+        // The server replicates to each URL of this list but its own. The default is port 8761.
+        java.arg(format!("--eureka.client.service-url.defaultZone=http://{address}/eureka/"));
+        // The server logs each registration, which would fill a pipe.
+        java.arg("--logging.threshold.console=OFF").arg(format!("--logging.file.name={}", log.display()));
+        let errors = File::options().create(true).append(true).open(&log)?;
+        let process = Process::start("the real Eureka server", java.stderr(errors))?;
+        Client::when_up(&address).with_context(|| std::fs::read_to_string(&log).unwrap_or_default())?;
+        Ok(RealServer { process, address, _folder: folder })
+    }
+
+    /// The ID of its process.
+    #[must_use]
+    pub(crate) fn process(&self) -> u32 {
+        self.process.number()
+    }
+}

@@ -1,0 +1,29 @@
+//! `cargo xtask oracle kafka`: random cases on Kafka's own controller and on the decisions of Conclave, until the requests are done or
+//! the sides differ. `docs/kafka.md` lists the differences on purpose.
+
+mod controller;
+
+use std::time::Instant;
+
+use crate::command_line::{numbers, say};
+use anyhow::{Error, anyhow};
+use kafka::testing::oracle::compare;
+
+use self::controller::RealController;
+
+pub(crate) fn main() -> anyhow::Result<()> {
+    let [first_seed, operations, steps] = numbers([("--seed", 1), ("--operations", 10_000), ("--steps", 400)])?;
+    let (operations, steps) = (usize::try_from(operations)?, usize::try_from(steps.max(1))?);
+    let (begin, mut done, mut seed) = (Instant::now(), 0, first_seed);
+    while done < operations {
+        let real = RealController::start().map_err(Error::msg)?;
+        let compared = compare(real, seed, steps.min(operations - done));
+        let compared = compared.map_err(|difference| anyhow!("seed {seed} differs: {difference}"))?;
+        if let Some(reason) = compared.early_end {
+            say(&format!("{reason}, and the case ends"))?;
+        }
+        (done, seed) = (done + compared.steps, seed + 1);
+        say(&format!("{done} requests after {} s", begin.elapsed().as_secs()))?;
+    }
+    say(&format!("no difference in {done} requests, seeds {first_seed} to {}", seed.saturating_sub(1)))
+}

@@ -1,0 +1,48 @@
+//! Calls of Cargo, and the folder in which its programs appear.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context as _;
+use serde_json::Value;
+
+/// Cargo, as a shell would start it.
+pub(crate) fn command() -> Command {
+    let mut cargo = Command::new("cargo");
+    for name in package_variables() {
+        cargo.env_remove(name);
+    }
+    cargo
+}
+
+/// The variables with which `cargo run` describes this package. The build script of `ring` watches them: passed on, they make Cargo
+/// build it again, with all crates above it.
+pub(crate) fn package_variables() -> impl Iterator<Item = OsString> {
+    let describes_package = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    std::env::vars_os().map(|(name, _)| name).filter(move |name| name.to_str().is_some_and(describes_package))
+}
+
+/// What Cargo knows of the workspace's packages.
+pub(crate) fn metadata(root: &Path) -> anyhow::Result<Value> {
+    let output = command().args(["metadata", "--no-deps", "--format-version", "1"]).current_dir(root).output();
+    let output = output.context("cargo metadata cannot be started")?;
+    anyhow::ensure!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// The folder with the programs of a profile. `CARGO_TARGET_DIR` and Cargo's configuration can move it.
+pub(crate) fn programs(root: &Path, profile: &str) -> anyhow::Result<PathBuf> {
+    let metadata = metadata(root)?;
+    let target = metadata["target_directory"].as_str().context("cargo metadata names no target folder")?;
+    Ok(Path::new(target).join(folder_of(profile)))
+}
+
+/// The name of a profile's folder in a target folder.
+pub(crate) fn folder_of(profile: &str) -> &str {
+    match profile {
+        "dev" | "test" => "debug",
+        "bench" => "release",
+        other => other,
+    }
+}
