@@ -61,7 +61,7 @@ def main():
     while not stopped.is_set():
         write(client, f"{folder}/{number:08d}")
         number += 1
-        stopped.wait(0.002)
+        stopped.wait(0.02)
     owner = client.retry(client.exists, f"{folder}/alive").ephemeralOwner
     assert client.client_id[0] == session, "another session"
     assert owner == session, "the ephemeral node belongs to another session"

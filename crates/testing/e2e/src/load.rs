@@ -91,8 +91,9 @@ impl Load {
     /// # Errors
     /// Fails if one was not in time, or gave up.
     pub async fn advance(&mut self, further: u64) -> anyhow::Result<()> {
-        for (number, writer) in self.writers.iter_mut().enumerate() {
-            let goal = writer.progress.borrow().acknowledged + further;
+        let goals: Vec<u64> =
+            self.writers.iter().map(|writer| writer.progress.borrow().acknowledged + further).collect();
+        for (number, (writer, goal)) in self.writers.iter_mut().zip(goals).enumerate() {
             let far_enough = writer.progress.wait_for(|progress| progress.acknowledged >= goal);
             let reached = tokio::time::timeout(WAIT_TIMEOUT, far_enough).await;
             match reached {

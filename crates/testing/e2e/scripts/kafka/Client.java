@@ -60,7 +60,7 @@ public final class Client {
                 admin.createTopics(List.of(topic.configs(Map.of("min.insync.replicas", words[4])))).all().get();
                 return "created";
             case "start":
-                flow = new Flow(words[1]);
+                flow = new Flow(words[1], words.length > 2 ? Long.parseLong(words[2]) : 2);
                 flow.start();
                 return "started";
             case "advance":
@@ -100,13 +100,15 @@ public final class Client {
     /** Writes one number after the other, with acknowledgement of all replicas in sync. */
     private final class Flow extends Thread {
         private final String topic;
+        private final long pauseMilliseconds;
         private long acknowledgedAt = System.nanoTime();
         private long longest;
         private int count;
         volatile boolean isStopped;
 
-        Flow(String topic) {
+        Flow(String topic, long pauseMilliseconds) {
             this.topic = topic;
+            this.pauseMilliseconds = pauseMilliseconds;
             setDaemon(true);
         }
 
@@ -122,7 +124,7 @@ public final class Client {
                             System.err.println("number " + sent + ": " + error);
                         }
                     });
-                    Thread.sleep(2);
+                    Thread.sleep(pauseMilliseconds);
                 }
             } catch (InterruptedException interrupted) {
                 throw new IllegalStateException(interrupted);

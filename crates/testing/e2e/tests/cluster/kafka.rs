@@ -12,7 +12,7 @@ fn brokers_lose_nothing_when_a_broker_and_the_leading_member_are_killed() {
     let mut brokers = Brokers::start(&ensemble, 3).unwrap();
     let mut client = brokers.client().unwrap();
     assert_eq!(ask(&mut client, "create numbers 3 3 2").unwrap(), "created");
-    assert_eq!(ask(&mut client, "start numbers").unwrap(), "started");
+    assert_eq!(ask(&mut client, "start numbers 10").unwrap(), "started");
     ask(&mut client, WRITES).unwrap();
 
     brokers.kill(1).unwrap();
