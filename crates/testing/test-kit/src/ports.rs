@@ -16,8 +16,8 @@ use socket2::{Domain, Socket, Type};
 
 /// The first of the ports, above those that servers of this field have by custom.
 const FIRST: u16 = 12_000;
-/// How many there are.
-const COUNT: u16 = 20_000;
+/// How many there are. They end below the Sentinel ports of `conclave dev`.
+const COUNT: u16 = 14_000;
 /// How far apart two processes begin that were started one after the other.
 const APART: u32 = 61;
 

@@ -95,7 +95,7 @@ fn a_second_start_continues_with_the_same_data_and_ports() {
     stop(dev);
 }
 
-/// A text with all ports moved to where no ensemble looks for one by itself: another test may take a port that is given up.
+/// A text with all ports moved to where neither an ensemble nor the test kit looks for one: another test may take a port that is given up.
 fn moved(text: &str) -> String {
     const HOST: &str = "127.0.0.1:";
     let mut parts = text.split(HOST);
@@ -103,7 +103,7 @@ fn moved(text: &str) -> String {
     for part in parts {
         let digits = part.chars().take_while(char::is_ascii_digit).count();
         let port: u16 = part[..digits].parse().unwrap();
-        moved += &format!("{HOST}{}{}", port + 3000, &part[digits..]);
+        moved += &format!("{HOST}{}{}", port + 2000, &part[digits..]);
     }
     moved
 }
