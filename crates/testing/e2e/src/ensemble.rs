@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_kit::Wait;
 
 use crate::process::{self, Process};
-use crate::{WAIT_TIMEOUT, admin, binary, free_addresses};
+use crate::{admin, binary, free_addresses};
 
 /// How a member ends that was removed.
 const REMOVED: i32 = 4;
@@ -281,12 +281,8 @@ impl Ensemble {
     /// # Errors
     /// Fails if it does not lead in time.
     pub fn make_leader(&self, name: &str) -> anyhow::Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while self.leader_known_by(name)? != name {
-            let told = self.member_command(&["lead", name]);
-            ensure!(Instant::now() < deadline, "{name} does not lead, though it was told to: {told:?}");
-        }
-        Ok(())
+        let hand_over = || Ok((self.leader_known_by(name)? != name).then(|| self.member_command(&["lead", name])));
+        Wait::new(&format!("{name} as the leader")).poll(hand_over, Option::is_none).map(drop)
     }
 
     /// Kills a member without warning and waits until it is gone.
@@ -474,14 +470,8 @@ impl Ensemble {
     /// # Errors
     /// Fails if that does not come.
     pub fn wait_for_list(&self, what: &str, wanted: impl Fn(&[Value]) -> bool) -> anyhow::Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let listed = self.member_command(&["list"])?;
-            if wanted(listed["members"].as_array().context("no members")?) {
-                return Ok(());
-            }
-            ensure!(Instant::now() < deadline, "{what} is not to be seen: {listed}");
-        }
+        let members = || self.member_command(&["list"])?["members"].as_array().cloned().context("no members");
+        Wait::new(what).poll(members, |members| wanted(members)).map(drop)
     }
 
     /// Removes a member and waits until its process is gone, by itself if it lives.

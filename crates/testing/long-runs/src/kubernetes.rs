@@ -176,13 +176,10 @@ impl Cluster {
 
     /// Runs kubectl until it succeeds and its answer is `wanted`.
     fn until(&self, what: &str, arguments: &[&str], wanted: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        let answered = Wait::new(what).interval(Duration::from_millis(100)).until(|| {
-            match run(&mut self.kubectl(arguments), "") {
-                Ok(CommandOutput { success: true, output, .. }) if wanted(&output) => Ok(()),
-                last => Err(format!("{last:?}")),
-            }
-        });
-        answered.with_context(|| self.log("kube-apiserver"))
+        let answered = Wait::new(what)
+            .interval(Duration::from_millis(100))
+            .poll(|| run(&mut self.kubectl(arguments), ""), |answer| answer.success && wanted(&answer.output));
+        answered.map(drop).with_context(|| self.log("kube-apiserver"))
     }
 
     /// The end of a program's log, for the report of a failure.

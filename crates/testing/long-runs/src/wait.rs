@@ -11,11 +11,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Repeats a query until `wanted` accepts its result, and returns that. An error of the query ends the wait.
 pub(crate) fn poll<T: Debug>(
     event: &str,
-    mut query: impl FnMut() -> anyhow::Result<T>,
+    query: impl FnMut() -> anyhow::Result<T>,
     wanted: impl Fn(&T) -> bool,
 ) -> anyhow::Result<T> {
-    Wait::new(event).interval(PAUSE).until(|| match query() {
-        Ok(last) if !wanted(&last) => Err(format!("{last:?}")),
-        result => Ok(result),
-    })?
+    Wait::new(event).interval(PAUSE).poll(query, wanted)
 }

@@ -1,6 +1,6 @@
 //! Waits for events that a test can only poll. The timeout says when a wait has failed: no test may depend on its length.
 
-use std::fmt::Display;
+use std::fmt::{Debug, Display};
 use std::time::{Duration, Instant};
 
 /// How long anything may take before a test gives up. No test waits that long when all is well.
@@ -95,10 +95,23 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Repeats `check` until it succeeds.
+    /// Repeats `query` until `wanted` accepts its result, and returns that. An error of the query ends the wait.
+    pub fn poll<T: Debug>(
+        self,
+        mut query: impl FnMut() -> anyhow::Result<T>,
+        wanted: impl Fn(&T) -> bool,
+    ) -> anyhow::Result<T> {
+        self.until(|| match query() {
+            Ok(last) if !wanted(&last) => Err(format!("{last:?}")),
+            result => Ok(result),
+        })?
+    }
+
+    /// Repeats `check` until it succeeds. A check that hangs for the whole timeout fails the wait too.
     pub async fn eventually<O: Outcome>(self, mut check: impl AsyncFnMut() -> O) -> anyhow::Result<O::Value> {
         loop {
-            let pause = match check().await.into_result() {
+            let checked = tokio::time::timeout(self.timeout, check());
+            let pause = match checked.await.map_or_else(|_| Err(Some("it hangs".to_owned())), O::into_result) {
                 Ok(value) => return Ok(value),
                 Err(seen) => self.pause(seen)?,
             };
@@ -129,6 +142,19 @@ mod tests {
         assert_eq!(wait_until("three", || numbers.next().filter(|number| number % 3 == 0)), 3);
         eventually("five", async || numbers.next() == Some(5)).await;
         assert_eq!(numbers.next(), Some(6));
+    }
+
+    #[tokio::test]
+    async fn a_check_that_hangs_times_out() {
+        let waited = Wait::new("a reply").timeout(Duration::ZERO).eventually(std::future::pending::<bool>).await;
+        assert!(waited.unwrap_err().to_string().ends_with("a reply. Last check: it hangs"));
+    }
+
+    #[test]
+    fn a_failed_query_is_not_repeated() {
+        let mut results = [Ok(1), Err(anyhow::anyhow!("refused")), Ok(2)].into_iter();
+        let polled = Wait::new("two").poll(|| results.next().unwrap(), |number| *number == 2);
+        assert_eq!(polled.unwrap_err().to_string(), "refused");
     }
 
     #[test]

@@ -190,12 +190,11 @@ async fn a_key_shows_the_time_left_of_its_lease() {
     let (user, lease) = (User::of(&server).await, server.grant().await);
     server.put("k", "", lease).await;
     // A read leaves the time out if the leader does not answer at once.
-    let began = std::time::Instant::now();
     let first_answer = move || {
         let left = || table(&user.read("keys", "k").unwrap(), "lease")[0].fields.get("remaining_seconds").cloned();
-        std::iter::repeat_with(left).find(|left| *left != Some(Value::Null) || began.elapsed() > WAIT_TIMEOUT)
+        test_kit::wait_until("the time of the lease", || Some(left()).filter(|left| *left != Some(Value::Null)))
     };
-    let left = tokio::task::spawn_blocking(first_answer).await.unwrap().flatten();
+    let left = tokio::task::spawn_blocking(first_answer).await.unwrap();
     assert!(matches!(left, Some(Value::Unsigned(1..))), "{left:?}");
     server.stop().await;
 }

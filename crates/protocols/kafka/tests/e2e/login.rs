@@ -98,11 +98,6 @@ pub(crate) async fn plain(client: &mut Client, user: &str, password: &str) -> Re
     prove(client, format!("\0{user}\0{password}").as_bytes()).await.map(|_| ())
 }
 
-/// Starts a member, and waits for its first election. Before that, it closes a connection after `limits.request_timeout`.
-async fn caught_up_member(settings: &[(&str, &str)]) -> Member {
-    Member::start(settings).await
-}
-
 /// A member with the users `broker` and `guest`. Only `broker` has rights.
 async fn member() -> (Member, TempDir) {
     let folder = tempfile::tempdir().unwrap();
@@ -113,7 +108,7 @@ async fn member() -> (Member, TempDir) {
         ("kafka.authorization", "true"),
         ("kafka.super_users", "User:broker"),
     ];
-    (caught_up_member(&settings).await, folder)
+    (Member::start(&settings).await, folder)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -227,7 +222,7 @@ async fn nothing_else_is_answered_before_authentication() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_users_refuses_authentication_and_stays_open() {
-    let member = caught_up_member(&[]).await;
+    let member = Member::start(&[]).await;
     let mut client = member.connect().await;
     assert_eq!(choose(&mut client, "PLAIN").await, Err(ILLEGAL_STATE));
     assert_eq!(client.ask(&fetch(CLUSTER_ID, 1, 0, 0), 17).await.error_code, 0);

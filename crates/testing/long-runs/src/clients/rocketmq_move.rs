@@ -76,10 +76,7 @@ impl Cluster {
     /// Waits until `conclave why` tells this, and the set has no master.
     fn waits_with(&self, cause: &str) -> anyhow::Result<()> {
         let why = || run(Command::new(binary()).args(["why", "rocketmq/bset", "--data"]).arg(self.ensemble.data()), "");
-        Wait::new(cause).interval(Duration::from_millis(500)).until(|| match why() {
-            Ok(told) if told.output.contains(cause) => Ok(()),
-            last => Err(format!("{last:?}")),
-        })?;
+        Wait::new(cause).interval(Duration::from_millis(500)).poll(why, |told| told.output.contains(cause))?;
         let set = replicas(&self.member)?;
         ensure!(set["masterAddress"].is_null(), "the set has a master: {set}");
         Ok(())

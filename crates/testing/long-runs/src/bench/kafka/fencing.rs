@@ -75,9 +75,7 @@ fn measure(controllers: &Controllers, process: u32, partitions: u32) -> anyhow::
     // The session lasts longer than this, and the controller's idle time shall not count.
     sleep(SESSION / 2);
     let before = processor_time(process)?;
-    Wait::new("the fencing of the dead broker")
-        .interval(POLL)
-        .until(|| client.high_watermark().is_ok_and(|mark| mark >= end))?;
+    Wait::new("the fencing of the dead broker").interval(POLL).poll(|| client.high_watermark(), |mark| *mark >= end)?;
     let spent = processor_time(process)? - before;
     ensure!(client.is_fenced(1, epoch)?, "the dead broker is not fenced");
     for (id, broker) in (2..).zip(&living) {

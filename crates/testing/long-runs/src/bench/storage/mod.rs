@@ -194,8 +194,8 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
     let (begin, began) = (Instant::now(), SystemTime::now());
     ensemble.start_new("m2", &[])?;
     let target = ensemble.member("m2").admin.clone();
-    let has_state = async || admin::status(&target).is_ok_and(|status| applied(&status) >= goal);
-    Wait::new("the state at the new member").interval(Duration::from_millis(5)).eventually(has_state).await?;
+    let has_state = async || admin::status(&target).map(|status| (applied(&status) >= goal).then_some(())).transpose();
+    Wait::new("the state at the new member").interval(Duration::from_millis(5)).eventually(has_state).await??;
     let took = begin.elapsed();
     ensemble.wait_for_role("m2", "voter")?;
     print_diary(ensemble.member("m2"), began)?;
