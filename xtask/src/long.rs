@@ -105,7 +105,10 @@ fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf>
     let mut resolve = Command::new("git");
     resolve.args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).current_dir(root);
     let resolved = resolve.output().context("git cannot be started")?;
-    anyhow::ensure!(resolved.status.success(), "{commit} is no commit of this repository: see `git log`");
+    anyhow::ensure!(
+        resolved.status.success(),
+        "{commit} is no commit of this repository: see `git log`. A shallow clone needs `git fetch --unshallow`"
+    );
     let hash = String::from_utf8(resolved.stdout)?.trim().to_owned();
     let tree = root.join("target/commits").join(&hash);
     if !tree.join("Cargo.toml").exists() {

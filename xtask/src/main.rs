@@ -108,7 +108,7 @@ enum Command {
     },
     /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
     H2spec,
-    /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on all files in other languages
+    /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on the scripts in other languages
     Lint,
     /// Add the example protocol to a copy of this tree by two lines, and use it
     Example,

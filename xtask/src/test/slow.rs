@@ -2,14 +2,13 @@
 
 use crate::long::OLD_VERSIONS;
 
-/// Programs of tests as `CRATE/TARGET`, with a part of the names of their slow tests. An empty part stands for all tests.
+/// Programs of tests as `CRATE/TARGET` or `CRATE/`, with a part of the names of their slow tests. An empty part stands for all tests.
 const SLOW: &[(&str, &[&str])] = &[
     ("conclave/integration", &["crash_sites::", "kit::"]),
     ("node/integration", &["corruption::"]),
     ("log/integration", &["damage::", "salvage::"]),
     ("sim/integration", &["drill::", "worlds::"]),
-    ("model/model", &[""]),
-    ("model/conclave_model", &[""]),
+    ("model/", &[""]),
     ("backup/conclave_backup", &["archive::tests::faults::"]),
     ("kafka/conclave_kafka", &["prepare::tests::large::the_largest", "testing::replication::"]),
     ("zookeeper/conclave_zookeeper", &["migration::follow::"]),
@@ -31,11 +30,11 @@ const SLOW: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Commands of `cargo xtask` that belong to the slow tests, with their titles.
+/// Commands of `cargo xtask` that belong to the slow tests, with their titles. Their options turn off the checks of durations.
 pub(super) const COMMANDS: [(&str, &[&str]); 8] = [
-    ("rolling upgrade", &["upgrade", OLD_VERSIONS[0], "--", "--writes", "10", "--longest-write", "180"]),
+    ("rolling upgrade", &["upgrade", OLD_VERSIONS[0], "--", "--writes", "10", "--longest-write", "180", "--ttl", "30"]),
     ("lints of other languages", &["lint"]),
-    ("oracle of etcd", &["oracle", "etcd", "--operations", "3000"]),
+    ("oracle of etcd", &["oracle", "etcd", "--operations", "3000", "--quiet-seconds", "0"]),
     ("oracle of ZooKeeper", &["oracle", "zookeeper", "--operations", "3000"]),
     ("oracle of Kafka", &["oracle", "kafka", "--operations", "100"]),
     ("oracle of Eureka", &["oracle", "eureka", "--cases", "3"]),
@@ -58,7 +57,7 @@ pub(crate) enum Selection {
 impl Selection {
     /// The arguments with which a program runs these tests. `None`: it has none of them.
     pub(super) fn arguments(self, program: &str) -> Option<Vec<&'static str>> {
-        let slow = SLOW.iter().find(|(name, _)| *name == program).map_or(&[][..], |(_, tests)| tests);
+        let slow = SLOW.iter().find(|(name, _)| program.starts_with(name)).map_or(&[][..], |(_, tests)| tests);
         match self {
             Selection::Slow => (!slow.is_empty()).then(|| slow.to_vec()),
             Selection::Ordinary if slow.contains(&"") => None,

@@ -133,6 +133,9 @@ fn rust_line(path: &str, line: &str) -> Vec<String> {
             found.push(format!("{word} writes text without escaping it: use `html!`"));
         }
     }
+    if path.starts_with("crates/testing/long-runs/") && code.trim_end().ends_with("test]") {
+        found.push("no command runs the tests of the long runs: move the code to `e2e`".to_owned());
+    }
     let excuse = code.contains("[allow(") || code.contains("[expect(");
     if excuse && code.trim_end().ends_with(")]") && !code.contains("reason = ") {
         found.push("an excuse from a lint without its reason".to_owned());

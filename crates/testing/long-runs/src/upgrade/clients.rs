@@ -12,22 +12,23 @@ use super::watched::Watched;
 use crate::command_line::say;
 use crate::storm::zookeeper::clients::{ClientGroup, FOLDER, Observer};
 
-/// Sessions with an ephemeral node each, and their timeout.
+/// Sessions with an ephemeral node each.
 const SESSIONS: usize = 200;
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Leases, watchers and writers of etcd.
-const SIZE: Size = Size {
-    leases: 200,
-    ttl: Duration::from_secs(10),
-    silence: WAIT_TIMEOUT,
-    watchers: 100,
-    rooms: 20,
-    connections: 6,
-    writers: 3,
-    pause: Duration::from_millis(10),
-    burst: Duration::ZERO,
-};
+fn size(ttl: Duration) -> Size {
+    Size {
+        leases: 200,
+        ttl,
+        silence: WAIT_TIMEOUT,
+        watchers: 100,
+        rooms: 20,
+        connections: 6,
+        writers: 3,
+        pause: Duration::from_millis(10),
+        burst: Duration::ZERO,
+    }
+}
 
 /// Clients at work.
 pub(super) struct Clients {
@@ -38,13 +39,14 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) async fn start(ensemble: &Ensemble) -> anyhow::Result<Clients> {
+    /// `ttl` is that of the leases, and the timeout of the sessions.
+    pub(super) async fn start(ensemble: &Ensemble, ttl: Duration) -> anyhow::Result<Clients> {
         let load = Load::start(&ensemble.etcd(), &ensemble.zookeeper(), 1).await?;
         let watched = Watched::start(&ensemble.zookeeper()).await?;
         let addresses = zookeeper(ensemble);
         Observer::new(&addresses)?.create(FOLDER, 0)?;
-        let crowd = ClientGroup::start(&addresses, SESSIONS, TIMEOUT)?;
-        let storm = Storm::begin(&ensemble.etcd(), SIZE, say).await?;
+        let crowd = ClientGroup::start(&addresses, SESSIONS, ttl)?;
+        let storm = Storm::begin(&ensemble.etcd(), size(ttl), say).await?;
         say(&format!("{SESSIONS} sessions with an ephemeral node each"))?;
         Ok(Clients { storm, load, crowd, watched })
     }

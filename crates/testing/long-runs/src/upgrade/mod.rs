@@ -23,11 +23,11 @@ use rolling::{Rolling, Version};
 
 #[tokio::main]
 pub(crate) async fn main() -> anyhow::Result<()> {
-    // The writes of each writer between two steps, and the seconds that a write may take. `etcdctl` waits 5 by default.
-    let [writes, longest] = numbers([("--writes", 100), ("--longest-write", 5)])?;
+    // The writes of each writer between two steps; the seconds that a write may take, as in `etcdctl`; the seconds of leases.
+    let [writes, longest, ttl] = numbers([("--writes", 100), ("--longest-write", 5), ("--ttl", 10)])?;
     let old = std::env::var_os("CONCLAVE_OLD_BINARY").context("CONCLAVE_OLD_BINARY names the old version's program")?;
     let mut members = Rolling::start(PathBuf::from(old), binary())?;
-    let mut clients = Clients::start(members.ensemble()).await?;
+    let mut clients = Clients::start(members.ensemble(), Duration::from_secs(ttl)).await?;
     clients.advance(writes).await?;
 
     // m2 leads: a member of the old version sends a snapshot to one of the new version.

@@ -76,7 +76,7 @@ impl Rolling {
         let sends = format!("sends a snapshot to {name}");
         let before = diary(&leader)?.matches(&sends).count();
         self.start_member(name, version)?;
-        ensure!(diary(&leader)?.matches(&sends).count() > before, "{sender} did not send a snapshot to {name}");
+        poll(&format!("{sender} {sends}"), || Ok(diary(&leader)?.matches(&sends).count()), |count| *count > before)?;
         say(&format!("{sender} ({:?}) sent a snapshot to {name} ({version:?})", self.versions[sender]))?;
         self.show()
     }

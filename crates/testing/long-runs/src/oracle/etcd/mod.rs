@@ -7,7 +7,7 @@ mod generate;
 mod side;
 mod watching;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
 use conclave_e2e::ensemble::Ensemble;
@@ -31,6 +31,8 @@ struct Options {
     steps: usize,
     /// Cases that run at a time, each with servers of its own.
     pairs: usize,
+    /// See [`Side::quiet`]. The real server sends old events ten times a second.
+    quiet: Duration,
 }
 
 /// A real server and one of ours.
@@ -62,7 +64,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
         .map(|worker| {
             std::thread::spawn({
                 let (seed, operations, steps, pairs) = (wanted.seed, wanted.operations, wanted.steps, wanted.pairs);
-                move || work(seed + worker as u64, pairs as u64, operations / pairs, steps)
+                move || work(seed + worker as u64, pairs as u64, operations / pairs, steps, wanted.quiet)
             })
         })
         .collect();
@@ -73,12 +75,13 @@ pub(crate) fn main() -> anyhow::Result<()> {
 }
 
 /// Cases of every `stride`-th seed, until so many operations were made.
-fn work(first_seed: u64, stride: u64, operations: usize, steps: usize) -> anyhow::Result<()> {
-    let mut pair = Pair::start()?;
+fn work(first_seed: u64, stride: u64, operations: usize, steps: usize, quiet: Duration) -> anyhow::Result<()> {
+    let mut pair = Pair::start(quiet)?;
     let (begin, mut done, mut spared, mut seed) = (Instant::now(), 0, 0, first_seed);
     while done < operations {
         let mut case = draw(seed, steps);
         spared += spare(&mut case);
+        let deaths = pair.deaths;
         if let Some(first) = pair.difference(&case).with_context(|| format!("seed {seed}"))? {
             say(&format!(
                 "seed {seed} differs at step {}:\n  theirs {}\n  ours   {}",
@@ -86,7 +89,10 @@ fn work(first_seed: u64, stride: u64, operations: usize, steps: usize) -> anyhow
             ))?;
             return report(&mut pair, seed, case[..=first.step].to_vec());
         }
-        done += case.len();
+        // A case that the real server did not survive was not compared.
+        if pair.deaths == deaths {
+            done += case.len();
+        }
         seed += stride;
         if (seed / stride).is_multiple_of(20) {
             let rate = done as f64 / begin.elapsed().as_secs_f64();
@@ -100,13 +106,13 @@ fn work(first_seed: u64, stride: u64, operations: usize, steps: usize) -> anyhow
 }
 
 impl Pair {
-    fn start() -> anyhow::Result<Pair> {
+    fn start(quiet: Duration) -> anyhow::Result<Pair> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (folder, own) = (folder()?, folder()?);
         let real = RealServer::start(folder.path())?;
         let ensemble = Ensemble::start_in(own, 1, &["etcd.bcrypt_cost=4"])?;
-        let theirs = runtime.block_on(Side::connect(&real.address)).context("the real server")?;
-        let ours = runtime.block_on(Side::connect(&ensemble.members()[0].etcd)).context("Conclave")?;
+        let theirs = runtime.block_on(Side::connect(&real.address, quiet)).context("the real server")?;
+        let ours = runtime.block_on(Side::connect(&ensemble.members()[0].etcd, quiet)).context("Conclave")?;
         Ok(Pair { runtime, theirs, ours, real, deaths: 0, _ensemble: ensemble, folder })
     }
 
@@ -135,7 +141,8 @@ impl Pair {
         say(&format!("the real server ended by itself, the rest of this case is skipped: {reason}\n  at {doing}"))?;
         self.folder = folder()?;
         self.real = RealServer::start(self.folder.path())?;
-        self.theirs = self.runtime.block_on(Side::connect(&self.real.address)).context("the real server")?;
+        self.theirs =
+            self.runtime.block_on(Side::connect(&self.real.address, self.ours.quiet)).context("the real server")?;
         Ok(true)
     }
 }
@@ -198,8 +205,8 @@ fn report(pair: &mut Pair, seed: u64, steps: Vec<Step>) -> anyhow::Result<()> {
 }
 
 fn wanted() -> anyhow::Result<Options> {
-    let [seed, operations, steps, pairs] =
-        numbers([("--seed", 1), ("--operations", 20_000), ("--steps", 400), ("--pairs", 1)])?;
+    let [seed, operations, steps, pairs, quiet] =
+        numbers([("--seed", 1), ("--operations", 20_000), ("--steps", 400), ("--pairs", 1), ("--quiet-seconds", 1)])?;
     let [operations, steps, pairs] = [operations, steps, pairs.max(1)].map(usize::try_from);
-    Ok(Options { seed, operations: operations?, steps: steps?, pairs: pairs? })
+    Ok(Options { seed, operations: operations?, steps: steps?, pairs: pairs?, quiet: Duration::from_secs(quiet) })
 }

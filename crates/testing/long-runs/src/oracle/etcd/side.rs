@@ -4,6 +4,7 @@
 //! Reads that follow each other are sent together: nothing changes between them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use conclave_e2e::etcd::case::{
@@ -41,6 +42,8 @@ pub(crate) struct Side {
     pub(super) newest: i64,
     /// What was compacted last.
     pub(super) compacted: i64,
+    /// The silence that ends the watches of a user who may not see their end. With zero, their events are not compared.
+    pub(super) quiet: Duration,
     /// Slot to id.
     leases: BTreeMap<usize, i64>,
     /// User to token.
@@ -52,10 +55,10 @@ impl Side {
     ///
     /// # Errors
     /// The server does not answer.
-    pub(crate) async fn connect(address: &str) -> anyhow::Result<Side> {
+    pub(crate) async fn connect(address: &str, quiet: Duration) -> anyhow::Result<Side> {
         let channel = Channel::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect().await?;
         let (leases, tokens) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Side { channel, base: 0, newest: 0, compacted: 0, leases, tokens })
+        Ok(Side { channel, base: 0, newest: 0, compacted: 0, quiet, leases, tokens })
     }
 
     /// Makes the server's keys, leases and accounts as if it were new, but for its revision.
@@ -139,7 +142,7 @@ impl Side {
     fn twin(&self) -> Side {
         let (leases, tokens) = (self.leases.clone(), self.tokens.clone());
         let (base, newest, compacted) = (self.base, self.newest, self.compacted);
-        Side { channel: self.channel.clone(), base, newest, compacted, leases, tokens }
+        Side { channel: self.channel.clone(), base, newest, compacted, quiet: self.quiet, leases, tokens }
     }
 
     async fn take(&mut self, step: &Step) -> anyhow::Result<Answer> {

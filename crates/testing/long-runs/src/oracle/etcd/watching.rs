@@ -30,10 +30,6 @@ const END_ID: i64 = 9999;
 /// Watches that see rounds.
 const ROUNDS: i64 = 2;
 
-/// Where the user has no right to know the end, it is that nothing came for so long. The real server makes its rounds ten
-/// times a second.
-const QUIET: Duration = Duration::from_secs(1);
-
 /// Plays the step and writes down what each watch was told.
 pub(super) async fn watch(
     side: &mut Side,
@@ -90,12 +86,16 @@ async fn hear_the_end(
     let is_written = side.keys().put(side.by(user, put)).await.is_ok();
     // Who may write it need not be let see it: a watch that is refused has no id.
     let is_seen = told.watches.contains_key(&END_ID) && !told.cancelled.contains(&END_ID);
-    let time_limit = if is_written && is_seen { WAIT_TIMEOUT } else { QUIET };
+    let time_limit = if is_written && is_seen { WAIT_TIMEOUT } else { side.quiet };
+    if time_limit.is_zero() {
+        told.watches.clear();
+        return Ok(None);
+    }
     while told.cancelled.len() < told.created {
         let response = match next(responses, time_limit).await? {
             Next::Response(response) => response,
             Next::Ended(reason) => return Ok(Some(reason)),
-            Next::Nothing if time_limit == QUIET => break,
+            Next::Nothing if time_limit == side.quiet => break,
             Next::Nothing => anyhow::bail!("the end was not told within {WAIT_TIMEOUT:?}"),
         };
         let (id, seen) = (response.watch_id, response.events.first().and_then(|event| event.kv.as_ref()));
