@@ -126,8 +126,9 @@ impl Shared {
     /// Replaces the status, and wakes the receivers that the change concerns.
     pub(crate) fn publish_status(&self, status: Status) {
         let status = Arc::new(status);
-        self.status.send_replace(Arc::clone(&status));
         self.leadership.send_if_modified(|shown| {
+            // Under this lock, so that no reader of both channels sees a lost leader again.
+            self.status.send_replace(Arc::clone(&status));
             let old = std::mem::replace(shown, status);
             let mut members = old.members.iter().zip(&shown.members);
             (old.id, old.role, old.term, old.leader) != (shown.id, shown.role, shown.term, shown.leader)
@@ -347,7 +348,7 @@ impl Handle {
         self.shared.status.borrow().clone()
     }
 
-    /// The member's status, and every change of it.
+    /// The member's status, and every change of it. While a value is borrowed, [`Handle::leadership_changes`] must not be read.
     #[must_use]
     pub fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.shared.status.subscribe()

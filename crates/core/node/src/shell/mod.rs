@@ -25,6 +25,8 @@ mod snapshot_file;
 mod snapshot_recheck;
 mod snapshot_transfer;
 mod snapshots;
+#[cfg(test)]
+mod tests;
 mod transfer_retry;
 mod transport;
 

@@ -1,43 +1,16 @@
 //! The member's snapshots in a folder, without a member around them.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use raft::{Index, Membership, Recovered, Term};
+use raft::{Index, Membership, Term};
 
-use super::super::diary;
 use super::*;
-use crate::handle::View;
-use crate::shell::inbox::Inbox;
-use crate::{Limits, MemberAddress, Now, Options, Timing};
-use member::{Member, Published};
+use crate::shell::tests::shared;
 
 fn store(data: &Path) -> Store {
-    let (id, limits) = (NodeId(1), Limits::default());
-    let own = MemberAddress { id, name: "m1".into(), peer: String::new(), client: BTreeMap::new(), priority: 0 };
-    let options = Options {
-        ensemble: "test".into(),
-        id,
-        members: vec![own],
-        join: false,
-        listen_peer: None,
-        encryption: None,
-        data: data.to_owned(),
-        timing: Timing::default(),
-        limits,
-    };
-    let now = Now { nanoseconds: 1, unix_milliseconds: 1 };
-    let member = Member::restore(options.of_member(false), Vec::new(), Recovered::default(), State::new(&[]), now, 1);
-    let Published { state, index, term, members } = member.published();
-    let view = View { state, index, term, members };
-    let (diary_store, ..) = diary::open(data);
     let folder = Folder::open(&data.join("snapshots")).expect("opens");
     let snapshots = Snapshots::open(folder, Vec::new()).expect("opens");
-    Store::new(
-        snapshots,
-        &data.join("log"),
-        Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store),
-    )
+    Store::new(snapshots, &data.join("log"), shared(data))
 }
 
 #[test]
