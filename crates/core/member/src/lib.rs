@@ -49,7 +49,9 @@ pub use member::{
     Answer, Archived, Corruption, DiskShortage, Event, Job, JobResult, Member, MemberEffects, PeerKind, Peers,
     Published, Random, RequestTag, SnapshotRequest, SnapshotTransferStep, apply_batch,
 };
-pub use message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerMessage, Remaining, StreamId};
+pub use message::{
+    Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, Remaining, StreamId, Topic,
+};
 pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};

@@ -25,6 +25,31 @@ pub struct Remaining {
     pub granted_milliseconds: u64,
 }
 
+/// The kind of a question between front ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Topic {
+    /// The protocol of the front ends.
+    pub protocol: ProtocolId,
+    /// The protocol chooses the numbers below 128. The others belong to the code that all protocols share.
+    pub number: u8,
+}
+
+/// The result of a question to one other member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerAnswer {
+    /// Its front end has answered.
+    Answered(Bytes),
+    /// It runs, but no front end there answers this topic.
+    NotServed,
+    /// It is not connected, late or overloaded, or its front end has no answer.
+    Silent,
+    /// Its release knows no questions, so it was not asked.
+    TooOld,
+}
+
+/// Questions and answers up to this weight travel with the heartbeats.
+const CONTROL_WEIGHT_MAX: usize = 1024;
+
 /// One message between two members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerMessage {
@@ -105,6 +130,29 @@ pub enum PeerMessage {
     Space {
         /// What is left, while it is full.
         room: Option<DiskSpace>,
+    },
+    /// A question of a front end to the same front end on another member.
+    Question {
+        /// Its kind.
+        topic: Topic,
+        /// The asking member's number for it.
+        number: u64,
+        /// As the front end encoded it.
+        question: Bytes,
+    },
+    /// The answer to a [`Question`](PeerMessage::Question).
+    Answer {
+        /// As in the question.
+        topic: Topic,
+        /// As in the question.
+        number: u64,
+        /// The answer.
+        answer: PeerAnswer,
+    },
+    /// The member should not get the leadership for its priority, or may again.
+    Unfit {
+        /// Whether it should not.
+        is_unfit: bool,
     },
     /// Signs of life of lease owners that a member heard.
     Touch {
@@ -273,6 +321,8 @@ impl PeerMessage {
                 PeerMessage::ForwardResponse { outcome: LeaderResponse::Decided { reply, .. }, .. } => reply.len(),
                 PeerMessage::Announce { delta, .. } => delta.len(),
                 PeerMessage::Touch { leases } => leases.len() * size_of::<LeaseId>(),
+                PeerMessage::Question { question: bytes, .. }
+                | PeerMessage::Answer { answer: PeerAnswer::Answered(bytes), .. } => bytes.len(),
                 _ => 0,
             }
     }
@@ -282,6 +332,10 @@ impl PeerMessage {
     pub fn lane(&self) -> Lane {
         match self {
             PeerMessage::Raft(envelope) => envelope.message.lane(),
+            PeerMessage::Question { .. } | PeerMessage::Answer { .. } if self.weight() > CONTROL_WEIGHT_MAX => {
+                Lane::Bulk
+            }
+            PeerMessage::Question { .. } | PeerMessage::Answer { .. } | PeerMessage::Unfit { .. } => Lane::Control,
             PeerMessage::Touch { .. }
             | PeerMessage::Digest { .. }
             | PeerMessage::Compare { .. }

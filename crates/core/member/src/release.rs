@@ -17,7 +17,9 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 8;
+pub const NEWEST_VERSION: u16 = 9;
+/// From this version on, members understand [questions](crate::PeerMessage::Question) and [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
+pub const QUESTIONS_VERSION: u16 = 9;
 /// From this version on, leaders write [decision tables](TableId::decision_table).
 pub const DECISIONS_VERSION: u16 = 8;
 /// From this version on, members understand announced deltas, the connection of a request, and failures after a panic or a step.

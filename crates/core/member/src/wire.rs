@@ -10,7 +10,7 @@ use state::LeaseId;
 
 use crate::codec::{Reader, Writer};
 use crate::message::Remaining;
-use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerMessage};
+use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, Topic};
 use crate::{Batch, MembershipChange, ProtocolId, Refused, StreamId};
 
 /// The number of the one Raft group, in messages and in records of the log.
@@ -145,15 +145,7 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         }
         PeerMessage::Compare { index, hash } => write_hash(writer, 9, *index, *hash),
         PeerMessage::Compared { index, hash } => write_hash(writer, 10, *index, *hash),
-        PeerMessage::Space { room } => {
-            writer.u8(11);
-            writer.flag(room.is_some());
-            if let Some(DiskSpace { bytes_left, reserve_bytes, waits }) = *room {
-                writer.u64(bytes_left);
-                writer.u64(reserve_bytes);
-                writer.flag(waits);
-            }
-        }
+        PeerMessage::Space { room } => write_disk_space(writer, *room),
         PeerMessage::Held { index } => {
             writer.u8(12);
             writer.u64(*index);
@@ -167,6 +159,54 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.u8(14);
             writer.u64(*after);
         }
+        PeerMessage::Question { topic, number, question } => write_topic(writer, 15, *topic, *number).payload(question),
+        PeerMessage::Answer { topic, number, answer } => write_answer(write_topic(writer, 16, *topic, *number), answer),
+        PeerMessage::Unfit { is_unfit } => {
+            writer.u8(17);
+            writer.flag(*is_unfit);
+        }
+    }
+}
+
+fn write_disk_space(writer: &mut Writer, room: Option<DiskSpace>) {
+    writer.u8(11);
+    writer.flag(room.is_some());
+    if let Some(DiskSpace { bytes_left, reserve_bytes, waits }) = room {
+        writer.u64(bytes_left);
+        writer.u64(reserve_bytes);
+        writer.flag(waits);
+    }
+}
+
+fn write_topic(writer: &mut Writer, kind: u8, topic: Topic, number: u64) -> &mut Writer {
+    writer.u8(kind);
+    writer.u8(topic.protocol.0);
+    writer.u8(topic.number);
+    writer.u64(number);
+    writer
+}
+
+fn read_topic(reader: &mut Reader) -> Option<Topic> {
+    Some(Topic { protocol: ProtocolId(reader.u8()?), number: reader.u8()? })
+}
+
+fn write_answer(writer: &mut Writer, answer: &PeerAnswer) {
+    match answer {
+        PeerAnswer::Answered(bytes) => {
+            writer.u8(1);
+            writer.payload(bytes);
+        }
+        PeerAnswer::NotServed => writer.u8(2),
+        PeerAnswer::Silent | PeerAnswer::TooOld => writer.u8(3),
+    }
+}
+
+fn read_answer(reader: &mut Reader) -> Option<PeerAnswer> {
+    match reader.u8()? {
+        1 => reader.payload().map(PeerAnswer::Answered),
+        2 => Some(PeerAnswer::NotServed),
+        3 => Some(PeerAnswer::Silent),
+        _ => None,
     }
 }
 
@@ -206,6 +246,9 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         12 => PeerMessage::Held { index: reader.u64()? },
         13 => PeerMessage::Announce { after: reader.u64()?, delta: reader.payload()? },
         14 => PeerMessage::Branched { after: reader.u64()? },
+        15 => PeerMessage::Question { topic: read_topic(reader)?, number: reader.u64()?, question: reader.payload()? },
+        16 => PeerMessage::Answer { topic: read_topic(reader)?, number: reader.u64()?, answer: read_answer(reader)? },
+        17 => PeerMessage::Unfit { is_unfit: reader.flag()? },
         _ => return None,
     })
 }

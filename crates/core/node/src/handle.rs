@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -18,8 +18,10 @@ use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::hub::{Hub, Mailbox};
 use crate::memory::{Memory, Share};
 use crate::pending::Pending;
+use crate::reach::Reach;
 use crate::shell::diary::DiaryStore;
 use crate::shell::inbox::{Class, Inbox, QueuedEvent};
+use crate::shell::questions::Questions;
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::{
@@ -91,6 +93,8 @@ pub(crate) struct Shared {
     /// Until when this member may act as leader, in nanoseconds since `started`.
     pub(crate) confirmed_until: AtomicU64,
     pub(crate) memory: Arc<Memory>,
+    pub(crate) questions: Arc<Questions>,
+    pub(crate) reach: Mutex<Reach>,
     diary: DiaryStore,
     next_tag: AtomicU64,
     next_stream: AtomicU64,
@@ -114,6 +118,8 @@ impl Shared {
             started: Instant::now(),
             confirmed_until: AtomicU64::new(0),
             memory: Memory::for_protocols(limits.client_memory_bytes, limits.served_protocols),
+            questions: Arc::default(),
+            reach: Mutex::default(),
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.

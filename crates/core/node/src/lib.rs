@@ -15,6 +15,7 @@ mod open_files;
 mod options;
 mod pending;
 mod port;
+mod reach;
 mod restart;
 mod shell;
 mod slots;
@@ -32,7 +33,7 @@ pub use hub::{Delivery, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::EntryTrace;
-pub use member::release::DECISIONS_VERSION;
+pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
     DiaryEntry, DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Expiry, Facts, Failure, Histogram,
@@ -43,6 +44,7 @@ pub use member::{
     SnapshotTransferStep, Status, Step, StreamId, Timing, deciding_protocol, decode_frame, decode_logged,
     decode_record, encode_frame, encode_missing, encode_records, id_of,
 };
+pub use member::{PeerAnswer, Topic};
 // What each protocol uses of the quota.
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
@@ -53,6 +55,7 @@ pub use pending::Pending;
 pub use port::BoundPort;
 pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;
+pub use shell::questions::{Answers, QUESTION_BYTES_MAX};
 pub use shell::{Fatal, RecoveryError, Running, StartError, lower_priority, random, start, start_with};
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
 // read with it.

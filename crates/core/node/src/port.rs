@@ -11,9 +11,10 @@ use tokio::net::{TcpListener, TcpSocket, lookup_host};
 /// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 
-/// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes.
+/// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes. They begin early,
+/// because unanswered probes are the only sign that idle clients are cut off.
 const KEEP_ALIVE: TcpKeepalive =
-    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6);
+    TcpKeepalive::new().with_time(Duration::from_secs(6)).with_interval(Duration::from_secs(2)).with_retries(57);
 
 /// A socket that is bound and does not listen yet.
 #[derive(Debug)]
@@ -78,7 +79,7 @@ mod tests {
         let (accepted, _) = listener.accept().await.unwrap();
         let socket = SockRef::from(&accepted);
         assert!(socket.keepalive().unwrap());
-        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(60));
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(6));
     }
 
     #[tokio::test]

@@ -8,6 +8,7 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
+use frontend::failure_detector::leader_cannot_reach;
 use frontend::live::{Stage, import_status};
 use frontend::view::{Item, Page, Problem, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
@@ -89,7 +90,7 @@ impl ViewReport {
         }
         let mut protocols = Vec::new();
         for (slot, server) in requested {
-            let (state, kinds, summary) = match server {
+            let (state, kinds, mut summary) = match server {
                 Some((kinds, summary)) => {
                     (ProtocolState::Serving, kinds, summary.until(deadline).await.unwrap_or_else(no_summary))
                 }
@@ -98,6 +99,9 @@ impl ViewReport {
                 None if awaits_import(member, slot) => (ProtocolState::AwaitingImport, &[][..], Summary::default()),
                 None => (ProtocolState::Closed, &[][..], closed()),
             };
+            if let Some(protocol) = &slot.protocol {
+                summary = summary.problem(leader_cannot_reach(member, protocol.id));
+            }
             let (name, title) = (slot.name().to_owned(), slot.component.title().to_owned());
             let connections = slot.scope.connections.open() as u64;
             protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });

@@ -152,13 +152,13 @@ impl Member {
             None => self.storage.space.peers.remove(&peer).is_some(),
         };
         if is_short != was_short {
-            self.raft.step(Input::Unfit(peer, is_short));
+            self.judge_peer(peer);
         }
     }
 
-    /// A leader's core does not know yet whose disks are full.
+    /// A leader's core does not know yet which peers are unfit to lead.
     pub(super) fn judge_peers(&mut self) {
-        for &peer in self.storage.space.peers.keys() {
+        for &peer in self.storage.space.peers.keys().chain(&self.ensemble.unfit) {
             self.raft.step(Input::Unfit(peer, true));
         }
     }
@@ -173,7 +173,7 @@ impl Member {
     /// The connection to this peer is lost: it will say how it is with it when there is another.
     pub(super) fn forget_space_of(&mut self, peer: NodeId) {
         if self.storage.space.peers.remove(&peer).is_some() {
-            self.raft.step(Input::Unfit(peer, false));
+            self.judge_peer(peer);
         }
     }
 

@@ -198,6 +198,15 @@ pub enum Event {
         /// Whom; `None`: whoever is best placed.
         to: Option<NodeId>,
     },
+    /// This member should not lead, for a reason that a front end knows, or that is over (`false`).
+    Unfit(bool),
+    /// This member hands the leadership over, if it has it.
+    GiveWay {
+        /// The successor.
+        to: NodeId,
+        /// The reason, for the diary.
+        why: String,
+    },
     /// A peer looks for a member with a higher number at this member's address: see `numbering`.
     Numbered {
         /// The number.

@@ -24,6 +24,7 @@ mod disk_space;
 mod durability_gate;
 mod event;
 mod fair_queue;
+mod fitness;
 mod forwarding;
 mod gauges;
 mod leading;
@@ -176,7 +177,13 @@ impl Member {
             gate: DurabilityGate::default(),
             next_tag: 1,
             membership,
-            ensemble: PeerState { connected: BTreeSet::new(), releases, bootstrap, stalls: Stalls::default() },
+            ensemble: PeerState {
+                connected: BTreeSet::new(),
+                unfit: BTreeSet::new(),
+                releases,
+                bootstrap,
+                stalls: Stalls::default(),
+            },
             publication: Publication::new(applied, &state),
             committed: state,
             applied,
@@ -277,6 +284,8 @@ impl Member {
             Event::Change { tag, change } => self.post(now, tag, StreamId::NONE, LeaderRequest::Change(change)),
             Event::FinishUpgrade { tag } => self.post(now, tag, StreamId::NONE, LeaderRequest::FinishUpgrade),
             Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, LeaderRequest::Lead { to }),
+            Event::Unfit(is_unfit) => self.announce_fitness(is_unfit),
+            Event::GiveWay { to, why } => self.give_way(to, why),
             Event::Removed { by } => self.expelled(now, by),
             Event::Numbered { number } => self.numbered(number),
             Event::Resign => {
@@ -422,6 +431,7 @@ impl Member {
         self.ensemble.releases.lost(peer);
         self.ensemble.connected.remove(&peer);
         self.forget_space_of(peer);
+        self.peer_unfit(peer, false);
         self.diary.lost(peer);
         self.ensemble.stalls.lost(peer);
         // Questions and answers under way may be gone with the connection.

@@ -31,6 +31,8 @@ pub(super) struct PendingApply {
 /// Knowledge of the other members that comes from connections, not from the log.
 pub(super) struct PeerState {
     pub(super) connected: BTreeSet<NodeId>,
+    /// The peers that say that they should not lead.
+    pub(super) unfit: BTreeSet<NodeId>,
     pub(super) releases: Releases,
     pub(super) bootstrap: Bootstrap,
     pub(super) stalls: Stalls,

@@ -51,6 +51,9 @@ impl Member {
             PeerMessage::Compare { index, hash } => self.handle_compare(now, from, index, hash),
             PeerMessage::Compared { index, hash } => self.handle_compared(now, from, index, hash),
             PeerMessage::Space { room } => self.peer_short(from, room),
+            PeerMessage::Unfit { is_unfit } => self.peer_unfit(from, is_unfit),
+            // The transport hands these to the front ends.
+            PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
             PeerMessage::Held { index } => self.held_by_all(from, Index(index)),
             PeerMessage::Announce { after, delta } => self.take_announcement(now, from, after, delta),

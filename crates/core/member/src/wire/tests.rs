@@ -93,7 +93,19 @@ fn samples() -> Vec<PeerMessage> {
     ] {
         samples.push(PeerMessage::ForwardResponse { number: 11, outcome });
     }
-    samples
+    [samples, samples_of_front_ends()].concat()
+}
+
+fn samples_of_front_ends() -> Vec<PeerMessage> {
+    let (topic, bytes) = (Topic { protocol: ProtocolId(3), number: 128 }, Bytes::from_static(b"seven"));
+    let answer = |answer| PeerMessage::Answer { topic, number: 9, answer };
+    vec![
+        PeerMessage::Question { topic, number: 9, question: bytes.clone() },
+        answer(PeerAnswer::Answered(bytes)),
+        answer(PeerAnswer::NotServed),
+        answer(PeerAnswer::Silent),
+        PeerMessage::Unfit { is_unfit: true },
+    ]
 }
 
 fn framed(message: &PeerMessage) -> Vec<u8> {

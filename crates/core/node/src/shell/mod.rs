@@ -17,6 +17,7 @@ mod memory_check;
 mod outbox;
 mod peer_identity;
 mod peer_set;
+pub(crate) mod questions;
 mod rate_limit;
 mod recovery;
 mod scrub;

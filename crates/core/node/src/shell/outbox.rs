@@ -58,6 +58,12 @@ impl Outbox {
         queue.bytes > limit
     }
 
+    /// Whether messages are taken, and fewer than `limit` bytes wait.
+    pub(super) fn has_room(&self, limit: usize) -> bool {
+        let queue = self.lock();
+        queue.open && queue.bytes < limit
+    }
+
     /// Writes what waits, as far as the socket takes it at once.
     pub(super) fn flush(&self) {
         let mut queue = self.lock();

@@ -34,12 +34,9 @@ use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
 use super::snapshot_transfer::Store;
 use crate::handle::Shared;
 use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
-use member::PeerMessage;
-use member::id_of;
-use member::initial_revision;
-use member::release::{FIRST_VERSION, Release};
+use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
 use member::wire::{decode_frame, encode_frame};
-use member::{Event, PeerKind, Peers};
+use member::{Event, PeerAnswer, PeerKind, PeerMessage, Peers, id_of, initial_revision};
 
 /// A greeting must come within this time.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -121,6 +118,7 @@ impl Transport {
 
     /// Starts listening; ends with the runtime's tasks being aborted.
     pub(super) fn start(self: &Arc<Self>, listener: TcpListener, tasks: &mut JoinSet<()>) {
+        self.shared.questions.transport.get_or_init(|| Arc::downgrade(self));
         tasks.spawn(self.clone().listen(listener));
     }
 
@@ -199,6 +197,24 @@ impl Transport {
             }
         }
         peer_set.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
+    }
+
+    /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never breaks a connection.
+    pub(super) fn offer(&self, to: NodeId, message: &PeerMessage) -> Result<(), PeerAnswer> {
+        let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
+        let (outbox, parts) = (&peer.lanes[&message.lane()], encode_frame(message));
+        // Under this lock, no older release can connect in between.
+        let connections = peer.lock();
+        if !outbox.has_room(self.shared.limits.peer_queue_bytes / 8) {
+            return Err(PeerAnswer::Silent);
+        }
+        if connections.release.as_ref().is_none_or(|release| release.newest < QUESTIONS_VERSION) {
+            return Err(PeerAnswer::TooOld);
+        }
+        self.shared.traffic.with(to).count_sent(&parts);
+        outbox.push(|| parts, usize::MAX);
+        outbox.flush();
+        Ok(())
     }
 
     /// A connection of its own to a peer, on which a snapshot may be sent.
@@ -384,8 +400,12 @@ impl Transport {
                 if !std::mem::replace(&mut has_way_back, true) {
                     timeout(SILENCE_MAX, peer.until_connected()).await?;
                 }
-                let weight = message.weight();
-                self.shared.inbox.post_peer(Event::Peer { from, message }, weight, stands).await;
+                let (weight, questions) = (message.weight(), &self.shared.questions);
+                match message {
+                    PeerMessage::Question { topic, number, question } => questions.asked(from, topic, number, question),
+                    PeerMessage::Answer { topic, number, answer } => questions.answered(from, topic, number, answer),
+                    message => self.shared.inbox.post_peer(Event::Peer { from, message }, weight, stands).await,
+                }
             }
             let read = timeout(SILENCE_MAX, stream.read_buf(&mut received)).await;
             match read.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? {
@@ -553,6 +573,7 @@ impl Transport {
         *connections = Connections::default();
         if peer.connected.send_replace(false) {
             self.shared.traffic.with(peer.id).count_disconnected();
+            self.shared.questions.connection_lost(peer.id);
             self.shared.inbox.post(Event::ConnectionLost(peer.id));
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use super::{Evidence, Finding, Outcome, Policy, Probe, ProbeResult, Trigger, Verdict};
+use super::{Evidence, Finding, Outcome, Policy, Probe, ProbeResult, Testimony, Trigger, Verdict};
 
 /// The most processes that are remembered beside the connected ones. Further ones are left to their leases.
 pub(super) const PROCESSES_MAX: usize = 65_536;
@@ -53,6 +53,7 @@ struct ProbeRound {
     repeats: u32,
     /// Probes that ended after the window.
     late_probes: u32,
+    testimony: Option<Testimony>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,10 +125,20 @@ impl<K: Ord + Clone> Detector<K> {
         true
     }
 
+    /// Whether this outcome of a probe would end its examination with a death. The caller then asks the other members.
+    #[must_use]
+    pub fn is_decisive(&self, probe: &Probe<K>, outcome: Outcome) -> bool {
+        let examination = self.processes.get(&probe.key).and_then(|process| process.examination.as_ref());
+        let examination = examination.filter(|examination| examination.stage == Stage::Probing(probe.id));
+        let both = examination.zip(series(&self.policy, outcome));
+        both.is_some_and(|(examination, (length, _))| examination.repeats_with(outcome) >= length)
+    }
+
     /// Takes the result of a probe. That of an examination which has ended meanwhile is ignored.
-    pub fn probed(&mut self, probe: &Probe<K>, result: ProbeResult, now: Instant) {
+    pub fn probed(&mut self, probe: &Probe<K>, result: ProbeResult, testimony: Option<Testimony>, now: Instant) {
         let examination = self.processes.get_mut(&probe.key).and_then(|process| process.examination.as_mut());
         if let Some(examination) = examination.filter(|examination| examination.stage == Stage::Probing(probe.id)) {
+            examination.testimony = testimony;
             examination.take_result(result, &self.policy, now);
         }
     }
@@ -171,7 +182,8 @@ impl<K: Ord + Clone> Detector<K> {
                 }
             };
             let elapsed = examination.silence.saturating_add(now.duration_since(examination.began));
-            let evidence = Evidence { trigger, elapsed, last: examination.last.take(), repeats: examination.repeats };
+            let (last, testimony) = (examination.last.take(), examination.testimony.take());
+            let evidence = Evidence { trigger, elapsed, last, repeats: examination.repeats, testimony };
             process.examination = None;
             actions.push(Action::Verdict(Verdict { key: key.clone(), finding, evidence }));
         }
@@ -193,19 +205,30 @@ impl<K: Ord + Clone> Detector<K> {
 impl ProbeRound {
     fn new(trigger: Trigger, silence: Duration, now: Instant) -> ProbeRound {
         let stage = Stage::Pausing;
-        ProbeRound { trigger, began: now, silence, stage, due: now, last: None, repeats: 0, late_probes: 0 }
+        ProbeRound {
+            trigger,
+            began: now,
+            silence,
+            stage,
+            due: now,
+            last: None,
+            repeats: 0,
+            late_probes: 0,
+            testimony: None,
+        }
+    }
+
+    fn repeats_with(&self, outcome: Outcome) -> u32 {
+        let is_repeated = self.last.as_ref().is_some_and(|last| last.outcome == outcome);
+        if is_repeated { self.repeats.saturating_add(1) } else { 1 }
     }
 
     fn take_result(&mut self, result: ProbeResult, policy: &Policy, now: Instant) {
-        let is_repeated = self.last.as_ref().is_some_and(|last| last.outcome == result.outcome);
-        self.repeats = if is_repeated { self.repeats.saturating_add(1) } else { 1 };
+        self.repeats = self.repeats_with(result.outcome);
         let is_in_window = self.trigger == Trigger::Disconnected && now.duration_since(self.began) < policy.window;
         self.late_probes += u32::from(!is_in_window);
-        let series = match result.outcome {
-            Outcome::Refused => Some((policy.refusals, Finding::Refused)),
-            Outcome::Unanswered => policy.timeouts.map(|timeouts| (timeouts, Finding::Unresponsive)),
-            Outcome::Answered => None,
-        };
+        let is_disputed = self.testimony.as_ref().is_some_and(|testimony| !testimony.is_confirmed);
+        let series = series(policy, result.outcome).filter(|_| !is_disputed);
         self.last = Some(result);
         (self.stage, self.due) = match series {
             Some((length, finding)) if self.repeats >= length => (Stage::Concluded(finding), now),
@@ -214,5 +237,14 @@ impl ProbeRound {
             _ if is_in_window => (Stage::Pausing, now + policy.interval),
             _ => (Stage::Concluded(Finding::Inconclusive), now),
         };
+    }
+}
+
+/// The number of these outcomes in a row that gives a finding, and that finding.
+fn series(policy: &Policy, outcome: Outcome) -> Option<(u32, Finding)> {
+    match outcome {
+        Outcome::Refused => Some((policy.refusals, Finding::Refused)),
+        Outcome::Unanswered => policy.timeouts.map(|timeouts| (timeouts, Finding::Unresponsive)),
+        Outcome::Answered => None,
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until};
 
-use super::{Action, Detector, Outcome, Policy, Probe, ProbeResult, Verdict};
+use super::{Action, Detector, Outcome, Policy, Probe, ProbeResult, Verdict, Witnesses};
 
 /// The most probes under way. Further ones wait.
 const PROBES_MAX: usize = 256;
@@ -37,6 +37,11 @@ pub trait Monitor: Send + Sync + 'static {
 
     /// Probes a process once, within a timeout of its own.
     fn probe(&self, probe: &Probe<Self::Key>) -> impl Future<Output = ProbeResult> + Send;
+
+    /// The members that must confirm a death, and their name for this process. `None`: this member decides alone.
+    fn witnesses(&self, _key: &Self::Key) -> Option<(&Witnesses, String)> {
+        None
+    }
 
     /// Acts on a verdict, in a task of its own.
     fn conclude(&self, verdict: Verdict<Self::Key>) -> impl Future<Output = ()> + Send;
@@ -126,7 +131,12 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
                 match action {
                     Action::Probe(probe) => probes.spawn(async move {
                         let result = monitor.probe(&probe).await;
-                        detector.lock().probed(&probe, result, Instant::now());
+                        let is_decisive = detector.lock().is_decisive(&probe, result.outcome);
+                        let testimony = match monitor.witnesses(&probe.key).filter(|_| is_decisive) {
+                            Some((witnesses, subject)) => Some(witnesses.confirm(&subject, result.outcome).await),
+                            None => None,
+                        };
+                        detector.lock().probed(&probe, result, testimony, Instant::now());
                     }),
                     Action::Verdict(verdict) => verdicts.spawn(async move { monitor.conclude(verdict).await }),
                 };

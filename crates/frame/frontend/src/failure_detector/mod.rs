@@ -9,11 +9,15 @@
 //! | [`Policy`], [`Monitor`] | a protocol's rules, its live processes, its probe, and its action on a verdict |
 //! | [`Detector`] | the decisions as a plain value: events and the time go in, probes and verdicts come out |
 //! | [`FailureDetector`] | the driver: tasks and timers |
+//! | [`Witness`], [`Witnesses`] | probes by other members: they confirm a death, or make a leader that is cut off hand over |
 
+mod blind_spots;
 mod detector;
 mod driver;
+mod testimony;
 #[cfg(test)]
 mod tests;
+mod witnesses;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -21,6 +25,8 @@ use std::time::Duration;
 
 pub use self::detector::{Action, Detector};
 pub use self::driver::{ConnectionGuard, FailureDetector, Monitor, probe_port};
+pub use self::testimony::Testimony;
+pub use self::witnesses::{Witness, Witnesses, leader_cannot_reach};
 
 /// The rules of one protocol.
 #[derive(Clone, Copy, Debug)]
@@ -90,9 +96,9 @@ pub struct ProbeResult {
 pub enum Finding {
     /// The ports of the process refuse connections: it is dead.
     Refused,
-    /// The process does not answer: it hangs, or it is cut off from this member.
+    /// The process does not answer: it hangs, or it is cut off from most members.
     Unresponsive,
-    /// The probes prove nothing. The lease of the process decides.
+    /// The probes prove nothing, or the other members do not confirm them. The lease of the process decides.
     Inconclusive,
     /// Most processes lost their connections, so the cause may be at this member. Their leases decide.
     MassLoss {
@@ -125,6 +131,8 @@ pub struct Evidence {
     pub last: Option<ProbeResult>,
     /// The number of probes in a row with that outcome.
     pub repeats: u32,
+    /// The view of the other members, if they were asked.
+    pub testimony: Option<Testimony>,
 }
 
 impl fmt::Display for Evidence {
@@ -145,6 +153,7 @@ impl fmt::Display for Evidence {
             Trigger::Disconnected => "the last connection closed",
             Trigger::MissedHeartbeats => "the last heartbeat",
         };
-        write!(formatter, ", {} ms after {event}", self.elapsed.as_millis())
+        write!(formatter, ", {} ms after {event}", self.elapsed.as_millis())?;
+        self.testimony.iter().try_for_each(|testimony| write!(formatter, ", {testimony}"))
     }
 }

@@ -58,7 +58,7 @@ impl Cluster {
     }
 
     fn reply(&mut self, probe: &Probe<usize>, outcome: Outcome) {
-        self.detector.probed(probe, ProbeResult { outcome, target: "10.0.0.1:9092".into() }, self.now);
+        self.detector.probed(probe, ProbeResult { outcome, target: "10.0.0.1:9092".into() }, None, self.now);
     }
 
     /// The verdict after exactly these probes.

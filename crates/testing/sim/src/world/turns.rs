@@ -185,6 +185,8 @@ impl World {
             PeerMessage::Space { .. } => 7,
             PeerMessage::Held { .. } => 8,
             PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,
+            // Only front ends cause these.
+            PeerMessage::Question { .. } | PeerMessage::Answer { .. } | PeerMessage::Unfit { .. } => return,
         };
         self.messages[kind] += 1;
     }
