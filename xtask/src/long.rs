@@ -142,6 +142,9 @@ fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
         "bench ranges" => &["etcd-server"],
         "bench redis" => &["redis-server"],
+        "faults" | "soak" => {
+            &["iproute2", "nftables", "redis-server", "strace", "util-linux", "maven", "default-jdk-headless"]
+        }
         "clients" => &["etcd-client"],
         "bench console" => &["chromium", "chromium-driver"],
         "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
@@ -204,9 +207,29 @@ fn profile_of(program: &str) -> &'static str {
     if measures { "release" } else { "quick" }
 }
 
-/// `cargo xtask soak …`: the soak test of a crate in `crates/core`. It is built as a benchmark, so that it is optimised.
-pub(crate) fn soak(root: &Path, name: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    let package = soak_package(root, name)?;
+/// `cargo xtask faults`: the fault lab, with the server of this tree or of a commit.
+pub(crate) fn faults(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let mut run_it = with_brokers(root, "faults")?;
+    if let Some(commit) = commit {
+        run_it.env("CONCLAVE_BINARY", built_at(root, commit, "dev")?);
+    }
+    run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?);
+    run(root, run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?).args(arguments))
+}
+
+fn with_brokers(root: &Path, program: &str) -> anyhow::Result<Command> {
+    let mut run_it = built(root, program)?;
+    run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?).env("CONCLAVE_ROCKETMQ", pinned::rocketmq_servers(root)?);
+    Ok(run_it)
+}
+
+/// `cargo xtask soak`: all protocols under random faults. With the name of a crate in `crates/core`, its own soak test runs. That is
+/// built as a benchmark, so that it is optimised.
+pub(crate) fn soak(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let Some(name) = arguments.first().and_then(|name| name.to_str()).filter(|name| !name.starts_with('-')) else {
+        return run(root, with_brokers(root, "soak")?.args(arguments));
+    };
+    let (package, arguments) = (soak_package(root, name)?, arguments[1..].iter().filter(|word| *word != "--"));
     run(root, cargo::command().args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
 }
 

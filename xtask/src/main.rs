@@ -128,11 +128,18 @@ enum Command {
     Kubernetes,
     /// Test a real ClickHouse (PyPI, 180 MB) with three members as its Keeper while leaders are killed
     Clickhouse,
-    /// Run random operations for minutes and check the results: `soak state -- <first seed> <minutes>`
+    /// Inject the same faults into Conclave and the originals, in network namespaces; needs root (see `-- --help`)
+    Faults {
+        /// Test the server of this commit instead
+        #[arg(long)]
+        commit: Option<String>,
+        /// Protocols, scenarios and options of the lab
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Run all protocols on one cluster for an hour, under random faults; needs root (see `-- --help`)
     Soak {
-        /// Crate to test, in `crates/core`
-        name: String,
-        /// Arguments of the soak test
+        /// Options of the soak, or a crate of `crates/core` for its own soak test: `soak state -- <first seed> <minutes>`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
@@ -165,7 +172,8 @@ fn main() -> ExitCode {
         Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
         Command::Kubernetes => long::trial(&root(), "kubernetes", &[]),
         Command::Clickhouse => long::clickhouse(&root()),
-        Command::Soak { name, arguments } => long::soak(&root(), &name, &arguments),
+        Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
+        Command::Soak { arguments } => long::soak(&root(), &arguments),
         Command::Sanitize => sanitize::run(&root()),
         Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
         Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),

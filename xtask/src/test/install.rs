@@ -15,7 +15,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 23] = [
+const PACKAGES: [Package; 24] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -53,6 +53,7 @@ const PACKAGES: [Package; 23] = [
     Package { name: "curl", reason: "the commands of the manual", files: &["bin/curl"] },
     Package { name: "openssl", reason: "the certificates of the manual", files: &["bin/openssl"] },
     Package { name: "iproute2", reason: "network namespaces", files: &["bin/ip"] },
+    Package { name: "nftables", reason: "the cuts of the fault lab", files: &["sbin/nft"] },
     Package { name: "golang-go", reason: "the Go clients of both", files: &["bin/go"] },
     Package {
         name: "python3-venv",

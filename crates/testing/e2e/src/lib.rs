@@ -19,6 +19,7 @@
 //! | [`proxy`] | a proxy between members that breaks once |
 //! | [`relay`] | a proxy between members whose answers can be held back |
 //! | [`storm`] | thousands of clients, a killed leader, a burst of writes |
+//! | [`fault_outcome`] | the outcome of a scenario of the fault lab, and its comparison with the original's |
 //! | [`fill`] | a great many keys, as fast as a member takes them |
 //! | [`measure`] | how long small requests take, and what a member spends on it |
 //! | [`cpu_clock`], [`statistics`] | CPU time in nanoseconds; medians and confidence intervals |
@@ -35,6 +36,7 @@ pub mod cpu_clock;
 pub mod ensemble;
 pub mod etcd;
 pub mod eureka;
+pub mod fault_outcome;
 pub mod fill;
 pub mod java;
 pub mod kafka;

@@ -9,6 +9,7 @@ mod command_line;
 mod compare;
 mod eureka_server;
 mod failover;
+mod faults;
 mod h2spec;
 mod kubernetes;
 mod oracle;
@@ -38,6 +39,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("clients", || clients::main().report()),
     ("compare", || compare::main().report()),
     ("failover", || failover::main().report()),
+    ("faults", || faults::main().report()),
     ("h2spec", || h2spec::main().report()),
     ("kubernetes", || kubernetes::main().report()),
     ("oracle etcd", || oracle::etcd::main().report()),
@@ -47,6 +49,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("oracle zookeeper", || oracle::zookeeper::main().report()),
     ("replay nacos", || replay::nacos::main().report()),
     ("screenshots", || screenshots::main().report()),
+    ("soak", || faults::soak::main().report()),
     ("storm etcd", || storm::etcd::main().report()),
     ("storm kafka", || storm::kafka::main().report()),
     ("storm zookeeper", || storm::zookeeper::main().report()),

@@ -62,6 +62,16 @@ impl Client {
         Client(BufReader::new(socket)).with_timeout(WAIT_TIMEOUT)
     }
 
+    /// Connects to `IP:port`, with this timeout for the connection and for each reply.
+    ///
+    /// # Errors
+    /// Fails if nothing answers there in time.
+    pub fn connect_within(address: &str, timeout: Duration) -> anyhow::Result<Client> {
+        let socket = TcpStream::connect_timeout(&address.parse()?, timeout)?;
+        socket.set_nodelay(true)?;
+        Client(BufReader::new(socket)).with_timeout(timeout)
+    }
+
     /// Sets the longest wait for a reply. The connection is useless after a timeout.
     ///
     /// # Errors

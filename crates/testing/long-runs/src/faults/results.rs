@@ -1,0 +1,73 @@
+//! The newest outcome of each scenario on disk, the verdict on it, and the table of all.
+
+use std::path::{Path, PathBuf};
+
+use conclave_e2e::fault_outcome::{Losses, Outcome};
+
+use super::scenario::Scenario;
+use super::system::{Engines, Side, System};
+
+/// The folder with outcomes and logs.
+pub(super) struct Results<'a>(pub(super) &'a Path);
+
+impl Results<'_> {
+    /// The folder for the logs of the lab that begins with this scenario.
+    pub(super) fn logs(&self, system: &System, side: Side, scenario: &Scenario) -> PathBuf {
+        self.0.join(system.name).join(side.name()).join(scenario.name)
+    }
+
+    pub(super) fn file(&self, system: &System, side: Side, scenario: &Scenario) -> PathBuf {
+        self.logs(system, side, scenario).with_extension("json")
+    }
+
+    pub(super) fn read(&self, system: &System, side: Side, scenario: &Scenario) -> Option<Outcome> {
+        serde_json::from_slice(&std::fs::read(self.file(system, side, scenario)).ok()?).ok()
+    }
+
+    /// The reasons why Conclave fails a scenario.
+    pub(super) fn failures(&self, system: &System, scenario: &Scenario) -> Vec<String> {
+        let Some(own) = self.read(system, Side::Conclave, scenario) else { return vec!["no outcome".to_owned()] };
+        let mut bar = match self.read(system, Side::Original, scenario) {
+            Some(original) => original,
+            None if system.original.is_some() && !scenario.is_guard => {
+                return vec!["no outcome of the original: run `--side original`".to_owned()];
+            }
+            None => without_original(system.engines, &own),
+        };
+        if scenario.is_guard {
+            (bar.losses, bar.not_recovered) = (Losses::default(), None);
+        }
+        if scenario.must_serve {
+            bar.missing.clear();
+        }
+        own.worse_than(&bar)
+    }
+
+    /// A row for each scenario, and a column for each protocol. The original's outcome stands in brackets.
+    pub(super) fn table(&self, plan: &[(&System, Vec<Scenario>)]) -> String {
+        let names: Vec<&str> = plan.iter().map(|(system, _)| system.name).collect();
+        let mut lines =
+            vec![format!("| scenario | {} |", names.join(" | ")), format!("|---|{}", "---|".repeat(names.len()))];
+        for scenario in plan.iter().flat_map(|(_, scenarios)| scenarios) {
+            let cell = |(system, _): &(&System, _)| {
+                let own = self.read(system, Side::Conclave, scenario).map(|own| own.to_string());
+                let original = self.read(system, Side::Original, scenario).map(|original| format!("({original})"));
+                own.into_iter().chain(original).collect::<Vec<_>>().join(" ")
+            };
+            let line = format!("| {} | {} |", scenario.name, plan.iter().map(cell).collect::<Vec<_>>().join(" | "));
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+        lines.join("\n")
+    }
+}
+
+/// The bar where no original sets one: everything recovers, and only asynchronous engines lose writes. Leases may end.
+pub(super) fn without_original(engines: Engines, own: &Outcome) -> Outcome {
+    let losses = match engines {
+        Engines::Asynchronous => own.losses,
+        Engines::None | Engines::Synchronous => Losses { dropped: own.losses.dropped, ..Losses::default() },
+    };
+    Outcome { losses, missing: own.missing.clone(), ..Outcome::default() }
+}

@@ -1,0 +1,10 @@
+//! The protocols in the lab. The name of each service starts with the name of its protocol.
+
+mod etcd;
+mod redis;
+mod store;
+mod zookeeper;
+
+use super::system::System;
+
+pub(super) const ALL: &[&System] = &[&etcd::SYSTEM, &zookeeper::SYSTEM, &redis::SYSTEM];
