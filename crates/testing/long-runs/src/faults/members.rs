@@ -13,6 +13,9 @@ use super::system::System;
 
 pub(crate) const ADMIN_PORT: u16 = 7281;
 
+/// A member notices a full disk when it needs the next file of its log.
+const SMALL_SEGMENTS: &str = "limits.segment_bytes = \"1MiB\"";
+
 /// Starts three members that serve these protocols.
 pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyhow::Result<()> {
     let mut shared: Vec<String> = systems.iter().map(|system| system.settings.to_owned()).collect();
@@ -25,7 +28,7 @@ pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyho
     for host in MEMBERS {
         let file = lab.file(host, "toml");
         let own = format!("ensemble = \"lab\"\nmember = \"{host}\"\ndata = \"{host}/data\"");
-        std::fs::write(&file, format!("{own}\n{settings}\n{}\n", shared.join("\n")))?;
+        std::fs::write(&file, format!("{own}\n{SMALL_SEGMENTS}\n{settings}\n{}\n", shared.join("\n")))?;
         lab.install(host, Command::new(binary().canonicalize()?).args(["serve", "--config"]).arg(file))?;
     }
     Ok(())

@@ -19,8 +19,7 @@ use super::trial::Trial;
 use crate::command_line::say;
 
 /// With the default limits, history and log would still grow towards them after an hour of this load.
-const SETTINGS: &str =
-    "limits.history_bytes = \"2MiB\"\nlimits.segment_bytes = \"2MiB\"\nlimits.snapshot_log_bytes = \"8MiB\"";
+const SETTINGS: &str = "limits.history_bytes = \"2MiB\"\nlimits.snapshot_log_bytes = \"8MiB\"";
 
 const HOLD: Duration = Duration::from_secs(20);
 const RESOURCES: [&str; 3] = ["KiB of memory", "open files", "KiB of disk"];

@@ -1,6 +1,6 @@
 //! ZooKeeper in the lab: nodes, an ephemeral node as a lock, and reads without `sync`. The client moves between servers by itself.
 
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
 use std::sync::Arc;
@@ -35,7 +35,10 @@ fn start(lab: &mut Lab) -> anyhow::Result<()> {
     let servers = MEMBERS.map(|host| format!("server.{}={}:2888:3888\n", host.id(), host.ip())).concat();
     for host in MEMBERS {
         let settings = format!("tickTime=2000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\nclientPort={PORT}");
-        std::fs::write(lab.file(host, "cfg"), format!("{settings}\ndataDir=./{host}\n{servers}"))?;
+        std::fs::write(
+            lab.file(host, "cfg"),
+            format!("{settings}\n4lw.commands.whitelist=*\ndataDir=./{host}\n{servers}"),
+        )?;
         let mut server = Command::new("sh");
         server.args(["-c", &format!("echo {} > {host}/myid; exec java \"$@\"", host.id()), "sh", "-Xmx256m"]);
         server.args(QUICK_START).arg("-cp").arg(installed("CONCLAVE_ZOOKEEPER")?);
@@ -48,18 +51,23 @@ fn start(lab: &mut Lab) -> anyhow::Result<()> {
 fn leader(_: &Lab) -> anyhow::Result<Host> {
     let mut leader = None;
     for host in MEMBERS {
-        let (mut socket, mut answer) = (TcpStream::connect(host.address(PORT))?, String::new());
-        socket.set_read_timeout(Some(REQUEST_TIMEOUT))?;
-        socket.write_all(b"srvr")?;
-        socket.read_to_string(&mut answer)?;
+        let answer = four_letter_word(host, "srvr")?;
         ensure!(answer.contains("Mode: "), "{host} does not serve");
         leader = leader.or(answer.contains("Mode: leader").then_some(host));
     }
     leader.context("no leader")
 }
 
+fn four_letter_word(host: Host, word: &str) -> anyhow::Result<String> {
+    let mut socket = TcpStream::connect_timeout(&host.address(PORT).parse()?, REQUEST_TIMEOUT)?;
+    socket.set_read_timeout(Some(REQUEST_TIMEOUT))?;
+    socket.write_all(word.as_bytes())?;
+    Ok(std::io::read_to_string(socket)?)
+}
+
 struct ZooKeeper {
-    members: Vec<Host>,
+    /// The member at which the first session must begin. The client shuffles its list, so that takes some attempts.
+    first: Option<Host>,
     session: Option<Client>,
     /// The session that has made the lock.
     holder: Option<Client>,
@@ -73,10 +81,18 @@ impl ZooKeeper {
         if let Some(client) = self.session.clone().filter(|client| !client.state().is_terminated()) {
             return Ok(client);
         }
-        let servers: Vec<String> = self.members.iter().map(|host| host.address(PORT)).collect();
-        self.members.rotate_left(1);
-        let connector = Client::connector().with_session_timeout(TTL);
-        Ok(self.session.insert(within(TTL, connector.connect(&servers.join(",")))??).clone())
+        let servers = MEMBERS.map(|host| host.address(PORT)).join(",");
+        let mut attempts = 0..50;
+        loop {
+            let client = within(TTL, Client::connector().with_session_timeout(TTL).connect(&servers))??;
+            let connections = self.first.and_then(|host| four_letter_word(host, "cons").ok());
+            if connections.is_none_or(|list| list.contains(&client.session_id().to_string()))
+                || attempts.next().is_none()
+            {
+                self.first = None;
+                return Ok(self.session.insert(client).clone());
+            }
+        }
     }
 }
 
@@ -88,7 +104,7 @@ fn claim(client: &Client) -> Claim {
 
 impl Store for ZooKeeper {
     fn new(members: Vec<Host>) -> ZooKeeper {
-        ZooKeeper { members, session: None, holder: None, seen: 0 }
+        ZooKeeper { first: Some(members[0]), session: None, holder: None, seen: 0 }
     }
 
     fn put(&mut self, key: &str, value: &str) -> anyhow::Result<()> {
