@@ -31,6 +31,17 @@ pub struct Expiry {
     pub is_renewed: bool,
 }
 
+/// How the holders of a protocol's leases renew them. It decides the time that a new leader gives a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseRenewal {
+    /// Only by a new grant, so the log has every renewal.
+    Logged,
+    /// Also by a keep-alive that the leader answers.
+    Confirmed,
+    /// Also by a touch. The client's member acknowledges it, and a change of the leader can lose it.
+    Unconfirmed,
+}
+
 /// How far [`Protocol::step`] came with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -83,6 +94,11 @@ pub trait Protocol: Send + Sync {
     /// just prepared.
     fn is_essential(&self, _request: &[u8]) -> bool {
         false
+    }
+
+    /// How its leases are renewed. The default is safe for every protocol, and lets a new leader add the most time.
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Unconfirmed
     }
 
     /// A lease that this protocol owns ran out: deletes what is attached to it and revokes it. Where too much is attached to be

@@ -37,10 +37,10 @@ pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
     DiaryEntry, DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Expiry, Facts, Failure, Histogram,
-    Job, Lane, LeaderRequest, LeaderResponse, Limits, LogReplay, Logged, Member, MemberAddress, MemberEffects,
-    MemberEntry, MemberOptions, MemberRole, MemberStatus, Members, MembershipChange, NodeId, Now, PeerFacts, PeerKind,
-    PeerMessage, Peers, Protocol, ProtocolId, ProtocolWork, Published, Reason, Refused, Remaining, RequestTag,
-    RoleChange, ScrubStatus, SharedHistogram, ShortageStatus, SnapshotRequest, SnapshotTransferStatus,
+    Job, Lane, LeaderRequest, LeaderResponse, LeaseRenewal, Limits, LogReplay, Logged, Member, MemberAddress,
+    MemberEffects, MemberEntry, MemberOptions, MemberRole, MemberStatus, Members, MembershipChange, NodeId, Now,
+    PeerFacts, PeerKind, PeerMessage, Peers, Protocol, ProtocolId, ProtocolWork, Published, Reason, Refused, Remaining,
+    RequestTag, RoleChange, ScrubStatus, SharedHistogram, ShortageStatus, SnapshotRequest, SnapshotTransferStatus,
     SnapshotTransferStep, Status, Step, StreamId, Timing, deciding_protocol, decode_frame, decode_logged,
     decode_record, encode_frame, encode_missing, encode_records, id_of,
 };

@@ -46,7 +46,7 @@ pub(crate) const LEASE_BYTES: u64 = 128;
 /// What is known of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// The span it was granted, in milliseconds. A new leader starts the lease with `remaining_milliseconds`.
+    /// The span it was granted, in milliseconds. A new leader counts on from `remaining_milliseconds`.
     pub ttl_milliseconds: u64,
     /// What of the span was left at the last checkpoint, in milliseconds; the whole span if there was none since
     /// the grant.

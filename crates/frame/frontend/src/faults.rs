@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::body::Bytes;
-use node::{Context, Protocol, ProtocolId, Step};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId, Step};
 use state::{LeaseId, TableSpec, Transaction};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -125,6 +125,10 @@ impl Protocol for Faulty {
 
     fn tables(&self) -> &'static [TableSpec] {
         self.0.tables()
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        self.0.lease_renewal()
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {

@@ -1,22 +1,34 @@
-//! Lease checkpoints: the remaining time of long leases goes into the log from time to time. Otherwise each new leader would
-//! restart it, and a lease without an owner could live for ever. It may not know what a lease holds.
+//! Lease checkpoints: the remaining time of silent leases goes into the log. It may not know what a lease holds.
 //!
-//! Short leases simply get their full time again from a new leader; that costs nothing. Of a long one whose owner was not
-//! heard for a while the log learns how much is left. When the owner is heard again, the log takes that back before he
-//! is answered: a new leader never gives less than what was promised last. As long as the log takes nothing, for leadership is
-//! being handed over, he waits.
+//! From its first checkpoint on, every member counts the time of a lease (see `lease_ages`). A long lease gets it after a minute of
+//! silence. A short one gets it only from a new leader, so its keep-alives cost nothing under a stable one. Later checkpoints are for
+//! members that restart, and so lose their count.
+//!
+//! Invariant: **a new leader never gives less than the last answer promised.** When the owner is heard again, the log takes the
+//! checkpoint back before the answer leaves. During a hand-over the log takes nothing, so the answer waits.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 
 use bytes::Bytes;
-use state::{LeaseId, State};
+use state::{Lease, LeaseId, State};
 
-use super::leases::{Deadlines, LONG};
+use super::lease_ages::LeaseAges;
+use super::leases::Deadlines;
 use crate::clock::MILLISECOND;
 
-/// How often all long leases are looked through, in nanoseconds of the awake clock.
-const ROUND: u64 = 30_000 * MILLISECOND;
+/// The pause before a leader's first round and between rounds, in nanoseconds of the awake clock.
+const PAUSE: u64 = 1_000 * MILLISECOND;
+/// Each lease makes the next pause longer: on average, rounds read at most 25,000 leases a second.
+const PAUSE_PER_LEASE: u64 = 40_000;
+/// The same for each checkpoint: rounds write at most 5,000 a second.
+const PAUSE_PER_CHECKPOINT: u64 = 200_000;
+
+/// A lease with this TTL or more is long. Its first checkpoint is due after half of this time.
+const LONG_MILLISECONDS: u64 = 120_000;
+/// Later checkpoints follow after a tenth of the TTL, within these bounds.
+const STEP_MILLISECONDS: (u64, u64) = (15_000, 300_000);
+/// The step of a round that refreshes.
+const REFRESH_STEP_MILLISECONDS: u64 = 500;
 
 /// Leases looked at in one turn, so that a round delays no heartbeat.
 const LEASES_PER_TURN: usize = 256;
@@ -26,17 +38,31 @@ const LEASES_PER_TURN: usize = 256;
 pub(super) struct Checkpoints {
     /// When the next round begins.
     next_round: u64,
-    /// Where the round under way goes on: behind this lease.
-    cursor: Option<LeaseId>,
-    in_round: bool,
+    /// The next round refreshes.
+    wants_refresh: bool,
+    round: Option<Round>,
     /// Leases whose owners were heard while the log says that less than their full time is left.
     restored: BTreeSet<LeaseId>,
 }
 
+/// A round that is under way.
+#[derive(Clone, Copy, Debug)]
+struct Round {
+    /// It goes on behind this lease.
+    cursor: Option<LeaseId>,
+    /// It writes all tracked and inherited leases, for members that may not have counted their time.
+    refreshes: bool,
+}
+
 impl Checkpoints {
-    /// Rounds that begin a round's time after leadership did.
+    /// The rounds of a new leader.
     pub(super) fn new(awake: u64) -> Checkpoints {
-        Checkpoints { next_round: awake.saturating_add(ROUND), ..Checkpoints::default() }
+        Checkpoints { next_round: awake.saturating_add(PAUSE), wants_refresh: true, ..Checkpoints::default() }
+    }
+
+    /// A member may have lost its count of the leases' time.
+    pub(super) fn refresh(&mut self) {
+        self.wants_refresh = true;
     }
 
     /// The owner of a lease was heard.
@@ -53,7 +79,7 @@ impl Checkpoints {
 
     /// Whether the log is to learn something now, or may be.
     pub(super) fn is_due(&self, awake: u64) -> bool {
-        self.in_round || awake >= self.next_round || !self.restored.is_empty()
+        self.round.is_some() || awake >= self.next_round || !self.restored.is_empty()
     }
 
     /// What the log is to learn of owners who are silent: a delta on `working`, already applied to it.
@@ -61,10 +87,11 @@ impl Checkpoints {
         &mut self,
         working: &mut State,
         deadlines: &Deadlines,
+        ages: &LeaseAges,
         awake: u64,
         unix_milliseconds: u64,
     ) -> Option<Bytes> {
-        let due = self.passed(working, deadlines, awake);
+        let due = self.passed(working, deadlines, ages, awake);
         learn(working, due, unix_milliseconds)
     }
 
@@ -76,39 +103,39 @@ impl Checkpoints {
         learn(working, due, unix_milliseconds)
     }
 
-    /// The next long leases of the round, if one is under way or due: those whose owners were not heard for a third of their
-    /// time, and of which the log does not know it yet.
-    fn passed(&mut self, state: &State, deadlines: &Deadlines, awake: u64) -> Vec<(LeaseId, u64)> {
-        if !self.in_round && awake >= self.next_round {
-            self.in_round = true;
-            self.cursor = None;
-            self.next_round = awake.saturating_add(ROUND);
+    /// The checkpoints for the next leases of the round, if one is under way or due.
+    fn passed(&mut self, state: &State, deadlines: &Deadlines, ages: &LeaseAges, awake: u64) -> Vec<(LeaseId, u64)> {
+        if self.round.is_none() && awake >= self.next_round {
+            self.round = Some(Round { cursor: None, refreshes: std::mem::take(&mut self.wants_refresh) });
+            self.next_round = awake.saturating_add(PAUSE);
         }
         let mut due = Vec::new();
-        if !self.in_round {
-            return due;
-        }
-        let from = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut looked = 0;
-        for (id, left_milliseconds) in deadlines.long_from(from, awake) {
-            looked += 1;
-            self.cursor = Some(id);
-            if let Some(lease) = state.lease(id) {
-                let full = lease.ttl_milliseconds;
-                let step = (full / 10).max(ROUND / MILLISECOND);
-                let silent = left_milliseconds < full / 3 * 2;
-                let news = left_milliseconds.saturating_add(step) <= lease.remaining_milliseconds;
-                if full >= LONG && silent && news {
-                    // A lease that is about to end keeps a little: 0 is no time to be found again in.
-                    due.push((id, left_milliseconds.max(1)));
-                }
-            }
-            if looked == LEASES_PER_TURN {
-                return due;
+        let Some(round) = self.round.take() else { return due };
+        for (place, (id, lease)) in state.leases_after(round.cursor).take(LEASES_PER_TURN).enumerate() {
+            self.next_round += PAUSE_PER_LEASE;
+            self.round = (place + 1 == LEASES_PER_TURN).then_some(Round { cursor: Some(id), ..round });
+            let grace = deadlines.inherited_grace(id);
+            let Some(step) = round.step(lease, grace.is_some() || ages.is_tracked(lease)) else { continue };
+            let Some(left) = deadlines.remaining(id, awake).filter(|left| left.ttl_milliseconds > 0) else { continue };
+            // The remaining time is rounded down.
+            let budget = (left.ttl_milliseconds + 1).saturating_add(grace.unwrap_or_else(|| ages.grace(lease)));
+            if budget.saturating_add(step) <= ages.logged_budget(lease) {
+                self.next_round += PAUSE_PER_CHECKPOINT;
+                due.push((id, ages.checkpoint_for(lease, budget)));
             }
         }
-        self.in_round = false;
         due
+    }
+}
+
+impl Round {
+    /// The milliseconds by which the log must be behind for a checkpoint. `None`: the lease gets none.
+    fn step(self, lease: &Lease, is_tracked_or_inherited: bool) -> Option<u64> {
+        match (is_tracked_or_inherited, self.refreshes) {
+            (true, true) => Some(REFRESH_STEP_MILLISECONDS),
+            (true, false) => Some((lease.ttl_milliseconds / 10).clamp(STEP_MILLISECONDS.0, STEP_MILLISECONDS.1)),
+            (false, _) => (lease.ttl_milliseconds >= LONG_MILLISECONDS).then_some(LONG_MILLISECONDS / 2),
+        }
     }
 }
 
@@ -129,6 +156,8 @@ mod tests {
     use state::{History, TableId, TableSpec};
 
     use super::*;
+    use crate::LeaseRenewal::Confirmed;
+    use crate::member::lease_ages::tests::ages;
 
     const SECOND: u64 = 1000 * MILLISECOND;
     const SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x10), name: "test", history: History::Kept }];
@@ -157,7 +186,7 @@ mod tests {
             while self.checkpoints.is_due(second * SECOND) {
                 let awake = second * SECOND;
                 self.checkpoints.restore(&mut self.state, 0);
-                self.checkpoints.write(&mut self.state, &self.deadlines, awake, 0);
+                self.checkpoints.write(&mut self.state, &self.deadlines, &ages(Confirmed), awake, 0);
             }
         }
 
@@ -169,8 +198,8 @@ mod tests {
     #[test]
     fn the_log_learns_what_is_left_of_a_long_lease_whose_owner_is_silent() {
         let mut bench = Bench::with([(1, 600), (2, 60)]);
-        bench.at(60);
-        assert_eq!((bench.left(1), bench.left(2)), (600, 60), "a third of its time has not passed");
+        bench.at(50);
+        assert_eq!((bench.left(1), bench.left(2)), (600, 60), "a minute has not passed");
         bench.at(300);
         assert_eq!((bench.left(1), bench.left(2)), (300, 60), "short leases are not written down");
         bench.at(330);
@@ -178,8 +207,8 @@ mod tests {
         bench.at(400);
         assert_eq!(bench.left(1), 200);
         let mut next_leader = Deadlines::of_new_leader(0);
-        next_leader.fill(&bench.state);
-        assert_eq!(next_leader.remaining(LeaseId(1), 0).unwrap().ttl_milliseconds, 200_000);
+        next_leader.fill(&bench.state, &ages(Confirmed));
+        assert_eq!(next_leader.remaining(LeaseId(1), 0).unwrap().ttl_milliseconds, 200_001);
         bench.state.check();
     }
 
@@ -194,7 +223,7 @@ mod tests {
         bench.at(401);
         assert!(bench.left(1) == 600 && !bench.checkpoints.owes(LeaseId(1)));
         bench.checkpoints.heard(&bench.state, LeaseId(1));
-        assert!(!bench.checkpoints.is_due(402 * SECOND), "there is nothing to take back");
+        assert!(!bench.checkpoints.is_due(401 * SECOND), "there is nothing to take back");
     }
 
     #[test]
@@ -202,7 +231,7 @@ mod tests {
         let mut bench = Bench::with((1..=1000).map(|id| (id, 600)));
         let mut turns = 0;
         while bench.checkpoints.is_due(400 * SECOND) {
-            bench.checkpoints.write(&mut bench.state, &bench.deadlines, 400 * SECOND, 0);
+            bench.checkpoints.write(&mut bench.state, &bench.deadlines, &ages(Confirmed), 400 * SECOND, 0);
             turns += 1;
         }
         assert_eq!(turns, 4);

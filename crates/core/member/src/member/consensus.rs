@@ -30,7 +30,7 @@ impl Member {
         self.start_leading(now);
         for (tag, index) in effects.reads {
             if let Some(leading) = &mut self.leading {
-                let told = leading.proven(tag, index, self.clock.awake());
+                let told = leading.proven(tag, index, &self.lease_ages, self.clock.awake());
                 self.respond_from(now, told);
             }
         }
@@ -125,6 +125,9 @@ impl Member {
             } else if let Err(why) = apply_batch(&mut self.committed, batch) {
                 self.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0));
             }
+        }
+        if let Body::Command(batch) = body {
+            self.lease_ages.applied(batch, &self.committed, self.clock.awake(), self.options.pacing().election_max);
         }
         self.digest_applied(now, index.0);
     }

@@ -14,11 +14,19 @@ impl Member {
     /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
     /// a mass expiry delays no heartbeat.
     pub(super) fn expire_leases(&mut self, now: Now) {
+        if self.leading.is_some() {
+            self.count_lease_time();
+        }
         self.with_context(now, |leading, context, _| {
             leading.expire(context);
             leading.checkpoint(context);
             leading.bound_history(context);
         });
+    }
+
+    /// The leader runs, so the leases grow older.
+    pub(super) fn count_lease_time(&mut self) {
+        self.lease_ages.leader_runs(self.soft_state.term, self.clock.awake(), self.options.pacing().election_max);
     }
 
     /// The effects of the last drain are carried out at this time, in nanoseconds. Only traces depend on it.
@@ -121,6 +129,7 @@ impl Member {
             protocols: &self.protocols,
             limits: &self.options.limits,
             committed: &self.committed,
+            lease_ages: &self.lease_ages,
             scarce,
             own: self.options.id,
             may_reserve,

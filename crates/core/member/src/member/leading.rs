@@ -12,6 +12,7 @@ use super::backlog::{Backlog, Next, Request};
 use super::checkpoints::Checkpoints;
 use super::disk_space::LowSpace;
 use super::forwarding::Requester;
+use super::lease_ages::LeaseAges;
 use super::leases::Deadlines;
 use crate::clock::Now;
 use crate::message::{Decline, LeaderResponse};
@@ -115,6 +116,7 @@ pub(super) struct DecisionContext<'a> {
     pub(super) limits: &'a Limits,
     /// The state that is committed and applied.
     pub(super) committed: &'a State,
+    pub(super) lease_ages: &'a LeaseAges,
     /// What stands against growth beside the quota.
     pub(super) scarce: Option<LowSpace>,
     /// This member.
@@ -227,19 +229,19 @@ impl LeaderState {
     }
 
     /// Takes a question for a lease, which may begin its time anew.
-    pub(super) fn ask_lease(&mut self, asker: Requester, lease: LeaseId, renew: bool, awake: u64) {
+    pub(super) fn ask_lease(&mut self, asker: Requester, lease: LeaseId, renew: bool, ages: &LeaseAges, awake: u64) {
         if renew {
-            self.heard(lease, awake);
+            self.heard(lease, ages, awake);
         }
         self.turn.questions.push((asker, BarrierRequest::Lease(lease)));
     }
 
     /// A lease's owner gave a sign of life: its time begins anew.
-    pub(super) fn heard(&mut self, lease: LeaseId, awake: u64) {
+    pub(super) fn heard(&mut self, lease: LeaseId, ages: &LeaseAges, awake: u64) {
         if self.is_ending(lease) {
             return;
         }
-        self.deadlines.fill_one(&self.working, lease);
+        self.deadlines.fill_one(&self.working, ages, lease);
         if self.deadlines.renew(lease, awake) {
             self.checkpoints.heard(&self.working, lease);
         }

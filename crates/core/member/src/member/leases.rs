@@ -6,10 +6,10 @@
 //! so a bounded part at a time, so that a million of them delay no heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 use state::{Lease, LeaseId, State};
 
+use super::lease_ages::{Inheritance, LeaseAges};
 use crate::clock::MILLISECOND;
 use crate::message::Remaining;
 
@@ -19,8 +19,8 @@ pub(super) struct Deadlines {
     leases: BTreeMap<LeaseId, Deadline>,
     /// Every lease once, in order of the slots of time in which they may run out: the slot that its deadline names.
     queue: BTreeSet<(u64, LeaseId)>,
-    /// Those that are granted for [`LONG`] or longer.
-    long: BTreeSet<LeaseId>,
+    /// The leases from earlier leaders that this one has not heard, each with its unused grace in milliseconds.
+    inherited: BTreeMap<LeaseId, u64>,
     /// How many leases were looked at so far to see whether they ran out.
     looks: u64,
     /// A new leader does not know all leases yet.
@@ -58,16 +58,13 @@ impl Deadline {
     }
 }
 
-/// A lease of this time or longer, in milliseconds, is long: what is left of it is written down from time to time.
-pub(super) const LONG: u64 = 120_000;
-
 /// How many leases are taken over, or looked at to see whether they ran out, in one turn at most.
 const LOOKS: usize = 4096;
 /// Leases expire within one slot after their deadline, never before it.
 const SLOT: u64 = 32 * MILLISECOND;
 
 impl Deadlines {
-    /// A new leader gives every lease its full time, or what a checkpoint in the log says is left of it.
+    /// A new leader gives every lease the time of [`LeaseAges::inherit`].
     /// It takes them over by and by, with [`Deadlines::fill`].
     pub(super) fn of_new_leader(awake: u64) -> Deadlines {
         Deadlines { filling: Some(Filling { after: None, since: awake }), elected: awake, ..Deadlines::default() }
@@ -91,36 +88,38 @@ impl Deadlines {
     }
 
     /// Takes over the next leases of a state.
-    pub(super) fn fill(&mut self, state: &State) {
+    pub(super) fn fill(&mut self, state: &State, ages: &LeaseAges) {
         let Some(filling) = self.filling else { return };
         let mut last = None;
         for (id, lease) in state.leases_after(filling.after).take(LOOKS) {
-            self.take_over(id, *lease, filling.since);
+            self.take_over(ages, id, *lease, filling.since);
             last = Some(id);
         }
         self.filling = last.map(|id| Filling { after: Some(id), ..filling });
     }
 
     /// Takes over a lease before its turn, if it waits for that.
-    pub(super) fn fill_one(&mut self, state: &State, id: LeaseId) {
+    pub(super) fn fill_one(&mut self, state: &State, ages: &LeaseAges, id: LeaseId) {
         let Some(filling) = self.filling else { return };
         if let Some(lease) = state.lease(id) {
-            self.take_over(id, *lease, filling.since);
+            self.take_over(ages, id, *lease, filling.since);
         }
     }
 
-    fn take_over(&mut self, id: LeaseId, lease: Lease, since: u64) {
+    fn take_over(&mut self, ages: &LeaseAges, id: LeaseId, lease: Lease, since: u64) {
         if self.leases.contains_key(&id) {
             return;
         }
         let full = lease.ttl_milliseconds.saturating_mul(MILLISECOND);
-        let left = lease.remaining_milliseconds.saturating_mul(MILLISECOND).min(full);
-        self.insert(id, full, since.saturating_add(left));
+        let Inheritance { left, grace } = ages.inherit(id, &lease);
+        self.insert(id, full, since.saturating_add(left.saturating_mul(MILLISECOND)));
+        self.inherited.insert(id, grace);
     }
 
     /// A lease was granted just now.
     pub(super) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
         let time_to_live = ttl_milliseconds.saturating_mul(MILLISECOND);
+        self.inherited.remove(&lease);
         // Granted anew, perhaps with another time: whatever was queued for it before no longer counts.
         self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
         if ttl_milliseconds == 0 {
@@ -157,6 +156,7 @@ impl Deadlines {
         let Some(deadline) = self.leases.get_mut(&lease) else { return false };
         deadline.at = awake.saturating_add(deadline.time_to_live);
         deadline.slot_and_flag |= RENEWED;
+        self.inherited.remove(&lease);
         true
     }
 
@@ -168,12 +168,9 @@ impl Deadlines {
         })
     }
 
-    /// Long leases in order of their ids, each with the milliseconds that are left of it.
-    pub(super) fn long_from(&self, from: Bound<LeaseId>, awake: u64) -> impl Iterator<Item = (LeaseId, u64)> {
-        self.long.range((from, Bound::Unbounded)).map(move |id| {
-            let deadline = self.leases.get(id).expect("only known leases are long");
-            (*id, deadline.at.saturating_sub(awake) / MILLISECOND)
-        })
+    /// The unused grace of a lease from an earlier leader, in milliseconds. `None` once this leader has heard or granted it.
+    pub(super) fn inherited_grace(&self, lease: LeaseId) -> Option<u64> {
+        self.inherited.get(&lease).copied()
     }
 
     /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it.
@@ -211,15 +208,10 @@ impl Deadlines {
         if let Some(deadline) = self.leases.remove(&lease) {
             self.queue.remove(&(deadline.slot(), lease));
         }
-        self.long.remove(&lease);
+        self.inherited.remove(&lease);
     }
 
     fn insert(&mut self, lease: LeaseId, time_to_live: u64, at: u64) {
-        if time_to_live / MILLISECOND >= LONG {
-            self.long.insert(lease);
-        } else {
-            self.long.remove(&lease);
-        }
         let slot_and_flag = self.leases.get(&lease).map_or(0, |before| before.slot_and_flag);
         self.leases.insert(lease, Deadline { at, time_to_live, slot_and_flag });
         self.queue(lease);
@@ -308,13 +300,14 @@ mod tests {
         }
         transaction.finish().expect("leases were granted");
         let mut deadlines = Deadlines::of_new_leader(SECOND);
+        let ages = LeaseAges::new(&crate::Protocols::new(Vec::new()));
         assert!(!deadlines.renew(LeaseId(leases), SECOND));
         // One that is heard before its turn is taken over at once, and once.
-        deadlines.fill_one(&state, LeaseId(leases));
+        deadlines.fill_one(&state, &ages, LeaseId(leases));
         assert!(deadlines.renew(LeaseId(leases), SECOND));
         let mut turns = 0;
         while deadlines.is_filling() {
-            deadlines.fill(&state);
+            deadlines.fill(&state, &ages);
             turns += 1;
             assert!(deadlines.leases.len() <= turns * LOOKS + 1);
         }
@@ -358,25 +351,6 @@ mod tests {
         let times = 200 / 60;
         assert!(deadlines.looks <= times * LEASES.cast_unsigned(), "{} looks in {slots} turns", deadlines.looks);
         assert!(deadlines.looks >= LEASES.cast_unsigned(), "each was looked at");
-        assert_eq!(deadlines.long_from(Bound::Unbounded, 0).count(), 0, "no round goes over short leases");
-    }
-
-    #[test]
-    fn a_lease_is_long_by_what_it_was_granted_last_and_as_long_as_it_lives() {
-        let long =
-            |deadlines: &Deadlines| deadlines.long_from(Bound::Unbounded, 0).map(|(id, _)| id.0).collect::<Vec<_>>();
-        let mut deadlines = Deadlines::default();
-        for id in 1..=4 {
-            deadlines.granted(LeaseId(id), LONG, 0);
-        }
-        deadlines.granted(LeaseId(5), LONG - 1, 0);
-        assert_eq!(long(&deadlines), [1, 2, 3, 4]);
-        deadlines.granted(LeaseId(1), 1000, 0);
-        deadlines.forget(LeaseId(2));
-        deadlines.renew(LeaseId(3), SECOND);
-        assert_eq!(long(&deadlines), [3, 4]);
-        deadlines.take_expired(LONG * MILLISECOND + SLOT, 10);
-        assert_eq!(long(&deadlines), [3]);
     }
 
     #[test]
@@ -399,7 +373,7 @@ mod tests {
             deadlines.granted(LeaseId(id), 8_000_000_000_000, 0);
             deadlines.forget(LeaseId(id));
         }
-        assert!(deadlines.is_empty() && deadlines.queue.is_empty() && deadlines.long.is_empty());
+        assert!(deadlines.is_empty() && deadlines.queue.is_empty());
     }
 
     #[test]

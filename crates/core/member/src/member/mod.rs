@@ -28,6 +28,7 @@ mod fitness;
 mod forwarding;
 mod gauges;
 mod leading;
+mod lease_ages;
 mod leases;
 mod log_memory;
 mod membership;
@@ -64,6 +65,7 @@ pub use self::event::{Answer, Event, MemberEffects, PeerKind, Peers, Published, 
 use self::forwarding::Forwarder;
 use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
+use self::lease_ages::LeaseAges;
 use self::membership::MembershipState;
 use self::parts::{Integrity, PeerState, PendingApply, Reports, Schedule, Storage};
 use self::publication::Publication;
@@ -106,6 +108,7 @@ pub struct Member {
     // The replicated state.
     committed: State,
     applied: Index,
+    lease_ages: LeaseAges,
     preparation: PendingApply,
     publication: Publication,
     integrity: Integrity,
@@ -166,8 +169,10 @@ impl Member {
         let bootstrap = Bootstrap::new(now, &options.limits);
         let mut forwarder = Forwarder::new(first_number, timeout, options.limits.protocol_window_bytes());
         forwarder.tracer.threshold = crate::trace::threshold(&options.limits);
+        let protocols = Protocols::new(protocols);
         Member {
-            protocols: Protocols::new(protocols),
+            lease_ages: LeaseAges::new(&protocols),
+            protocols,
             clock,
             random,
             schedule: Schedule { upkeep_at: now.nanoseconds, status_due: true, ..Schedule::default() },
@@ -207,7 +212,7 @@ impl Member {
         if self.schedule.hurried {
             return 0;
         }
-        let keeps_leases = self.leading.as_ref().is_some_and(LeaderState::keeps_leases);
+        let keeps_leases = self.leading.as_ref().map_or(self.committed.lease_count() > 0, LeaderState::keeps_leases);
         let look = if keeps_leases { self.clock.look_again_at() } else { u64::MAX };
         let entry = self.schedule.gathers_until.unwrap_or(u64::MAX);
         self.timers.next().min(self.schedule.upkeep_at).min(look).min(entry).min(self.membership.retires_at())
@@ -424,6 +429,7 @@ impl Member {
         self.diary.connected(peer);
         self.raft.step(Input::Connected(peer));
         self.send_disk_space(peer);
+        self.leading.iter_mut().for_each(LeaderState::refresh_checkpoints);
     }
 
     fn connection_lost(&mut self, peer: NodeId) {

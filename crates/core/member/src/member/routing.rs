@@ -20,6 +20,9 @@ impl Member {
     pub(super) fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
         self.diary.heard(from);
         self.check_stall_of(now, from);
+        if self.soft_state.leader == Some(from) && matches!(message, PeerMessage::Raft(_)) {
+            self.count_lease_time();
+        }
         match message {
             PeerMessage::Raft(_) if self.membership.waits() => {}
             PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
@@ -88,7 +91,9 @@ impl Member {
                 }
             }
             LeaderRequest::Barrier => leading.ask_read(asker),
-            LeaderRequest::Lease { lease, renew } => leading.ask_lease(asker, lease, renew, self.clock.awake()),
+            LeaderRequest::Lease { lease, renew } => {
+                leading.ask_lease(asker, lease, renew, &self.lease_ages, self.clock.awake())
+            }
             LeaderRequest::Change(change) => self.change_members(now, asker, change),
             LeaderRequest::FinishUpgrade => self.finish_upgrade(now, asker),
             LeaderRequest::Lead { to } => self.hand_over(asker, to),
@@ -101,7 +106,7 @@ impl Member {
             Some(leader) if self.ensemble.connected.contains(&leader) => {
                 self.effects.send.push((leader, PeerMessage::Touch { leases }));
             }
-            // Without a leader nobody counts the time; the next one begins with full time for all.
+            // Without a leader nobody counts the time; the grace of the next one covers these touches.
             _ => {}
         }
     }
@@ -109,7 +114,7 @@ impl Member {
     fn touched_here(&mut self, leases: &[LeaseId]) {
         if let Some(leading) = &mut self.leading {
             for &lease in leases {
-                leading.heard(lease, self.clock.awake());
+                leading.heard(lease, &self.lease_ages, self.clock.awake());
             }
         }
     }

@@ -183,6 +183,7 @@ impl Member {
             return state;
         }
         let before = std::mem::replace(&mut self.committed, state);
+        self.lease_ages.state_replaced();
         self.applied = last;
         self.membership_applied(now, &meta.membership);
         self.storage.snapshots.replaced_by(meta);

@@ -315,6 +315,7 @@ impl Member {
     /// before.
     fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
         let before = std::mem::replace(&mut self.committed, state);
+        self.lease_ages.state_replaced();
         let took =
             self.integrity.repair.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
         self.effects.discarded.extend(self.integrity.repair.received.take().map(|received| received.state));

@@ -62,6 +62,7 @@ impl Member {
         };
         self.reports.replayed += weight as u64;
         let WarmUp { since, backlog } = std::mem::take(&mut self.warm_up);
+        self.lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()));
         match LeaderState::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
             Ok(leading) => self.leading = Some(leading),
             Err(why) => return self.fail(DiaryKind::Fatal, why),

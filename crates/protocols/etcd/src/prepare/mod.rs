@@ -14,7 +14,7 @@ mod transaction;
 pub(crate) mod validation;
 
 use bytes::Bytes;
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use state::{LeaseId, State, TableSpec, Transaction};
 
 pub(crate) use cost::Cost;
@@ -65,6 +65,10 @@ impl Protocol for Etcd {
 
     fn tables(&self) -> &'static [TableSpec] {
         TABLES
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Confirmed
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, encoded: &[u8]) -> Bytes {

@@ -10,7 +10,7 @@ mod namespaces;
 mod tests;
 
 use bytes::Bytes;
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use state::{LeaseId, TableSpec, Transaction};
 
@@ -27,6 +27,10 @@ impl Protocol for Nacos {
 
     fn tables(&self) -> &'static [TableSpec] {
         &SPECS
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Logged
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {

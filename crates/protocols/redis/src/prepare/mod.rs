@@ -23,7 +23,7 @@ mod tests;
 mod transactions;
 
 use bytes::Bytes;
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use resp::Value;
 use state::{LeaseId, State, TableSpec, Transaction};
@@ -87,6 +87,10 @@ impl Protocol for Redis {
 
     fn tables(&self) -> &'static [TableSpec] {
         &SPECS
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Logged
     }
 
     /// The reply is for [`crate::command::reply`].

@@ -116,7 +116,8 @@ invariants! {
     LeasesNeverExpireEarly = "leases never expire early",
     /// Nobody is told that a lease does not exist unless a committed entry ended it.
     LeasesAreMissedOnlyWhenEnded = "leases are missed only when they ended",
-    /// A lease that nobody keeps is gone within its time and a little, once nothing goes wrong any more.
+    /// A lease that nobody keeps is gone within its time and a little, once nothing goes wrong any more. New leaders
+    /// do not prevent that.
     LeasesEnd = "leases end within their bound",
     /// A watcher is told every change of what it watches once and in order, through reconnections and changes of leader.
     WatchersSeeEveryChangeOnce = "watchers see every change once",

@@ -2,7 +2,7 @@
 //! member and the tables; its own meaning is checked against `check::model`.
 
 use bytes::{BufMut, Bytes};
-use node::{Context, Protocol, ProtocolId};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use state::{Change, Delta, Edit, History, LeaseId, TableId, TableSpec, Transaction};
 
 use super::{Action, Answer, Register, Reply, Request, RequestId};
@@ -73,6 +73,10 @@ impl Protocol for Registers {
             TableSpec { id: EXPIRIES, name: "expiries", history: History::EventsOnly },
         ];
         &TABLES
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Confirmed
     }
 
     fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {

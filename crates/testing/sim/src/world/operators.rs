@@ -142,7 +142,7 @@ impl World {
         self.order_from_somebody(order, |tag| Event::Change { tag, change });
     }
 
-    fn order_from_somebody(&mut self, order: Order, event: impl FnOnce(node::RequestTag) -> Event) {
+    pub(super) fn order_from_somebody(&mut self, order: Order, event: impl FnOnce(node::RequestTag) -> Event) {
         let members = self.members();
         let up: Vec<NodeId> = members.into_iter().filter(|id| self.hosts[id].process.is_some()).collect();
         if let Some(id) = self.chance.pick(&up) {

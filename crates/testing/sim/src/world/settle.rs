@@ -1,9 +1,10 @@
 //! After the faults: everything is healed, and within a bounded time all must be well. Then clients' memories are
 //! judged as a whole.
 
-use node::NodeId;
+use node::{Event, NodeId};
 use raft::LogId;
 
+use super::operators::Order;
 use super::{Action, World};
 use crate::check::{Outcome, revision_order, wing_gong};
 use crate::clock::{MILLISECOND, SECOND};
@@ -20,6 +21,8 @@ const GRACE: u64 = 8 * SECOND;
 const TIMEOUTS_TO_ELECT: u64 = 10;
 /// A healthy ensemble answers within this time, in nanoseconds.
 const ANSWER_WITHIN: u64 = SECOND;
+/// The time that all new leaders together add to a lease for its holder to find them, in nanoseconds.
+const LEASE_GRACE: u64 = 10 * SECOND;
 /// How often it is looked whether all is well.
 const LOOK_EVERY: u64 = 50 * MILLISECOND;
 /// What the search for an order may cost.
@@ -150,12 +153,25 @@ impl World {
         self.what_is_not_well().unwrap_or_else(|| "otherwise all is well".into())
     }
 
-    /// Nobody keeps a lease any more: each must end in its time.
+    /// Nobody keeps a lease any more: each must end in its time. Leadership moves several times within the longest TTL, unless that is
+    /// short. Only the first change may start a lease again.
     fn outlive_leases(&mut self) -> Verdict {
         let longest = self.leases.longest() / SLOWEST_CLOCK * 1_000_000;
         let begun = self.now;
-        let end = self.now + longest + 2 * SECOND;
+        let period = (longest / 4).max(2 * SECOND + 4 * self.election_timeout());
+        let mut end = self.now + longest + 2 * SECOND;
+        let mut change_at = u64::MAX;
+        if period < longest {
+            end += period + longest.min(LEASE_GRACE / SLOWEST_CLOCK * 1_000_000);
+            change_at = self.now;
+        }
         while self.now < end && self.observer.ledger().reference().lease_count() > 0 {
+            if self.now >= change_at {
+                self.order_from_somebody(Order::Lead, |tag| Event::Lead { tag, to: None });
+                self.coverage.count("hand-overs while leases run out");
+                change_at += period;
+                end += 2 * self.election_timeout();
+            }
             self.run_until(self.now + LOOK_EVERY)?;
         }
         let left = self.observer.ledger().reference().lease_count();

@@ -6,6 +6,7 @@ use state::State;
 
 use super::background::Background;
 use super::{BarrierRequest, InFlight, LeaderState, Response};
+use crate::member::lease_ages::LeaseAges;
 use crate::message::{Decline, LeaderResponse};
 
 impl LeaderState {
@@ -37,7 +38,7 @@ impl LeaderState {
     }
 
     /// Leadership was proven by a barrier begun as `tag`; reads may be served at `index`.
-    pub(in crate::member) fn proven(&mut self, tag: Tag, index: Index, awake: u64) -> Vec<Response> {
+    pub(in crate::member) fn proven(&mut self, tag: Tag, index: Index, ages: &LeaseAges, awake: u64) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
         let mut told = Vec::new();
         // Leases are known as the newest decisions left them: what tells of them rests on the last entry.
@@ -50,7 +51,7 @@ impl LeaderState {
                     self.turn.questions.push((asker, question));
                 }
                 BarrierRequest::Lease(lease) => {
-                    self.deadlines.fill_one(&self.working, lease);
+                    self.deadlines.fill_one(&self.working, ages, lease);
                     let found = self.deadlines.remaining(lease, awake);
                     leases.push((asker, LeaderResponse::Lease { found }));
                 }

@@ -20,7 +20,7 @@ impl LeaderState {
             self.turn.savepoint = None;
         }
         self.go_on(context);
-        self.deadlines.fill(&self.working);
+        self.deadlines.fill(&self.working, context.lease_ages);
         if self.deadlines.is_due(context.awake) {
             // The sign of life of an owner may be a request that waits.
             self.decide_some(context, true);
@@ -50,14 +50,25 @@ impl LeaderState {
         }
     }
 
-    /// Lets the log know what is left of long leases.
+    /// A member has connected, perhaps after a restart. The log tells it the time of the leases.
+    pub(in crate::member) fn refresh_checkpoints(&mut self) {
+        self.checkpoints.refresh();
+    }
+
+    /// Lets the log know what is left of silent leases.
     pub(in crate::member) fn checkpoint(&mut self, context: &DecisionContext<'_>) {
         let unix_milliseconds = context.now.unix_milliseconds;
-        let delta = self.checkpoints.write(&mut self.working, &self.deadlines, context.awake, unix_milliseconds);
+        let delta = self.checkpoints.write(
+            &mut self.working,
+            &self.deadlines,
+            context.lease_ages,
+            context.awake,
+            unix_milliseconds,
+        );
         self.note(delta, context.awake);
     }
 
-    /// Lets the log know of long leases whose owners were heard again, whether there is room or not: the answers to them
+    /// Lets the log know of leases whose owners were heard again, whether there is room or not: the answers to them
     /// rest on the entry that this becomes.
     pub(in crate::member) fn restore_leases(&mut self, context: &DecisionContext<'_>) {
         let delta = self.checkpoints.restore(&mut self.working, context.now.unix_milliseconds);

@@ -85,9 +85,8 @@ fn a_long_lease_keeps_what_is_left_of_it_when_the_leader_changes() {
     ensemble.pass(Duration::from_millis(100));
     let Some(Ok(Answer::Lease(Some(left)))) = ensemble.answers.get(&901) else { panic!("the lease is there") };
     let seconds = left.ttl_milliseconds / 1000;
-    // The log learns of it twice a minute.
     let least = GRANTED_SECONDS - SILENT_SECONDS - 3;
-    assert!((least..least + 35).contains(&seconds), "{seconds} seconds are left");
+    assert!((least..least + 3).contains(&seconds), "{seconds} seconds are left");
     ensemble.pass(Duration::from_secs(seconds + 2));
     assert!(ensemble.seat(after).member.committed.lease(LeaseId(1)).is_none(), "its owner was silent to the end");
 }

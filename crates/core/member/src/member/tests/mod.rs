@@ -11,6 +11,7 @@ mod history;
 mod keepalives;
 mod large;
 mod leadership;
+mod lease_time;
 mod log_memory;
 mod membership;
 mod neighbours;
@@ -34,8 +35,8 @@ use state::{DecisionQueue, History, LeaseId, State, TableId, TableSpec, Transact
 use super::{Answer, Event, Job, Member, Published, RequestTag};
 use crate::clock::{MILLISECOND, Now};
 use crate::{
-    Context, DiaryEntry, DiaryKind, Failure, Limits, MemberAddress, MemberOptions, PeerMessage, Protocol, ProtocolId,
-    Status, Step, StreamId, Timing,
+    Context, DiaryEntry, DiaryKind, Failure, LeaseRenewal, Limits, MemberAddress, MemberOptions, PeerMessage, Protocol,
+    ProtocolId, Status, Step, StreamId, Timing,
 };
 
 const TABLE: TableId = TableId(0x10);
@@ -74,7 +75,13 @@ impl Protocol for Annex {
         Bytes::copy_from_slice(request)
     }
 
-    fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Logged
+    }
+
+    fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        transaction.revoke(lease);
+    }
 }
 
 fn protocols() -> Vec<Arc<dyn Protocol>> {
@@ -87,6 +94,7 @@ enum Ask<'a> {
     Delete(&'a [u8]),
     /// Puts a small row that clients cannot do without.
     Essential(&'a [u8]),
+    /// Grants a lease. One with a negative ID belongs to [`Annex`].
     Grant(i64, u64),
     /// Puts so many rows at once.
     Fill(u64),
@@ -163,7 +171,7 @@ impl Protocol for Shelf {
             }
             b'g' | b'b' => {
                 let lease = i64::from_le_bytes(key.try_into().expect("eight bytes"));
-                transaction.grant(LeaseId(lease), number, SHELF.0);
+                transaction.grant(LeaseId(lease), number, if lease < 0 { ANNEX.0 } else { SHELF.0 });
             }
             b'a' => {
                 let lease = LeaseId(i64::from_le_bytes(key.try_into().expect("eight bytes")));
@@ -210,6 +218,10 @@ impl Protocol for Shelf {
             transaction.put(TABLE, &row.to_be_bytes(), b"step", LeaseId::NONE);
         }
         Step::Done(Bytes::from_static(b"done"))
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        LeaseRenewal::Confirmed
     }
 
     fn is_urgent(&self, request: &[u8]) -> bool {

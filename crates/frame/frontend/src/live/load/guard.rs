@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use node::{Context, Protocol, ProtocolId, Step};
+use node::{Context, LeaseRenewal, Protocol, ProtocolId, Step};
 use state::{LeaseId, TableSpec, Transaction};
 
 use super::generation;
@@ -26,6 +26,10 @@ impl Protocol for Guarded {
 
     fn tables(&self) -> &'static [TableSpec] {
         self.0.tables()
+    }
+
+    fn lease_renewal(&self) -> LeaseRenewal {
+        self.0.lease_renewal()
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
