@@ -2,7 +2,7 @@
 # its name from CONCLAVE_MEMBER. Build the image with packaging/Dockerfile, push it to your registry, and name it under `image`.
 # Delete the addresses of protocols that you do not use. TLS and authentication are off: see docs/security.md.
 # Brokers and clients learn the members' addresses. If they run in other namespaces, write conclave-0.conclave.NAMESPACE.svc.
-# To add a fourth member, use `conclave member add` and a file of its own: more replicas alone add none.
+# To add a fourth member, list it in this file and run `conclave member add --set id=4`: more replicas alone add none.
 
 apiVersion: v1
 kind: ConfigMap

@@ -266,9 +266,11 @@ impl Member {
     /// From this entry on, this is who belongs, for certain.
     pub(super) fn membership_applied(&mut self, now: Now, membership: &Membership) {
         let id = self.options.id;
-        let belonged = self.membership.applied.contains(id);
+        let roster = Roster::of(membership);
+        // A new member whose file lacks `join` begins with the file's list. Memberships from before its addition do not remove it.
+        let belonged = self.membership.applied.contains(id) && id.0 <= roster.last_id;
         self.membership.applied = membership.clone();
-        let level = std::mem::replace(&mut self.membership.level, Roster::of(membership).level);
+        let level = std::mem::replace(&mut self.membership.level, roster.level);
         self.membership.members = Arc::new(Members::of(membership));
         self.membership.untold = true;
         self.schedule.status_due = true;

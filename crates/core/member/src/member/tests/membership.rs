@@ -174,3 +174,21 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
     member.step(now, Event::Numbered { number });
     assert_eq!(member.drain(now).numbered, Some(number));
 }
+
+#[test]
+fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
+    let (first, new) = (NodeId(1), NodeId(2));
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    let seat = Ensemble::apart(2, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
+    let member = seat.member.options.members[1].clone();
+    change(&mut ensemble, first, MembershipChange::Add { member, learner: false }).expect("it is added");
+    ensemble.seats.insert(new, seat);
+    ensemble.connect(&[first, new]);
+    for _ in 0..2 {
+        ensemble.pass(Duration::from_secs(5));
+        let membership = &ensemble.seat(new).member.membership;
+        assert!(membership.ensemble_id() != 0 && membership.applied().is_voter(new));
+        assert_eq!(membership.retires_at(), u64::MAX, "it takes itself for removed");
+        ensemble.restart();
+    }
+}
