@@ -62,6 +62,10 @@ struct Servers {
 
 /// Runs the member until it is told to stop or must stop by itself.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    // Hooks of certificate renewal and log rotation send SIGHUP. The member needs no signal for either, and must not die of it.
+    let _hangup = signal(SignalKind::hangup()).context("cannot handle SIGHUP")?;
+    let _first_user = signal(SignalKind::user_defined1()).context("cannot handle SIGUSR1")?;
+    let _second_user = signal(SignalKind::user_defined2()).context("cannot handle SIGUSR2")?;
     let loaded = config::load_as(&arguments.config, arguments.member.as_deref())?;
     let logging = Arc::new(logging::start(arguments.log)?);
     open_files::raise_limit();

@@ -6,9 +6,10 @@ use std::process::Command;
 
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::{Ensemble, Member};
-use conclave_e2e::process::run;
+use conclave_e2e::process::{run, send};
 use conclave_e2e::relay::Relay;
 use conclave_e2e::{WAIT_TIMEOUT, admin, free_addresses};
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::storage::{conclave, text, wait_for_same_state, wait_for_words, well};
@@ -195,4 +196,15 @@ fn a_request_is_answered_that_arrives_before_the_leader_has_its_way_back() {
     });
     // On a slow machine the leader gives up its greeting, and with it the connection. The request fails with that, at once.
     assert!(told.0 == 200 || told.1.contains("previous leader failure"), "{told:?}");
+}
+
+#[test]
+fn the_signals_of_reload_hooks_stop_no_member() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.member("m1");
+    for signal in [Signal::HUP, Signal::USR1, Signal::USR2] {
+        send(member.pid, signal).unwrap();
+    }
+    etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
+    assert!(conclave_e2e::process::is_there(member.pid).unwrap());
 }
