@@ -85,7 +85,7 @@ pub enum Reason {
     /// The member receives a snapshot, and applies nothing until it has all of it: ask another member.
     Behind,
     /// The request names a protocol that the leader does not have (an older version, perhaps).
-    UnknownProtocol(u8),
+    UnknownProtocol(crate::ProtocolName),
     /// The protocol's code panicked while it decided the request. The decision was rolled back.
     Panicked,
 }
@@ -132,8 +132,8 @@ impl fmt::Display for Reason {
             }
             Reason::Panicked => write!(formatter, "internal error: the request was rolled back, see the leader's log"),
             Reason::Stopping => write!(formatter, "shutting down"),
-            Reason::UnknownProtocol(id) => {
-                write!(formatter, "the cluster does not support protocol {id} yet: start all members, with one version")
+            Reason::UnknownProtocol(name) => {
+                write!(formatter, "the cluster does not support {name} yet: start all members, with one version")
             }
         }
     }

@@ -56,7 +56,7 @@ pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};
 pub use protocol::{Context, Expiry, LeaseRenewal, Protocol, ProtocolId, Step};
-pub use protocols::Protocols;
+pub use protocols::{ProtocolName, Protocols};
 pub use raft::{Lane, NodeId};
 pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missing, encode_records};
 pub use replay::{LogReplay, ReplayError};

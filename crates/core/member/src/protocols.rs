@@ -1,16 +1,35 @@
 //! The protocols of a member, with what each request needs to know of them. It may not know what they decide.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use state::TableId;
 
 use crate::containment::holds;
-use crate::{Protocol, ProtocolId};
+use crate::{Limits, Protocol, ProtocolId};
 
 /// A larger request is no sign of life, whatever its protocol says.
 const URGENT_BYTES: usize = 16 * 1024;
+
+/// A protocol in a message. It is displayed by its name, or by its number if this member does not have it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProtocolName {
+    /// Its number.
+    pub id: ProtocolId,
+    /// Its name in [`Limits::protocol_quotas`], or else the name of its first table.
+    pub name: Option<&'static str>,
+}
+
+impl fmt::Display for ProtocolName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.name {
+            Some(name) => formatter.write_str(name),
+            None => write!(formatter, "protocol {}", self.id.0),
+        }
+    }
+}
 
 /// A list of protocols that finds one by its ID without calling the others.
 #[derive(Clone)]
@@ -39,6 +58,11 @@ impl Protocols {
 
     pub(crate) fn find(&self, id: ProtocolId) -> Option<&Arc<dyn Protocol>> {
         self.position(id).map(|position| &self.all[position])
+    }
+
+    pub(crate) fn name(&self, id: ProtocolId, limits: &Limits) -> ProtocolName {
+        let stated = limits.protocol_quotas.iter().find(|quota| quota.protocol == id).map(|quota| quota.name);
+        ProtocolName { id, name: stated.or_else(|| Some(self.find(id)?.tables().first()?.name)) }
     }
 
     /// The tables of a protocol that older versions may lack.

@@ -2,8 +2,9 @@
 //! its members support. It may not know who runs which release, or when the level is raised.
 //!
 //! Invariant: **nothing is said or written that a member does not understand.** Members tell each other their release when they
-//! connect. The level stands in the membership, so it is in force from one entry of the log on. A leader raises it only when it is
-//! connected with all members and each of them understands the next level. From then on, older releases are not let in.
+//! connect. The level stands in the membership, so it is in force from one entry of the log on. A leader raises it only when each
+//! member has said that it understands the next level. Only a founder that never answered is left out.
+//! From then on, older releases are not let in.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -67,6 +67,7 @@ pub(crate) async fn order(State(shared): State<Arc<Shared>>, request: Request) -
         Err(failure) => match failure.reason() {
             Reason::TooLarge { .. }
             | Reason::ChangesTooMuch { .. }
+            | Reason::UnknownProtocol(_)
             | Reason::OverQuota { .. }
             | Reason::NoSpace { .. } => refusal(&failure.reason().to_string()).into_response(),
             _ => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")).into_response(),

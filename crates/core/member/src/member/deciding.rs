@@ -57,7 +57,8 @@ impl Member {
             let count = self.reports.work.get(&protocol).map_or(0, |work| work.panics);
             if count >= 2 * self.reports.told_panics.get(&protocol).copied().unwrap_or(0) {
                 self.reports.told_panics.insert(protocol, count);
-                let line = format!("rolled back a decision of protocol {} (panic {count}): {message}", protocol.0);
+                let name = self.protocols.name(protocol, &self.options.limits);
+                let line = format!("rolled back a decision of {name} (panic {count}): {message}");
                 self.diary.note(DiaryKind::Protocol, line);
             }
         }

@@ -257,8 +257,9 @@ impl Forwarder {
                 let refusal = failure(Reason::NoSpace { bytes_left, reserve_bytes });
                 self.rest(index, applied, &asked, Err(refusal));
             }
-            LeaderResponse::Declined(Decline::UnknownProtocol(protocol)) => {
-                self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol.0)));
+            LeaderResponse::Declined(Decline::UnknownProtocol(id)) => {
+                let protocol = crate::ProtocolName { id, name: None };
+                self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol)));
             }
             LeaderResponse::Declined(Decline::TooLarge { bytes, limit }) => {
                 self.give_up(&asked, &failure(Reason::ChangesTooMuch { bytes, limit }));

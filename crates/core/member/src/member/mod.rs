@@ -352,6 +352,7 @@ impl Member {
         self.effects.answers = self.forwarder.take_answers();
         self.effects.request_traces = std::mem::take(&mut self.forwarder.tracer.traces);
         self.explain_quota_refusals(now);
+        self.name_unknown_protocols();
         if self.schedule.status_due || now.nanoseconds >= self.schedule.status_shown_at + STATUS_EVERY {
             self.schedule.status_due = false;
             self.schedule.status_shown_at = now.nanoseconds;

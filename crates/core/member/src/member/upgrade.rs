@@ -4,6 +4,8 @@
 //! A leader raises the level when people end an upgrade, when a client needs a table that is not in use yet, or when all members
 //! have understood the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle). Until then, each member can go
 //! back to the release before. A new ensemble has nothing to go back to, so it begins at the highest level of its founders.
+//!
+//! Each rise brings all common tables into use, so that a quorum is enough for the first request of a protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +15,17 @@ use state::TableId;
 use super::Member;
 use super::backlog::{Backlog, Next, Request};
 use crate::message::{Decline, LeaderResponse};
-use crate::release::{FeatureLevel, Release};
+use crate::release::{FIRST_VERSION, FeatureLevel, Release};
 use crate::roster::Roster;
-use crate::{DiaryKind, Now, ProtocolId};
+use crate::{DiaryKind, Failure, Now, ProtocolId, Reason};
 
 /// What a member knows of releases.
 pub(super) struct Releases {
     own: Release,
     /// Those of the members that are connected.
     others: BTreeMap<NodeId, Release>,
+    /// The last releases of members that are not connected any more.
+    absent: BTreeMap<NodeId, Release>,
     /// Requests to this leader that need tables which are not in use yet.
     waiting: Backlog,
     /// The tables that they need.
@@ -47,11 +51,23 @@ enum Availability {
     No,
 }
 
+/// How members that are not connected count for the common level. One that returns with an older release is refused.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Absent {
+    /// There is no common level without them.
+    Unknown,
+    /// They count with their last release. For a client that waits.
+    AsLastSeen,
+    /// The same, and those that were never seen do not count. For a new ensemble, of which they have no data.
+    Optional,
+}
+
 impl Releases {
     pub(super) fn new(own: Release) -> Releases {
         Releases {
             own,
             others: BTreeMap::new(),
+            absent: BTreeMap::new(),
             waiting: Backlog::default(),
             wanted: BTreeSet::new(),
             ready_since: None,
@@ -67,11 +83,12 @@ impl Releases {
     }
 
     pub(super) fn met(&mut self, peer: NodeId, release: Release) {
+        self.absent.remove(&peer);
         self.others.insert(peer, release);
     }
 
     pub(super) fn lost(&mut self, peer: NodeId) {
-        self.others.remove(&peer);
+        self.absent.extend(self.others.remove_entry(&peer));
     }
 
     /// This member leads no more: gives back what waited.
@@ -86,19 +103,29 @@ impl Member {
     /// The highest level that all members understand.
     ///
     /// # Errors
-    /// Members that are not connected, so that nothing is known of them.
-    fn common_level(&self) -> Result<FeatureLevel, Vec<String>> {
+    /// Members whose release is not known.
+    fn common_level(&self, absent: Absent) -> Result<FeatureLevel, Vec<String>> {
         let own = &self.ensemble.releases.own;
         let mut common = FeatureLevel { version: own.newest, tables: own.tables.clone() };
         let mut unknown = Vec::new();
         for id in self.raft.membership().members().into_iter().filter(|id| *id != self.options.id) {
-            let Some(release) = self.ensemble.releases.of(id).filter(|_| self.ensemble.connected.contains(&id)) else {
-                unknown.push(self.diary.name(id));
+            let (releases, is_connected) = (&self.ensemble.releases, self.ensemble.connected.contains(&id));
+            let last = releases.of(id).or_else(|| releases.absent.get(&id));
+            let Some(release) = last.filter(|_| is_connected || absent != Absent::Unknown) else {
+                if is_connected || absent != Absent::Optional {
+                    unknown.push(self.diary.name(id));
+                }
                 continue;
             };
             common.version = common.version.min(release.newest);
             common.tables.retain(|table| release.tables.contains(table));
         }
+        // The first format of the list of members has no place for tables.
+        if common.version == FIRST_VERSION {
+            common.tables.clear();
+        }
+        common.version = common.version.max(self.level().version);
+        common.tables.extend(&self.level().tables);
         if unknown.is_empty() { Ok(common) } else { Err(unknown) }
     }
 
@@ -107,7 +134,7 @@ impl Member {
     /// # Errors
     /// What stands in the way, for people.
     pub(super) fn final_level(&self) -> Result<FeatureLevel, String> {
-        let common = self.common_level().map_err(|unknown| {
+        let common = self.common_level(Absent::Unknown).map_err(|unknown| {
             let unknown = unknown.join(", ");
             format!("the upgrade cannot be finished: {unknown} not connected to the leader. Start all members first")
         })?;
@@ -121,19 +148,17 @@ impl Member {
                 "the upgrade cannot be finished: {older} with an older version. Upgrade all members first"
             ));
         }
-        // Tables come into use with the first request that needs them: until then, a release without them can be used again.
-        Ok(FeatureLevel { tables: self.level().tables.clone(), version: common.version })
+        Ok(common)
     }
 
-    /// The membership of a new ensemble, at the level that all founders understand. If one of them is not connected, the level
-    /// rises when it is.
+    /// The membership of a new ensemble, at the level that the founders understand. If the release of a connected one is not
+    /// known, the level rises when it is.
     pub(super) fn at_first_level(&mut self, founded: Membership) -> Membership {
-        let common = self.common_level();
+        let common = self.common_level(Absent::Optional);
         self.ensemble.releases.awaits_founders = common.is_err();
         let Roster { level, version, .. } = Roster::of(&founded);
-        let Some(common) = common.ok().filter(|common| common.version > level.version) else { return founded };
-        let level = FeatureLevel { version: common.version, ..level };
-        let raised = Roster::raised(&founded, &level, |id| Some(self.release_of(id)?.0));
+        let Some(common) = common.ok().filter(|common| *common != level) else { return founded };
+        let raised = Roster::raised(&founded, &common, |id| Some(self.release_of(id)?.0));
         // Both are one change.
         Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
     }
@@ -174,7 +199,7 @@ impl Member {
         if needed.is_empty() || (needed.is_subset(&self.level().tables) && self.ensemble.releases.waiting.is_empty()) {
             return Availability::Now;
         }
-        let all_have_them = self.common_level().is_ok_and(|common| needed.is_subset(&common.tables));
+        let all_have_them = self.common_level(Absent::AsLastSeen).is_ok_and(|common| needed.is_subset(&common.tables));
         if all_have_them || needed.is_subset(&self.level().tables) { Availability::Soon } else { Availability::No }
     }
 
@@ -184,7 +209,8 @@ impl Member {
             return;
         }
         self.let_go_what_waited(now);
-        let is_newest = self.level().version >= self.ensemble.releases.own.newest;
+        let own = &self.ensemble.releases.own;
+        let is_newest = self.level().version >= own.newest && self.level().tables.len() >= own.tables.len();
         let may_wait = self.ensemble.releases.wanted.is_empty()
             && (is_newest || now.nanoseconds < self.ensemble.releases.compare_at);
         if may_wait || now.nanoseconds < self.ensemble.releases.rise_at || !self.may_change_members() {
@@ -192,13 +218,13 @@ impl Member {
         }
         let heartbeat = self.options.pacing().heartbeat;
         self.ensemble.releases.compare_at = now.nanoseconds.saturating_add(heartbeat);
-        let level = self.level().clone();
-        let Ok(common) = self.common_level() else {
+        let absent = if self.ensemble.releases.wanted.is_empty() { Absent::Unknown } else { Absent::AsLastSeen };
+        let Ok(common) = self.common_level(absent) else {
             self.ensemble.releases.ready_since = None;
             return;
         };
         let wanted: BTreeSet<TableId> = self.ensemble.releases.wanted.intersection(&common.tables).copied().collect();
-        let is_higher = common.version > level.version;
+        let is_higher = common != *self.level();
         if !is_higher {
             self.ensemble.releases.ready_since = None;
             self.ensemble.releases.awaits_founders = false;
@@ -210,8 +236,7 @@ impl Member {
             return;
         }
         self.ensemble.releases.rise_at = now.nanoseconds.saturating_add(heartbeat);
-        let tables = level.tables.union(&wanted).copied().collect();
-        self.raise_level(&FeatureLevel { version: common.version.max(level.version), tables });
+        self.raise_level(&common);
     }
 
     /// Proposes a membership that says this level.
@@ -234,6 +259,7 @@ impl Member {
 
     /// The membership changed for certain: perhaps the level did.
     pub(super) fn level_applied(&mut self, before: &FeatureLevel) {
+        self.ensemble.releases.absent.retain(|id, _| self.raft.membership().contains(*id));
         let level = self.level().clone();
         if let Err(why) = level.check(&self.ensemble.releases.own) {
             return self.fail(DiaryKind::Fatal, format!("this version {why}: start a newer version"));
@@ -247,13 +273,23 @@ impl Member {
         }
     }
 
+    /// Puts the protocol's name into the refusals of this turn.
+    pub(super) fn name_unknown_protocols(&mut self) {
+        for (_, answer) in &mut self.effects.answers {
+            if let Err(Failure::NotApplied(Reason::UnknownProtocol(protocol))) = answer {
+                *protocol = self.protocols.name(protocol.id, &self.options.limits);
+            }
+        }
+    }
+
     fn let_go_what_waited(&mut self, now: Now) {
         if self.ensemble.releases.waiting.is_empty() {
             return;
         }
         let is_used = self.ensemble.releases.wanted.is_subset(&self.level().tables);
-        let is_possible =
-            self.common_level().is_ok_and(|common| self.ensemble.releases.wanted.is_subset(&common.tables));
+        let is_possible = self
+            .common_level(Absent::AsLastSeen)
+            .is_ok_and(|common| self.ensemble.releases.wanted.is_subset(&common.tables));
         if is_possible && !is_used {
             return;
         }

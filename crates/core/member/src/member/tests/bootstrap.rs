@@ -102,7 +102,7 @@ fn a_new_ensemble_begins_at_the_level_of_its_founders() {
     let mut ensemble = two_of_three(false);
     introduce(&mut ensemble, None);
     ensemble.pass(WAIT * 2);
-    assert_eq!(levels(&ensemble), [FIRST_VERSION; 3], "the third founder may be older");
+    assert_eq!(levels(&ensemble), [NEWEST_VERSION, NEWEST_VERSION, FIRST_VERSION], "a quorum is enough");
     ensemble.cut(ALL[2], false);
     ensemble.pass(WAIT);
     assert_eq!(levels(&ensemble), [NEWEST_VERSION; 3]);

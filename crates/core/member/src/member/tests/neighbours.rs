@@ -280,7 +280,7 @@ fn a_panic_fails_its_request_and_nothing_else() {
     }
     assert_eq!((rows_of_all(&mut ensemble), ensemble.leader(), work(&ensemble).panics), (ROWS + 2, leader, 2));
     let told = ensemble.told(leader, DiaryKind::Protocol);
-    assert_eq!(told[0], "rolled back a decision of protocol 7 (panic 1): the protocol has a bug");
+    assert_eq!(told[0], "rolled back a decision of shelf (panic 1): the protocol has a bug");
     assert_eq!(ensemble.seat(leader).member.committed.len(ANNEX_TABLE), 1);
 }
 

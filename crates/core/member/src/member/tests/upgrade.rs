@@ -9,7 +9,7 @@ use state::{Delta, State};
 use super::{ANNEX, ANNEX_TABLE, Ask, Ensemble, SPECS, STREAM, protocols};
 use crate::member::{Answer, Event, RequestTag};
 use crate::release::{NEWEST_VERSION, Release};
-use crate::{Failure, Limits, Reason};
+use crate::{Failure, Limits, ProtocolName, Reason, Timing};
 
 const SETTLE: Duration = Duration::from_secs(60);
 
@@ -117,7 +117,7 @@ fn a_new_table_is_used_once_all_members_have_it_and_requests_keep_their_order() 
     let follower = ensemble.follower();
     let refused = ask_annex(&mut ensemble, follower, b"a");
     ensemble.pass(Duration::from_millis(100));
-    let unknown = Failure::NotApplied(Reason::UnknownProtocol(ANNEX.0));
+    let unknown = Failure::NotApplied(Reason::UnknownProtocol(ProtocolName { id: ANNEX, name: Some("annex") }));
     assert_eq!(ensemble.answers.remove(&refused), Some(Err(unknown)));
     let snapshot: Vec<Bytes> = ensemble.seat(follower).member.committed.snapshot().collect();
     State::restore(&SPECS[..1], &snapshot).expect("a release without the table reads it");
@@ -141,4 +141,47 @@ fn a_new_table_is_used_once_all_members_have_it_and_requests_keep_their_order() 
     let asked = ask_annex(&mut ensemble, leader, b"e");
     ensemble.pass(Duration::from_millis(100));
     assert!(matches!(ensemble.answers.remove(&asked), Some(Ok(_))));
+}
+
+fn assert_first_write(ensemble: &mut Ensemble) {
+    let asked = ask_annex(ensemble, ensemble.leader(), b"a");
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.answers.remove(&asked), Some(Ok(Answer::Decided(Bytes::from_static(b"a")))));
+}
+
+#[test]
+fn a_quorum_of_founders_takes_the_first_write_of_a_protocol() {
+    let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
+    ensemble.seats.remove(&NodeId(3));
+    introduce(&mut ensemble, None);
+    ensemble.connect(&[NodeId(1), NodeId(2)]);
+    ensemble.pass(Duration::from_secs(10));
+    assert_first_write(&mut ensemble);
+}
+
+#[test]
+fn a_quorum_takes_the_first_write_of_a_protocol_once_all_members_had_it() {
+    for is_finished in [false, true] {
+        let mut ensemble = mixed();
+        introduce(&mut ensemble, None);
+        if is_finished {
+            let leader = ensemble.leader();
+            finish(&mut ensemble, leader).expect("no member is older");
+            // The members forget each other's releases.
+            ensemble.restart();
+            ensemble.pass(Duration::from_secs(5));
+        }
+        ensemble.cut(ensemble.follower(), true);
+        assert_first_write(&mut ensemble);
+    }
+}
+
+#[test]
+fn an_absent_member_with_an_older_release_keeps_new_tables_out_of_use() {
+    let mut ensemble = mixed();
+    let leader = ensemble.leader();
+    ensemble.cut(ensemble.follower(), true);
+    let asked = ask_annex(&mut ensemble, leader, b"a");
+    let refusal = ensemble.answers.remove(&asked).expect("it is answered").expect_err("it is refused");
+    assert!(refusal.to_string().contains("does not support annex yet"), "{refusal}");
 }
