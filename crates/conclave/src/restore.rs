@@ -29,10 +29,24 @@ pub(crate) struct Arguments {
     /// Folder to restore to [default: the key `data`]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    #[command(flatten)]
+    bump: Bump,
     /// Only list the content of the folder
     #[arg(long)]
     list: bool,
 }
+
+/// The jump of the revision in a restore.
+#[derive(Clone, Copy, clap::Args)]
+pub(crate) struct Bump {
+    /// Start at least so many revisions above the backup. Use the same number for each member
+    #[arg(long = "bump-revision", value_name = "NUMBER", default_value_t = backup::REVISIONS_AHEAD)]
+    #[arg(value_parser = clap::value_parser!(u64).range(BUMPS))]
+    pub(crate) revisions: u64,
+}
+
+/// Protocols tell a restore by a jump of at least the lower bound.
+const BUMPS: std::ops::RangeInclusive<u64> = 1_000_000_000..=1_000_000_000_000_000_000;
 
 fn parse_ensemble(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16).map_err(|_| "use up to 16 hexadecimal digits".to_owned())
@@ -56,15 +70,15 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let (revision, time) = (restored.state.revision(), restored.state.time_milliseconds());
     let backup = Backup { taken_at: (restored.last.1, restored.last.0), state: restored.state };
     let warnings = snapshot::warnings(&arguments.from, &backup);
-    let (folder, advice) = found(&configuration, arguments.data.as_deref(), backup)?;
+    let (folder, advice) = found(&configuration, arguments.data.as_deref(), backup, arguments.bump)?;
     terminal::print(&format!(
         "restored revision {revision} to {} (last change at {}, entry {} of cluster {:016x}); the new cluster starts at \
-         revision {}. Restore the same moment for every member of {} before you start any\n{advice}{warnings}",
+         revision {} or above. Restore the same moment for every member of {} before you start any\n{advice}{warnings}",
         folder.display(),
         time_format::date_and_time(time),
         restored.last.1,
         restored.ensemble_id,
-        revision.saturating_add(backup::REVISIONS_AHEAD),
+        revision.saturating_add(arguments.bump.revisions),
         configuration.ensemble
     ));
     if until == Until::Newest {
@@ -82,11 +96,16 @@ pub(crate) fn found(
     configuration: &Configuration,
     data: Option<&Path>,
     backup: Backup,
+    bump: Bump,
 ) -> anyhow::Result<(PathBuf, String)> {
+    let (revision, limit) = (backup.state.revision().saturating_add(bump.revisions), 4 * BUMPS.end());
+    if revision > limit && bump.revisions > backup::REVISIONS_AHEAD {
+        bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
+    }
     let own = configuration.data_folder();
     let options = node::Options { data: data.unwrap_or(&own).to_owned(), ..configuration.node_options() };
     file_owner::write_as_owner(&options.data, || {
-        Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state)?)
+        Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state, bump.revisions)?)
     })
     .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;

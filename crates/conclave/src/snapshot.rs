@@ -55,6 +55,8 @@ enum Task {
         /// Folder to restore to [default: the key `data`]
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
+        #[command(flatten)]
+        bump: restore::Bump,
     },
     /// Load the data of one protocol from a backup into a running cluster. The other protocols go on
     Load(load::Arguments),
@@ -69,7 +71,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
             terminal::print(&format!("{}\n{}", describe(&file, &backup), warnings(&file, &backup)));
             Ok(())
         }
-        Task::Restore { file, config, data } => restore(&file, &config, data.as_deref()),
+        Task::Restore { file, config, data, bump } => restore(&file, &config, data.as_deref(), bump),
         Task::Load(arguments) => load::run(&arguments).await,
     }
 }
@@ -141,16 +143,16 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
-fn restore(file: &Path, config: &Path, data: Option<&Path>) -> anyhow::Result<()> {
+fn restore(file: &Path, config: &Path, data: Option<&Path>, bump: restore::Bump) -> anyhow::Result<()> {
     let configuration = config::load(config)?.configuration;
     let backup = read(file)?;
     let (before, warnings) = (backup.state.revision(), warnings(file, &backup));
-    let (folder, advice) = restore::found(&configuration, data, backup)?;
+    let (folder, advice) = restore::found(&configuration, data, backup, bump)?;
     terminal::print(&format!(
-        "restored revision {before} to {}; the new cluster starts at revision {}. Restore the same file for every member of {} \
-         before you start any\n{advice}{warnings}",
+        "restored revision {before} to {}; the new cluster starts at revision {} or above. Restore the same file for every \
+         member of {} before you start any\n{advice}{warnings}",
         folder.display(),
-        before.saturating_add(backup::REVISIONS_AHEAD),
+        before.saturating_add(bump.revisions),
         configuration.ensemble
     ));
     Ok(())

@@ -55,7 +55,7 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
     let aside = file_owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
     terminal::print_line(&format!(
-        "{name} is a cluster of its own now, starting at revision {revision}. Start it with `conclave serve --config {}`, \
+        "{name} is a cluster of its own now, starting at revision {revision} or above. Start it with `conclave serve --config {}`, \
          then add members with `conclave member add`. The old data is in {}. The cluster refuses the lost members if they \
          return",
         config.display(),

@@ -28,8 +28,9 @@ use node::{
     LOG_FOLDER, NodeId, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, View, random, snapshot_head, snapshot_pieces,
 };
 
-/// How far the revision of a restored ensemble is ahead of the backup: more than an ensemble makes in years.
-pub const REVISIONS_AHEAD: u64 = 1_000_000_000;
+/// How far the revision of a restored ensemble is at least ahead of the backup, by default. It passes 99 loads without
+/// the help of [the clock](member::restored).
+pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
 /// The entry that a restored ensemble's log begins behind.
 const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
 
@@ -95,16 +96,22 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
 }
 
 /// Makes the empty data folder of one member of a new ensemble that begins with this state. To be done for every member
-/// with the same state and the same list of members: all of them are its voters, also those that joined the old ensemble
+/// with the same state, `revisions_ahead` and list of members: all of them are its voters, also those that joined the old ensemble
 /// ([`Options::join`]).
 ///
 /// # Errors
 /// The folder is not empty, or cannot be written.
-pub fn bootstrap_from(options: &Options, protocols: &[Arc<dyn Protocol>], state: State) -> io::Result<()> {
+pub fn bootstrap_from(
+    options: &Options,
+    protocols: &[Arc<dyn Protocol>],
+    state: State,
+    revisions_ahead: u64,
+) -> io::Result<()> {
     // By the mark, members refuse those with another backup, with none, and of the old ensemble.
     let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
-    let membership = marked(Roster::founding(&options.members), state.revision() ^ content);
-    found(options, membership, protocols, state, REVISIONS_AHEAD)
+    let membership =
+        marked(Roster::founding(&options.members), state.revision().saturating_add(revisions_ahead) ^ content);
+    found(options, member::restored::mark(membership), protocols, state, revisions_ahead)
 }
 
 /// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].

@@ -161,7 +161,7 @@ pub fn force_new_ensemble(
         if lost.is_empty() { "none".to_owned() } else { lost.join(", ") }
     );
     let membership = Roster::founding_behind(std::slice::from_ref(&own), survivor.last_id);
-    found(&beginning, membership, protocols, survivor.state, REVISIONS_AHEAD)?;
+    found(&beginning, member::restored::mark(membership), protocols, survivor.state, REVISIONS_AHEAD)?;
     let told = DiaryEntry {
         unix_milliseconds,
         member: own.name,
@@ -184,7 +184,7 @@ pub fn finish_new_ensemble(options: &Options) -> io::Result<bool> {
 }
 
 impl Survivor {
-    /// The revision that the new ensemble begins with.
+    /// The lowest revision that the new ensemble can begin with.
     #[must_use]
     pub fn new_revision(&self) -> u64 {
         self.state.revision().saturating_add(REVISIONS_AHEAD)

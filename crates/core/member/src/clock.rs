@@ -5,7 +5,7 @@
 pub struct Now {
     /// Monotonic nanoseconds since an arbitrary start. Judges silence, deadlines and leases.
     pub nanoseconds: u64,
-    /// Wall-clock milliseconds since 1970. Only written into rows and shown to people; nothing is decided by it.
+    /// Wall-clock milliseconds since 1970. Written into rows and shown to people. It decides only the first revision after a restore.
     pub unix_milliseconds: u64,
 }
 

@@ -32,6 +32,7 @@ mod protocols;
 mod record;
 pub mod release;
 mod replay;
+pub mod restored;
 pub mod roster;
 mod status;
 mod trace;

@@ -37,7 +37,7 @@ pub struct Roster {
     pub leaving: Option<(NodeId, MemberRecord)>,
     /// What all members understand and may use.
     pub level: FeatureLevel,
-    /// What later releases add. This one keeps it and passes it on.
+    /// What later releases add. This one keeps it and passes it on, except for the mark of [`crate::restored`].
     pub rest: Bytes,
 }
 

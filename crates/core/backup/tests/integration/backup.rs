@@ -49,7 +49,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         // As the root of a new file system has one.
         fs::create_dir_all(options.data.join("lost+found")).unwrap();
         let state = read_backup(&file, &protocols()).unwrap().state;
-        bootstrap_from(&options, &protocols(), state).unwrap();
+        bootstrap_from(&options, &protocols(), state, REVISIONS_AHEAD).unwrap();
         let log = Folder::open(&options.data.join("log")).unwrap();
         let snapshots = Folder::open(&options.data.join("snapshots")).unwrap();
         let found = recover_from(log, snapshots, &options, &format!("m{id}"), &protocols(), 1).unwrap();
@@ -60,7 +60,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         assert!(matches!(state.changes(view.revision()).err(), Some(HistoryError::Compacted { .. })));
         let roster = Roster::of(consensus.membership());
         assert_eq!(consensus.membership().voters, founder.initial_membership().voters);
-        assert_eq!(Roster { identity: 0, ..roster.clone() }, Roster::of(&founder.initial_membership()));
+        assert_eq!(roster.members, Roster::of(&founder.initial_membership()).members);
         assert!(is_mark(roster.identity), "members with other data are refused");
         assert_eq!((consensus.last(), consensus.missing), (consensus.base.last, None));
         hashes.push((state.hash(), roster.identity));
@@ -70,7 +70,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         assert!(lines.iter().any(|line| line.text.contains("begins behind 1@1")), "{lines:?}");
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]));
-    let again = bootstrap_from(&options(1, &folder.path().join("m1")), &protocols(), backup.state);
+    let again = bootstrap_from(&options(1, &folder.path().join("m1")), &protocols(), backup.state, REVISIONS_AHEAD);
     assert!(again.unwrap_err().to_string().contains("not empty"));
 }
 

@@ -88,6 +88,9 @@ impl Members {
 pub(crate) fn founded(membership: &Membership, identity: u64) -> Membership {
     let mut roster = Roster::of(membership);
     roster.identity = identity;
+    if crate::restored::is_marked(&roster) {
+        roster.rest.clear();
+    }
     roster.version += 1;
     Membership { notes: roster.encode(), ..membership.clone() }
 }

@@ -91,6 +91,7 @@ impl Member {
                 });
             }
             let Some(leading) = &mut self.leading else { return };
+            leading.holds_reads &= !may_decide;
             let tag = Tag(self.next_tag);
             self.next_tag += 1;
             match leading.want(self.raft.accepts_proposals(), || tag) {

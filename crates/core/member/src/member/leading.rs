@@ -72,6 +72,8 @@ pub(super) struct LeaderState {
     refused: RefusedHere,
     /// When the age of the history is looked at next, in nanoseconds awake.
     ages_due: u64,
+    /// It chose the first revision after a restore. Reads wait for the founding, which follows that entry.
+    pub(super) holds_reads: bool,
 }
 
 struct InFlight {
@@ -192,6 +194,7 @@ impl LeaderState {
             going: BTreeMap::new(),
             refused: RefusedHere::default(),
             ages_due: 0,
+            holds_reads: false,
         })
     }
 
@@ -258,6 +261,21 @@ impl LeaderState {
         transaction.mark();
         self.turn.deltas.extend(transaction.finish());
         self.save();
+    }
+
+    /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.
+    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
+        let (revision, changed) = (self.working.revision(), self.working.time_milliseconds());
+        let first = crate::restored::first_revision(revision, changed, now.unix_milliseconds);
+        self.mark_formats(formats, now.unix_milliseconds);
+        let mut transaction = self.working.begin(now.unix_milliseconds);
+        // A state near the last possible revision stays where it is.
+        if first > revision && transaction.advance(first).is_ok() {
+            transaction.compact(first).expect("the state has just reached this revision");
+        }
+        let delta = transaction.finish();
+        self.note(delta, awake);
+        self.holds_reads = true;
     }
 
     /// Whether there is a lease whose time is counted.
@@ -350,6 +368,9 @@ impl LeaderState {
             let batch = Batch::seal(&self.turn.deltas);
             self.turn.deltas.clear();
             return Some(RaftRequest::Propose(batch));
+        }
+        if self.holds_reads {
+            return None;
         }
         let questions = self.answerable_requests();
         if self.turn.verdicts.is_empty() && questions.is_empty() {

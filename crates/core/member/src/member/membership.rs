@@ -223,7 +223,9 @@ impl Member {
     /// The first leader gives the ensemble its number. With that, who founded it stands in the log, and what the
     /// configuration says of it later changes nothing.
     pub(super) fn found_ensemble(&mut self, now: Now) {
-        let unfounded = self.leading.is_some() && self.membership.settled && self.membership.members.ensemble_id == 0;
+        // The founding ends the mark of a restore, so it waits for the entry with the first revision.
+        let is_ready = self.leading.as_ref().is_some_and(|leading| !leading.holds_reads || leading.settled().is_some());
+        let unfounded = is_ready && self.membership.settled && self.membership.members.ensemble_id == 0;
         // A number that is in the log and not applied yet stays the number.
         let is_proposed = || Members::of(self.raft.membership()).ensemble_id != 0;
         if !unfounded || now.nanoseconds < self.membership.found_at || is_proposed() {

@@ -12,7 +12,8 @@ use super::backlog::{Backlog, Request};
 use super::leading::{LeaderState, Response, Tail};
 use crate::clock::MILLISECOND;
 use crate::message::{Decline, LeaderResponse};
-use crate::{DiaryKind, Now};
+use crate::roster::Roster;
+use crate::{DiaryKind, Now, restored};
 
 /// What waits while an elected member does not lead yet.
 #[derive(Default)]
@@ -64,7 +65,12 @@ impl Member {
         let WarmUp { since, backlog } = std::mem::take(&mut self.warm_up);
         self.lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()));
         match LeaderState::new(self.soft_state.term, &self.committed, tail, self.clock.awake(), backlog) {
-            Ok(leading) => self.leading = Some(leading),
+            Ok(mut leading) => {
+                if restored::is_marked(&Roster::of(self.raft.membership())) {
+                    leading.begin_history(self.level().formats(), now, self.clock.awake());
+                }
+                self.leading = Some(leading);
+            }
             Err(why) => return self.fail(DiaryKind::Fatal, why),
         }
         if let Some(since) = since {

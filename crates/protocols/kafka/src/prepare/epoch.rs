@@ -27,7 +27,7 @@ pub(crate) const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
 const FIRST_FEATURES: [(&str, i16); 4] =
     [(METADATA_VERSION, 25), ("group.version", 1), ("transaction.version", 2), (ELIGIBLE_REPLICAS, 1)];
 
-/// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips twice as many). A quiet cluster
+/// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips far more). A quiet cluster
 /// never comes so far: [`note_revision`] notes the revision before.
 const RESTORED: u64 = 500_000_000;
 const QUIET: u64 = RESTORED / 10;

@@ -16,7 +16,7 @@ use conclave_e2e::{admin, binary};
 use rustix::process::{getegid, geteuid};
 use serde_json::json;
 
-use crate::storage::{conclave, text, well};
+use crate::storage::{conclave, revision, text, well};
 
 /// The checks of preflight whose errors depend on the machine.
 pub(crate) const OF_THE_MACHINE: [&str; 2] = ["--ignore", "room"];
@@ -183,4 +183,30 @@ fn restored_files_belong_to_the_owner_of_the_folder_and_preflight_finds_those_th
     let errors: Vec<&str> = told.output.lines().filter(|line| line.starts_with("error   folder")).collect();
     let [file, copies] = errors[..] else { panic!("{told:?}") };
     assert!(!told.success && file.contains(text(&snapshot)) && copies.contains("backup.folder"), "{told:?}");
+}
+
+#[test]
+fn a_restore_passes_the_revisions_of_loads_and_of_earlier_restores() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.members()[0].clone();
+    let (backup, config) = (ensemble.data().join("backup"), text(&member.config));
+    let put = || etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
+    put();
+    well(&["snapshot", "save", "--config", config, text(&backup)]);
+    well(&["snapshot", "load", "--config", config, "--protocol", "etcd", "--replace", "--yes", text(&backup)]);
+    for options in [&[][..], &[], &["--bump-revision", "500000000000000000"]] {
+        put();
+        let seen = revision(&member);
+        ensemble.kill("m1").unwrap();
+        fs::remove_dir_all(&member.data).unwrap();
+        well(&[&["snapshot", "restore", "--config", config, text(&backup)], options].concat());
+        ensemble.restart("m1").unwrap();
+        let refusal = etcdctl(&member.etcd, &["get", "key", &format!("--rev={seen}")], "").unwrap_err();
+        assert!(format!("{refusal:#}").contains("has been compacted"), "{refusal:#}");
+    }
+    let first = revision(&member);
+    assert!(first > 500_000_000_000_000_000);
+    ensemble.kill("m1").unwrap();
+    ensemble.restart("m1").unwrap();
+    etcdctl(&member.etcd, &["get", "key", &format!("--rev={first}")], "").expect("a restart makes no jump");
 }

@@ -1,0 +1,62 @@
+//! First revision of a restored ensemble. It may not know files.
+//!
+//! A backup cannot tell which revisions were given out after it, by loads or by earlier restores. Only the time orders those histories.
+//! Each member restores by itself, and all must get the same state. So the restore leaves a mark, and the first leader reads the clock.
+
+use bytes::Bytes;
+use raft::Membership;
+
+use crate::release::{FeatureLevel, NEWEST_VERSION};
+use crate::roster::Roster;
+
+/// [`Roster::rest`] from the restore until the founding.
+const MARK: &[u8] = b"restored";
+/// 2026-01-01, from which the clock's revisions count.
+const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
+/// Far more than an ensemble writes, and as much as a load every 100 seconds. Doubles hold these revisions exactly until 2054.
+const REVISIONS_PER_MILLISECOND: u64 = 10_000;
+/// A wrong clock counts for at most so many revisions.
+const MOST: u64 = 1 << 56;
+
+/// The membership of founders that begin with the data of another ensemble.
+#[must_use]
+pub fn mark(membership: Membership) -> Membership {
+    let roster = Roster::of(&membership);
+    let level = FeatureLevel { version: NEWEST_VERSION, ..roster.level.clone() };
+    Membership { notes: Roster { level, rest: Bytes::from_static(MARK), ..roster }.encode(), ..membership }
+}
+
+/// Whether the leader has yet to choose the first revision.
+pub(crate) fn is_marked(roster: &Roster) -> bool {
+    roster.rest == MARK
+}
+
+/// The first revision for a state with this revision and this time of its last change. A later restore gets a higher one.
+pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
+    let since = |then: u64| {
+        let milliseconds = now_unix_milliseconds.saturating_sub(then.max(EPOCH_UNIX_MILLISECONDS));
+        milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(MOST)
+    };
+    // The second term is for a state that is ahead of the clock.
+    since(EPOCH_UNIX_MILLISECONDS).max(revision.saturating_add(since(changed_unix_milliseconds)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SAVED: u64 = EPOCH_UNIX_MILLISECONDS + 1_000_000_000;
+
+    #[test]
+    fn a_later_restore_starts_higher_and_a_wrong_clock_lowers_no_revision() {
+        for revision in [7, 1 << 50] {
+            let [first, second] = [1000, 2000].map(|later| first_revision(revision, SAVED, SAVED + later));
+            assert!(first > revision && second - first == 10_000_000);
+            assert_eq!(first_revision(revision, SAVED, 0), revision);
+            assert_eq!(first_revision(revision, SAVED, u64::MAX), revision + MOST);
+        }
+        let newer_backup = first_revision(9000, SAVED + 5000, SAVED + 7000);
+        assert!(first_revision(7, SAVED, SAVED + 6000) < newer_backup);
+        assert!(newer_backup < first_revision(7, SAVED, SAVED + 8000));
+    }
+}
