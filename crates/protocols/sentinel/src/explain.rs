@@ -48,6 +48,7 @@ fn cause(reason: Reason) -> &'static str {
         Reason::Silent => "the master did not answer",
         Reason::Restarted => "the master restarted",
         Reason::Demoted => "the master reported the role of a replica",
+        Reason::Unwritable => "the master refused writes after an error of its disk",
     }
 }
 
@@ -98,6 +99,8 @@ fn condition(replica: &Server) -> &'static str {
         Server { needs_repoint: true, .. } => "not linked to the new master yet",
         Server { is_stale: true, .. } => "too long without a link to the master",
         Server { priority: Some(0), .. } => "priority 0",
+        Server { is_unlinked: true, .. } => "no link to the master",
+        Server { is_lagging: true, .. } => "behind the master",
         _ => "promotable",
     }
 }
@@ -118,5 +121,9 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
             server.error.as_ref()?.trim_end_matches('.')
         ))
     });
-    obstacle.chain(heard).chain(unheard).chain(errors.take(LISTED_MAX)).collect()
+    let second = observed
+        .second_master
+        .iter()
+        .map(|address| format!("A master with unknown replicas runs at {address}, the address of a former master."));
+    obstacle.chain(second).chain(heard).chain(unheard).chain(errors.take(LISTED_MAX)).collect()
 }

@@ -10,8 +10,8 @@ use state::State;
 
 use crate::browser::SentinelBrowser;
 use crate::browser::labels::{
-    DOWN_REPLICAS, FOLLOWING_SETS, SERVER_ERRORS, SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA, UNHEARD_SETS,
-    UNMONITORED_SETS,
+    DOWN_REPLICAS, FOLLOWING_SETS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS, SETS_WITHOUT_MASTER,
+    SETS_WITHOUT_REPLICA, UNHEARD_SETS, UNMONITORED_SETS, UNSAVED_ROLES,
 };
 use crate::controller::{Mode, Phase, Server, Topology};
 use crate::driver::SetObservations;
@@ -26,7 +26,10 @@ impl ProtocolView for Shared {
             SETS_WITHOUT_REPLICA.warning(),
             DOWN_REPLICAS.warning(),
             FOLLOWING_SETS.warning(),
+            LAGGING_REPLICAS.warning(),
+            UNSAVED_ROLES.warning(),
         ];
+        let mut second_masters = SECOND_MASTERS.critical().local();
         let (mut replicas, mut errors, mut unheard) =
             (0, SERVER_ERRORS.warning().local(), UNHEARD_SETS.warning().local());
         for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
@@ -38,6 +41,9 @@ impl ProtocolView for Shared {
             if observed.hello_error.is_some() && observed.servers.values().any(|server| server.is_connected) {
                 unheard.add(|| name.clone());
             }
+            if observed.second_master.is_some() {
+                second_masters.add(|| name.clone());
+            }
             if has_errors(&topology, &observed) {
                 errors.add(|| name);
             }
@@ -45,7 +51,7 @@ impl ProtocolView for Shared {
         let unmonitored = if self.unmonitored().is_some() { view.len(SETS) as u64 } else { 0 };
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
         let figures = figures.problem(UNMONITORED_SETS.critical().with_count(unmonitored));
-        problems.into_iter().chain([errors, unheard]).fold(figures, Summary::problem)
+        problems.into_iter().chain([second_masters, errors, unheard]).fold(figures, Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -108,13 +114,16 @@ pub(crate) fn down_replicas(topology: &Topology) -> impl Iterator<Item = &Server
     topology.replicas.iter().filter(|replica| replica.is_down)
 }
 
-/// Whether the set has no master, has no promotable replica, has a replica that is down, and follows Redis's Sentinels.
-pub(crate) fn problems_of(topology: &Topology) -> [bool; 4] {
+/// Whether the set has no master, has no promotable replica, has a replica that is down, follows Redis's Sentinels,
+/// has a replica that lags, and has a server that cannot save its role.
+pub(crate) fn problems_of(topology: &Topology) -> [bool; 6] {
     [
         !has_master(topology),
         promotable(topology).next().is_none(),
         down_replicas(topology).next().is_some(),
         topology.mode() == Mode::Following,
+        topology.replicas.iter().any(|replica| replica.is_lagging && !replica.is_down),
+        topology.servers().any(|server| server.has_unsaved_role && !server.is_down),
     ]
 }
 

@@ -29,6 +29,36 @@ pub(crate) const DOWN_REPLICAS: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const LAGGING_REPLICAS: ProblemLabel = ProblemLabel {
+    kind: "sets_with_lagging_replicas",
+    text: Text::new("replica sets with replicas that lag or have no link", "有从节点复制延迟或复制中断的主从组"),
+    advice: Text::new(
+        "A failover to these replicas loses writes. Check their logs, masterauth and the network to the master.",
+        "故障转移到这些从节点会丢失写入。请检查它们的日志、masterauth 以及与主节点之间的网络。",
+    ),
+};
+
+pub(crate) const SECOND_MASTERS: ProblemLabel = ProblemLabel {
+    kind: "sets_with_second_master",
+    text: Text::new("replica sets whose former master may still take writes", "原主节点可能仍在接受写入的主从组"),
+    advice: Text::new(
+        "conclave why names the server. Send it REPLICAOF if it belongs to the set. Otherwise send SENTINEL RESET.",
+        "conclave why 会给出该服务器。若它属于该主从组，请对它执行 REPLICAOF；否则请执行 SENTINEL RESET。",
+    ),
+};
+
+pub(crate) const UNSAVED_ROLES: ProblemLabel = ProblemLabel {
+    kind: "sets_with_unsaved_roles",
+    text: Text::new(
+        "replica sets with servers at which CONFIG REWRITE fails",
+        "有服务器无法执行 CONFIG REWRITE 的主从组",
+    ),
+    advice: Text::new(
+        "A restart gives these servers an earlier role. Give them a writable redis.conf, and allow +config|rewrite.",
+        "这些服务器重启后会恢复为先前的角色。请为它们提供可写的 redis.conf，并允许 +config|rewrite。",
+    ),
+};
+
 pub(crate) const FOLLOWING_SETS: ProblemLabel = ProblemLabel {
     kind: "following_sets",
     text: Text::new("replica sets that Redis's Sentinels still manage", "仍由 Redis Sentinel 管理的主从组"),
@@ -104,6 +134,9 @@ pub(crate) const LABELS: Labels = Labels {
         SETS_WITHOUT_MASTER,
         SETS_WITHOUT_REPLICA,
         DOWN_REPLICAS,
+        LAGGING_REPLICAS,
+        SECOND_MASTERS,
+        UNSAVED_ROLES,
         FOLLOWING_SETS,
         SERVER_ERRORS,
         UNHEARD_SETS,

@@ -12,7 +12,7 @@ const REJECTED_FOR: Duration = Duration::from_secs(30);
 
 /// How a server's data relate to the master's. Offsets compare only within one history, so this comes first in the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum History {
+pub(super) enum History {
     Current,
     /// The server missed the last failover.
     Previous,
@@ -23,7 +23,10 @@ enum History {
 pub(super) struct Candidate<'a> {
     pub(super) address: &'a Address,
     pub(super) info: &'a Info,
-    history: History,
+    pub(super) history: History,
+    /// It has its data from its own disk, and no link since.
+    pub(super) has_restarted: bool,
+    was_lagging: bool,
     priority: u32,
     link_down: Duration,
 }
@@ -37,7 +40,8 @@ impl Candidate<'_> {
             target: Some(self.address.clone()),
             run_id: self.info.run_id.clone(),
             replication_id: self.info.replication_id.clone(),
-            offset: self.info.applied_offset(),
+            // A replica that has no offset reports 1, and 0 after its promotion.
+            offset: self.info.applied_offset().min(self.info.offset),
         }
     }
 }
@@ -71,7 +75,8 @@ impl Controller {
             }
         }
         // A new leader does not know when the master failed. The link that broke last tells it.
-        let least = ranked.iter().map(|candidate| candidate.link_down).min().unwrap_or_default();
+        let linked = ranked.iter().filter(|candidate| !candidate.has_restarted);
+        let least = linked.map(|candidate| candidate.link_down).min().unwrap_or_default();
         ranked.retain(|candidate| {
             let is_current = candidate.link_down <= least.saturating_add(self.options.stale_after());
             if !is_current {
@@ -81,7 +86,10 @@ impl Controller {
         });
         ranked.sort_by_key(|candidate| {
             let info = candidate.info;
-            (candidate.history, candidate.priority, Reverse(info.applied_offset()), &info.run_id)
+            // An append-only file holds no offset.
+            let without_offset =
+                (candidate.history == History::Unknown).then_some((candidate.was_lagging, Reverse(info.keys)));
+            (candidate.history, candidate.priority, Reverse(info.applied_offset()), without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }
@@ -97,29 +105,41 @@ impl Controller {
         let priority = upstream.map(|upstream| upstream.priority).or(replica.priority).unwrap_or(DEFAULT_PRIORITY);
         let link = upstream.map(|upstream| upstream.link);
         let link_down = if let Some(Link::DownFor(time)) = link { time } else { Duration::ZERO };
-        let history = self.history(replica, info, reason).ok_or("does not hold the master's data")?;
+        let is_forced = self.is_forced();
+        let history = self.history(replica, info, reason).or(is_forced.then_some(History::Unknown));
+        let history = history.ok_or("does not hold the master's data")?;
         // A master that restarted long ago has taken writes since. A replica that missed them is no better.
         let master = self.observed(&self.topology.master.address).and_then(|observed| observed.sample.as_ref());
         let is_overtaken = reason == Reason::Restarted
-            && master.is_some_and(|sample| sample.info.has_keys)
+            && master.is_some_and(|sample| sample.info.has_keys())
             && link_down > self.options.stale_after();
-        let is_successor = reason == Reason::Demoted && self.successor() == Some(address);
-        // Old data are better than none, and no link can come up any more.
-        let needs_link = !replica.was_master && self.deadlocked_master().is_none_or(|master| master.has_keys);
+        let successor = self.successor().filter(|_| reason != Reason::Planned);
+        let is_successor = successor == Some(address);
+        let has_restarted =
+            !replica.was_master && link.map_or(history == History::Unknown, |link| link == Link::NeverUp);
         let flaws = [
             (priority == 0, "has priority 0"),
             (info.is_loading, "is loading its data"),
             (upstream.is_some_and(|upstream| upstream.is_syncing), "is in a full synchronization"),
-            (link == Some(Link::NeverUp) && needs_link, "was never linked since its start"),
-            (replica.is_stale || is_overtaken, "had no link for 10 times down-after-milliseconds"),
+            (info.write_error.is_some(), "refuses writes, because its disk fails"),
+            (has_restarted && !info.has_keys() && !is_forced, "is empty, and was never linked since its start"),
+            ((replica.is_stale || is_overtaken) && !is_forced, "had no link for 10 times down-after-milliseconds"),
             (observed.rejected_at.is_some_and(|time| self.now < time + REJECTED_FOR), "rejected its promotion"),
             (reason == Reason::Planned && !info.is_linked(), "is not linked to the master"),
             (reason == Reason::Planned && history != History::Current, "has not reached the master's replication ID"),
-            (reason == Reason::Demoted && self.successor().is_some() && !is_successor, "is not the new master"),
+            (successor.is_some() && !is_successor, "is not the new master"),
         ];
         match flaws.into_iter().find(|(applies, _)| *applies) {
             Some((_, flaw)) if !is_successor => Err(flaw),
-            _ => Ok(Candidate { address, info, history, priority, link_down }),
+            _ => Ok(Candidate {
+                address,
+                info,
+                history,
+                has_restarted,
+                was_lagging: replica.is_lagging,
+                priority,
+                link_down,
+            }),
         }
     }
 
@@ -137,15 +157,20 @@ impl Controller {
             }
             // A server that restarts from an old file is a master with a known replication ID too.
             let was_promoted = replica.was_master || info.replicas.iter().any(|listed| listed.is_online);
-            return of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
+            let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
+            // An operator may have promoted a restarted replica before this leader saw it.
+            let is_last_resort = matches!(reason, Reason::Refused | Reason::Silent)
+                && info.has_keys()
+                && !info.previous_replication_id.is_empty();
+            return known.or(is_last_resort.then_some(History::Unknown));
         };
         // A restored master has a new replication ID, which the row gets only at the end of the failover.
-        let is_reverting = topology.failover.as_ref().is_some_and(|failover| failover.phase() == Phase::Reverting);
-        if is_reverting && of(&info.previous_replication_id) == Some(History::Current) {
+        if self.is_reverting() && of(&info.previous_replication_id) == Some(History::Current) {
             return Some(History::Current);
         }
-        // After a restart of the master, an unknown ID means that the replica has copied the restarted one.
-        let may_hold_data = reason != Reason::Restarted && (info.has_keys || topology.replication_id.is_empty());
+        // After a restart of the master, an unknown ID means that the replica has copied the restarted one, if it had a link.
+        let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp;
+        let may_hold_data = !has_copied && (info.has_keys() || topology.replication_id.is_empty());
         of(&info.replication_id).or((may_hold_data && topology.contains(&upstream.master)).then_some(History::Unknown))
     }
 }

@@ -3,9 +3,10 @@
 //! A closed connection, an error or a short silence is no fault. The replicas are witnesses: while one of them gets data from the master,
 //! the trouble lies between the master and this member.
 
+use std::iter::successors;
 use std::time::Duration;
 
-use super::{Address, Controller, Info, Reason, Reply, Server, Turn};
+use super::{Address, Controller, Failover, Info, Phase, Reason, Reply, Server, Turn};
 
 /// A failure of the master.
 #[derive(Debug)]
@@ -23,6 +24,9 @@ impl Controller {
             let is_answer = matches!(reply, Reply::Answered { .. } | Reply::Denied(_));
             self.stage.master_answers = self.stage.master_answers.saturating_add(is_answer.into());
             self.is_cut_off &= !is_answer;
+            if is_answer {
+                self.quorum.forget();
+            }
         } else if let Reply::Answered { info, .. } = reply
             && let Some(last) = self.observed(address).and_then(|observed| observed.sample.as_ref())
             && info.is_linked()
@@ -51,15 +55,20 @@ impl Controller {
         let master = &self.topology.master;
         let (address, observed) = (&master.address, self.observed(&master.address)?);
         if let Some(evidence) = observed.death()
+            && let Some(members) = self.quorum.refusal()
             && !self.topology.replicas.iter().any(|replica| self.is_linked_to_master(replica))
             && !self.awaits_witness()
         {
-            return Some((Reason::Refused, evidence.to_owned()));
+            return Some((Reason::Refused, format!("{evidence}, {members}")));
         }
-        if self.is_master_overdue() && !self.awaits_witness() {
+        if self.is_master_overdue()
+            && !self.awaits_witness()
+            && let Some(members) = self.quorum.silence()
+        {
             let error = observed.failure.as_ref().map(|error| format!("; last error: {error}")).unwrap_or_default();
             let milliseconds = self.master_silence().as_millis();
-            let evidence = format!("no answer from {address} and no data at its replicas for {milliseconds} ms{error}");
+            let evidence =
+                format!("no answer from {address} and no data at its replicas for {milliseconds} ms, {members}{error}");
             return Some((Reason::Silent, evidence));
         }
         let info = &observed.sample.as_ref()?.info;
@@ -69,13 +78,22 @@ impl Controller {
         if info.run_id != master.run_id {
             return Some((Reason::Restarted, format!("{address} has run ID {}, not {}", info.run_id, master.run_id)));
         }
+        if let Some(error) = observed.lasting_write_error(self.options.down_after).filter(|_| info.is_master()) {
+            return Some((Reason::Unwritable, format!("{address} answers PING with {error}")));
+        }
         let upstream = info.upstream.as_ref().filter(|_| !info.is_detached())?;
-        let is_lasting = self.now.saturating_sub(observed.replica_since?) >= self.options.down_after;
-        (is_lasting || self.successor().is_some())
+        // The promotion of the master is under way, and gets its time.
+        let since = observed.replica_since?.max(if self.is_reverting() { self.stage.began } else { Duration::ZERO });
+        let is_certain = !self.is_reverting() && (self.successor().is_some() || self.deadlocked_master().is_some());
+        (is_certain || self.now.saturating_sub(since) >= self.options.down_after)
             .then(|| (Reason::Demoted, format!("{address} is a replica of {}", upstream.master)))
     }
 
-    /// The time since the master last answered this member, or sent data to a replica.
+    pub(super) fn is_reverting(&self) -> bool {
+        self.topology.failover.as_ref().map(Failover::phase) == Some(Phase::Reverting)
+    }
+
+    /// The time since the master last answered a member, or sent data to a replica.
     pub(super) fn master_silence(&self) -> Duration {
         let silence = self.silence(&self.topology.master.address);
         self.progress_at.map_or(silence, |time| silence.min(self.now.saturating_sub(time)))
@@ -96,17 +114,27 @@ impl Controller {
         })
     }
 
-    /// The master's answer, if it waits for data from a server of the set that waits for data itself. Servers restart like that if their
-    /// files name an earlier master.
+    /// The master's answer, if it waits for data from servers of the set that have no source themselves. Servers restart like that if
+    /// their files name an earlier master. A switch by hand can leave such a cycle too, even with all links up.
     pub(super) fn deadlocked_master(&self) -> Option<&Info> {
-        let unlinked = |server| self.info(server).filter(|info| !info.is_master() && !info.is_linked());
-        let info = unlinked(&self.topology.master)?;
-        unlinked(self.topology.servers().find(|server| info.follows(&server.address))?).and(Some(info))
+        let source = |info: &Info| self.info(self.topology.servers().find(|server| info.follows(&server.address))?);
+        let is_unlinked = |info: &Info| !info.is_master() && !info.is_linked();
+        let info = self.info(&self.topology.master)?;
+        let is_cycle = successors(Some(info), |info| source(info)).nth(self.topology.replicas.len() + 1).is_some();
+        (is_cycle || (is_unlinked(info) && is_unlinked(source(info)?))).then_some(info)
     }
 
-    /// The server of the set that the master follows, if that is a master: an operator has swapped their roles.
+    /// The replica that an operator has made the master: the old master follows it, or has not answered since.
     pub(super) fn successor(&self) -> Option<&Address> {
-        let replica = self.topology.replica(&self.info(&self.topology.master)?.upstream.as_ref()?.master)?;
-        self.info(replica)?.is_master().then_some(&replica.address)
+        let is_successor = |replica: &&Server| match self.info(&self.topology.master) {
+            Some(master) => master.follows(&replica.address),
+            None => {
+                let promoted_in = self.observed(&replica.address).and_then(|observed| observed.promoted_in);
+                !replica.was_master && promoted_in > self.master_sample().map(|sample| sample.asked)
+            }
+        };
+        let mut masters =
+            self.topology.replicas.iter().filter(|replica| self.info(replica).is_some_and(Info::is_master));
+        masters.find(is_successor).map(|replica| &replica.address)
     }
 }

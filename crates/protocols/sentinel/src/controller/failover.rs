@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::observed::{Done, Observed};
-use super::{Address, Command, Controller, Failover, Info, Phase, Reason, Record, Topology, Turn};
+use super::{Address, Command, Controller, Failover, Info, Phase, Reason, Record, Server, Topology, Turn};
 
 /// The state of a failover's target.
 pub(super) enum Target<'a> {
@@ -42,31 +42,59 @@ impl Controller {
             return;
         }
         let candidates = self.candidates(reason);
-        let evidence = format!("{cause}; {}", candidates.evidence());
-        let Some(best) = candidates.ranked.first() else {
-            self.obstacle = Some(format!("no replica can replace the master: {evidence}"));
-            if reason == Reason::Restarted {
-                self.keep_restarted_master(since, &evidence);
-            } else if reason == Reason::Demoted && self.deadlocked_master().is_some() {
-                match self.topology.failover.as_ref().map(Failover::phase) {
-                    Some(Phase::Reverting) => self.restore_master(),
-                    _ => self.revert("the master is a replica of a replica, and no replica can replace it"),
-                }
-            }
-            return;
-        };
-        // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
-        let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
-        if reason == Reason::Silent && !witnesses.any(|observed| self.is_witness(observed)) {
+        let best = candidates.ranked.first();
+        let gap = best.and_then(|best| self.gap(best)).map(|gap| format!("; {gap}")).unwrap_or_default();
+        let evidence = format!("{cause}; {}{gap}", candidates.evidence());
+        let deadlocked = self.deadlocked_master().filter(|_| reason == Reason::Demoted && !self.is_reverting());
+        if deadlocked.is_some_and(|master| master.has_keys() || best.is_none()) {
+            return self.revert("the master is a replica of a replica");
+        }
+        let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
+        if !self.is_forced() && self.awaits_master(reason, best) {
+            self.obstacle =
+                Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
         }
-        let failover = best.failover(reason, Phase::Promoting);
+        if reason == Reason::Restarted && self.has_master_kept_more(best) {
+            return self.keep_restarted_master(
+                since,
+                "its disk holds at least the data of the best replica",
+                &evidence,
+            );
+        }
+        // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
+        let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
+        if reason == Reason::Silent && !self.is_forced() && !witnesses.any(|observed| self.is_witness(observed)) {
+            return;
+        }
+        let is_too_new = reason == Reason::Unwritable && self.options.has_old_members;
+        let failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
         if self.topology.failover.as_ref() != Some(&failover) {
             let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
             let mut topology = self.promoting(failover);
             topology.master.is_down = true;
             self.commit(topology, vec![record]);
         }
+    }
+
+    /// Whether a client sent `SENTINEL FAILOVER` after the master had failed. That accepts the loss of data.
+    pub(super) fn is_forced(&self) -> bool {
+        self.topology.failover.as_ref().map(Failover::phase) == Some(Phase::Pausing)
+            && self.stage.began_without_master
+            && self.fault.is_some()
+    }
+
+    fn go_on_without_candidate(&mut self, reason: Reason, since: Turn, evidence: &str) {
+        let obstacle = format!("no replica can replace the master: {evidence}");
+        let is_late = self.now.saturating_sub(self.stage.began) >= self.options.failover_timeout;
+        if reason == Reason::Restarted && self.restarted_master().is_some() {
+            self.keep_restarted_master(since, "no replica can replace it", evidence);
+        } else if reason == Reason::Demoted && self.is_reverting() {
+            self.restore_master();
+        } else if self.topology.failover.is_some() && (is_late || !self.topology.is_changing_roles()) {
+            self.end_without_switch(&obstacle);
+        }
+        self.obstacle.get_or_insert(obstacle);
     }
 
     /// Whether the server has answered promptly for `down_after`. Then this member was not cut off from all servers.
@@ -87,23 +115,50 @@ impl Controller {
     }
 
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
-    fn keep_restarted_master(&mut self, since: Turn, evidence: &str) {
-        // After a partition or an election, the master may only be the first server that answers.
-        let is_unreached = |observed: &Observed| observed.connection.is_none() && observed.refusals == 0;
-        let eligible = self.topology.replicas.iter().filter(|replica| replica.is_eligible());
-        let is_early = eligible.filter_map(|replica| self.observed(&replica.address)).any(is_unreached)
-            && self.observed(&self.topology.master.address).is_some_and(|master| !self.is_witness(master));
-        if is_early || !self.are_replicas_heard(since, self.options.down_after) {
+    fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str) {
+        let master = self.observed(&self.topology.master.address).and_then(Observed::info);
+        let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
+        let is_misled = self.follows_outdated_server(&info);
+        if !is_misled && (self.awaits_replica() || !self.are_replicas_heard(since, self.options.down_after)) {
             return;
         }
         let mut topology = self.topology.clone();
-        let observed = self.observed(&topology.master.address).filter(|observed| !observed.is_foreign());
-        let Some(info) = observed.and_then(Observed::info) else { return };
         topology.master.run_id.clone_from(&info.run_id);
         (topology.master.is_down, topology.failover) = (false, None);
         topology.note_replication_id(&info.replication_id);
-        let action = format!("kept the restarted master {}", topology.master.address);
-        self.commit(topology, vec![Record::new(action, "no replica can replace it", evidence)]);
+        let address = &self.topology.master.address;
+        let evidence = format!("{evidence}; {address} has {} keys", info.keys);
+        let mut records = vec![Record::new(format!("kept the restarted master {address}"), cause, &evidence)];
+        if is_misled {
+            let (reason, phase) = (Reason::Restarted.into(), Phase::Reverting.into());
+            topology.failover = Some(Failover { reason, phase, ..Failover::default() });
+            let cause = "it restarted as a replica of an earlier master";
+            records.push(Record::new(format!("restores {address} as the master"), cause, ""));
+        }
+        self.commit(topology, records);
+    }
+
+    /// Whether the restarted master is about to replace its data by older ones, because its file names an earlier master.
+    fn follows_outdated_server(&self, master: &Info) -> bool {
+        let Some(source) = self.topology.replicas.iter().find(|replica| master.follows(&replica.address)) else {
+            return false;
+        };
+        let is_heir = |info: &Info| info.is_master() && info.offset_in(&self.topology.replication_id).is_some();
+        master.has_keys() && !master.is_linked() && !self.info(source).is_some_and(is_heir)
+    }
+
+    /// After a partition, an election or a power cut, the master may only be the first server that answers.
+    fn awaits_replica(&self) -> bool {
+        let is_awaited = |replica: &Server| {
+            self.observed(&replica.address).is_some_and(|observed| match observed.info() {
+                Some(info) => info.run_id != replica.run_id && !info.is_master(),
+                None => observed.refusals == 0,
+            })
+        };
+        self.topology.replicas.iter().filter(|replica| replica.is_eligible()).any(is_awaited)
+            && self.observed(&self.topology.master.address).is_some_and(|master| {
+                self.now.saturating_sub(master.reachable_since.max(master.process_since)) < self.options.down_after
+            })
     }
 
     pub(super) fn target(&self, failover: &Failover) -> Target<'_> {
@@ -142,7 +197,8 @@ impl Controller {
         // No client knows the target yet, and the master may have writes that the target lacks. Only a planned choice rules that out.
         let master = self.recent_info(&self.topology.master, self.options.suspect_after());
         let is_demoted = self.fault.is_none() && master.is_some_and(Info::is_detached);
-        if self.healthy_master().is_some() || (is_demoted && failover.reason() != Reason::Planned) {
+        let takes_writes = self.healthy_master().is_some_and(|info| info.write_error.is_none());
+        if takes_writes || (is_demoted && failover.reason() != Reason::Planned) {
             return self.revert("the master answers again");
         }
         let master = self.topology.master.address.clone();
@@ -165,6 +221,7 @@ impl Controller {
     /// The row that names the promoted target to clients.
     fn switched(&self, failover: &Failover, address: &Address, info: &Info) -> (Topology, Record) {
         let mut topology = self.topology.clone();
+        topology.master.has_late_clients = true;
         topology.switch_to(address);
         topology.replication_id.clone_from(&info.replication_id);
         topology.previous_replication_id.clone_from(&info.previous_replication_id);

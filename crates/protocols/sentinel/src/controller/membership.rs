@@ -3,6 +3,7 @@
 //! `SLAVEOF` deletes the data of a server. An address can pass to another server, so a new process must show that it belongs to the set.
 
 use std::collections::BTreeSet;
+use std::iter::once;
 use std::time::Duration;
 
 use super::observed::Observed;
@@ -62,9 +63,56 @@ impl Controller {
         let is_lifted = |server| self.info(server).is_some_and(|info| !info.is_fenced);
         draft.topology.has_fence =
             self.options.fence || (self.topology.has_fence && !self.topology.servers().all(is_lifted));
+        self.note_outside_replicas(&mut draft.topology);
+        self.note_rewrites(&mut draft);
+        if self.options.has_old_members {
+            draft.topology.drop_health();
+        }
         if draft.topology != self.topology {
             self.commit(draft.topology, draft.records);
         }
+    }
+
+    /// Remembers the listed replicas that have had their chance to join. The oldest make room.
+    fn note_outside_replicas(&self, topology: &mut Topology) {
+        let was_tried = |observed: &Observed| {
+            observed.connection.is_none() && observed.silence(self.now) >= self.options.answer_wait()
+                || observed.denial.is_some()
+        };
+        let listed = self.newcomers();
+        let mut outside = topology.outside_replicas.clone();
+        let new = listed.iter().filter(|address| !topology.outside_replicas.contains(address));
+        outside.extend(new.filter(|address| self.observed(address).is_some_and(was_tried)).cloned());
+        outside.retain(|address| !topology.contains(address));
+        while outside.len() > self.options.replicas_max {
+            outside.remove(outside.iter().position(|address| !listed.contains(address)).unwrap_or(outside.len() - 1));
+        }
+        topology.outside_replicas = outside;
+    }
+
+    fn note_rewrites(&self, Draft { topology, records }: &mut Draft) {
+        for server in once(&mut topology.master).chain(&mut topology.replicas) {
+            let Some(result) = self.observed(&server.address).and_then(|observed| observed.rewrite.as_ref()) else {
+                continue;
+            };
+            if let (Err(error), false) = (result, server.has_unsaved_role) {
+                let action = format!("could not save the role of {}", server.address);
+                records.push(Record::routine(action, &format!("CONFIG REWRITE fails: {error}")));
+            }
+            server.has_unsaved_role = result.is_err();
+        }
+    }
+
+    /// The address of a former master at which an unknown master runs. It may take the writes of clients, or belong to others.
+    pub(crate) fn second_master(&self) -> Option<&Address> {
+        self.topology.replicas.iter().find(|replica| self.is_second_master(replica)).map(|replica| &replica.address)
+    }
+
+    fn is_second_master(&self, replica: &Server) -> bool {
+        let observed = self.observed(&replica.address).filter(|observed| replica.was_master && !observed.is_foreign());
+        observed.and_then(|observed| Some((observed, observed.info()?))).is_some_and(|(observed, info)| {
+            info.is_master() && info.run_id != replica.run_id && self.owner(replica, observed, info) == Owner::Other
+        })
     }
 
     fn note_links(&mut self) {
@@ -91,10 +139,11 @@ impl Controller {
             }
         }
         let master = &mut topology.master;
-        let has_answered = observed.info().is_some() || observed.denial.is_some();
+        let has_answered = observed.info().is_some_and(|info| info.write_error.is_none()) || observed.denial.is_some();
         let is_alive = observed.silent_since.map_or(has_answered, |since| self.progress_at > Some(since));
-        // A restarted master serves until a replica replaces it, unless it is a stranger.
-        let is_outage = |reason| reason != Reason::Restarted || observed.is_foreign();
+        // A restarted master serves until a replica replaces it, unless it is a stranger or loads its data.
+        let is_loading = observed.info().is_some_and(|info| info.is_loading);
+        let is_outage = |reason| reason != Reason::Restarted || observed.is_foreign() || is_loading;
         match &self.fault {
             Some(fault) if is_confirmed && !master.is_down && is_outage(fault.reason) => {
                 master.is_down = true;
@@ -130,7 +179,9 @@ impl Controller {
                 return None;
             }
             let (owner, age) = (self.owner(replica, observed, info), self.now.saturating_sub(observed.process_since));
-            if observed.is_foreign() || (owner == Owner::Other && age >= STRANGER_FOR) {
+            if observed.is_foreign()
+                || (owner == Owner::Other && age >= STRANGER_FOR && !self.is_second_master(replica))
+            {
                 note("forgot", "a server of another set has its address");
                 return None;
             }
@@ -140,12 +191,15 @@ impl Controller {
             } else {
                 next.is_down = true;
             }
-        } else if observed.info().is_some() {
-            next.is_down = false;
+        } else if let Some(info) = observed.info() {
+            let is_lasting = replica.is_down || observed.lasting_write_error(self.options.down_after).is_some();
+            next.is_down = info.write_error.is_some() && is_lasting;
         }
         if next.is_down != replica.is_down {
-            let cause =
-                if observed.info().is_some() { "another process has its address" } else { "it does not answer" };
+            let cause = match observed.info() {
+                Some(info) => info.write_error.as_deref().unwrap_or("another process has its address"),
+                None => "it does not answer",
+            };
             if next.is_down { note("lost", cause) } else { note("regained", "it answers again") }
         }
         self.update_flags(&mut next, observed);
@@ -161,13 +215,16 @@ impl Controller {
         if self.healthy_master().is_none() || self.topology.is_changing_roles() {
             return;
         }
+        replica.has_late_clients = self.has_late_clients(replica);
+        replica.is_lagging = observed.progress.is_lagging.unwrap_or(replica.is_lagging);
         if info.is_some_and(|info| self.is_replicating(info)) {
-            replica.is_stale = false;
+            (replica.is_stale, replica.is_unlinked) = (false, false);
             if !replica.needs_repoint || self.is_repointed(&replica.address) {
                 (replica.needs_repoint, replica.was_master) = (false, false);
             }
             return;
         }
+        replica.is_unlinked |= info.is_some() && !replica.needs_repoint && self.has_master_outlived_link(replica);
         // After a failover, the replica's own figure includes the time without a master.
         let reported = match upstream.map(|upstream| upstream.link) {
             Some(Link::DownFor(time)) if !replica.needs_repoint => time,
@@ -180,13 +237,14 @@ impl Controller {
         let topology = &self.topology;
         let has_history =
             [&info.replication_id, &info.previous_replication_id].into_iter().any(|id| topology.has_replication_id(id));
-        let has_own_replica = info.replicas.iter().any(|listed| topology.contains(&listed.address));
+        let is_known = |address| topology.contains(address) || topology.outside_replicas.contains(address);
+        let has_own_replica = info.replicas.iter().any(|listed| is_known(&listed.address));
         let follows_set = info.upstream.as_ref().is_some_and(|upstream| topology.contains(&upstream.master));
         // Clients still write to a master that restarts during its failover, so it must not wait.
-        let is_restart = !info.has_keys || observed.process_since <= self.stage.began + CLAIM_WAIT;
+        let is_restart = !info.has_keys() || observed.process_since <= self.stage.began + CLAIM_WAIT;
         if has_history || has_own_replica || follows_set {
             Owner::ThisSet
-        } else if info.is_linked() || !info.replicas.is_empty() || (replica.run_id.is_empty() && info.has_keys) {
+        } else if info.is_linked() || !info.replicas.is_empty() || (replica.run_id.is_empty() && info.has_keys()) {
             Owner::Other
         } else if replica.was_master && info.is_master() && !info.is_loading && is_restart {
             Owner::ThisSet

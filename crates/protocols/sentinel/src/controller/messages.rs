@@ -21,6 +21,8 @@ pub(crate) struct Options {
     pub(crate) catch_up_timeout: Duration,
     /// A replica that is down for this time leaves the set.
     pub(crate) forget_after: Duration,
+    /// A member does not know the fields of the row that [`Topology::drop_health`] clears, nor [`super::Reason::Unwritable`].
+    pub(crate) has_old_members: bool,
 }
 
 impl Options {
@@ -83,11 +85,32 @@ pub(crate) struct Info {
     pub(crate) is_loading: bool,
     /// There is a line `min_slaves_good_slaves`.
     pub(crate) is_fenced: bool,
-    /// There is a line such as `db0`.
-    pub(crate) has_keys: bool,
+    /// The keys of all databases.
+    pub(crate) keys: u64,
+    /// The offset at which `master_replid2` ended.
+    pub(crate) previous_offset: u64,
+    /// `aof_current_size`, with `appendonly yes`.
+    pub(crate) aof_bytes: Option<u64>,
+    /// The reply to `PING`, if it is `MISCONF`: the server refuses writes, because its disk fails.
+    pub(crate) write_error: Option<String>,
+    /// The result of `CONFIG REWRITE`, if that came right before.
+    pub(crate) rewrite: Option<Result<(), String>>,
 }
 
 impl Info {
+    pub(crate) fn has_keys(&self) -> bool {
+        self.keys > 0
+    }
+
+    /// The offset up to which the server has the writes with this replication ID.
+    pub(super) fn offset_in(&self, id: &str) -> Option<u64> {
+        match id {
+            "" => None,
+            id if id == self.replication_id => Some(self.applied_offset()),
+            id => (id == self.previous_replication_id).then_some(self.previous_offset),
+        }
+    }
+
     pub(super) fn is_master(&self) -> bool {
         self.upstream.is_none()
     }
@@ -194,6 +217,15 @@ pub(crate) enum Input {
     Dead(Address, String),
     /// Exactly one for each [`Action::Prove`] and each [`Action::Commit`]: whether it succeeded.
     Decided(bool),
+    /// Exactly one for each [`Action::Confirm`].
+    Testimony {
+        /// A majority of the members sees the same.
+        is_confirmed: bool,
+        /// A member sees something else.
+        is_disputed: bool,
+        /// Their names, for the evidence.
+        members: String,
+    },
     Hello(Hello),
     /// Whether the driver is subscribed to `__sentinel__:hello` on a server of the set. A server's refusal of that counts as yes.
     Listening(bool),
@@ -217,6 +249,10 @@ pub(crate) enum Command {
     Fence(bool),
     /// Makes a replica close its link, and connect to its master again.
     Relink,
+    /// Closes the connections of clients, but not of subscribers.
+    CloseClients,
+    /// Only `CONFIG REWRITE`.
+    Rewrite,
 }
 
 /// The words of one request to a server.
@@ -246,13 +282,15 @@ impl Command {
             }
             Command::Fence(false) => vec![words("CONFIG SET min-slaves-to-write 0")],
             Command::Relink => vec![words("CLIENT KILL TYPE master")],
+            Command::CloseClients => vec![words("CLIENT KILL TYPE normal")],
+            Command::Rewrite => Vec::new(),
         }
     }
 
     /// Whether `info` shows the effect of the command.
     pub(super) fn shows_in(&self, info: &Info) -> bool {
         match self {
-            Command::Pause(_) | Command::Unpause | Command::Relink => true,
+            Command::Pause(_) | Command::Unpause | Command::Relink | Command::CloseClients | Command::Rewrite => true,
             Command::Demote => info.is_detached(),
             Command::Promote { .. } => info.is_master(),
             Command::Repoint(master) => info.follows(master),
@@ -264,12 +302,12 @@ impl Command {
     pub(crate) fn afterwards(&self) -> Vec<Words> {
         let lines: &[&str] = match self {
             // A demoted master that restarts must not read "replica of nothing" in its file.
-            Command::Pause(_) | Command::Unpause | Command::Demote | Command::Relink => &[],
+            Command::Pause(_) | Command::Unpause | Command::Demote | Command::Relink | Command::CloseClients => &[],
             Command::Promote { lifts_fence: true } => {
                 &["CONFIG SET min-slaves-to-write 0", "CLIENT UNPAUSE", "CONFIG REWRITE"]
             }
             Command::Promote { lifts_fence: false } | Command::Repoint(_) => &["CLIENT UNPAUSE", "CONFIG REWRITE"],
-            Command::Fence(_) => &["CONFIG REWRITE"],
+            Command::Fence(_) | Command::Rewrite => &["CONFIG REWRITE"],
         };
         lines.iter().copied().map(words).collect()
     }
@@ -284,6 +322,8 @@ pub(crate) enum Action {
     Send { server: Address, connection: u64, command: Command, timeout: Duration },
     /// Closes the connection to a server that is no longer watched. Nothing is under way for it.
     Release(Address),
+    /// Asks whether the server refuses the other members too, or whether it gives them no answer. One is under way at a time.
+    Confirm { server: Address, is_refused: bool },
     /// Proves that this member leads in the controller's term, by a barrier that begins now.
     Prove,
     /// Submits the change. It succeeds only if `prepare` took it and it is committed.

@@ -17,16 +17,19 @@
 //! 3. **A planned failover loses nothing, whatever the timers do.** The target is promoted only when it has the offset of the demoted
 //!    master. The pause only spares the clients errors.
 //! 4. **Identity.** Only a process whose run ID is in the row gets a command.
+//! 5. **One observer is not enough.** A master that does not answer has failed only if a majority of the members sees that.
 
 mod candidates;
 mod diagnosis;
 mod failover;
 mod following;
+mod lag;
 mod membership;
 mod messages;
 mod observed;
 mod planned;
 mod polling;
+mod quorum;
 mod repair;
 #[cfg(test)]
 mod tests;
@@ -40,7 +43,8 @@ use std::time::Duration;
 use self::diagnosis::Fault;
 use self::following::Sentinels;
 pub(crate) use self::messages::*;
-use self::observed::{Done, Observed};
+use self::observed::{Done, Observed, Sample};
+use self::quorum::Quorum;
 pub(crate) use self::topology::*;
 
 /// The wait after a failed commit or proof.
@@ -63,7 +67,10 @@ pub(crate) struct Controller {
     servers: BTreeMap<Address, Observed>,
     stage: Stage,
     fault: Option<Fault>,
-    /// A time after which a replica still got data from the master.
+    /// The last answer of the master in the row. It outlasts a restart of that server.
+    master_sample: Option<Sample>,
+    quorum: Quorum,
+    /// A time after which a replica or another member still heard the master.
     progress_at: Option<Duration>,
     /// A replica has linked again since the master's last answer.
     is_cut_off: bool,
@@ -95,6 +102,8 @@ struct Stage {
     turn: Turn,
     began: Duration,
     master_answers: u32,
+    /// The master was down before this stage.
+    began_without_master: bool,
     /// The failover ends as soon as the master is unpaused.
     abort: Option<String>,
 }
@@ -109,6 +118,8 @@ impl Controller {
             servers: BTreeMap::new(),
             stage: Stage { began: now, ..Stage::default() },
             fault: None,
+            master_sample: None,
+            quorum: Quorum::default(),
             progress_at: None,
             is_cut_off: false,
             sentinels: Sentinels::default(),
@@ -132,6 +143,8 @@ impl Controller {
         self.take(input);
         self.watch_servers();
         self.diagnose();
+        self.note_lag();
+        self.ask_members();
         if self.request.is_none() && self.now >= self.retry_at {
             self.decide();
         }
@@ -184,6 +197,9 @@ impl Controller {
                 }
                 _ => self.retry_at = now + DECISION_RETRY,
             },
+            Input::Testimony { is_confirmed, is_disputed, members } => {
+                self.take_testimony(is_confirmed, is_disputed, members);
+            }
             Input::Hello(hello) => self.sentinels.hear(hello, now),
             Input::Listening(is_listening) => self.sentinels.listen(is_listening, now),
         }
@@ -197,12 +213,16 @@ impl Controller {
         let old = &self.topology;
         let is_switch = old.master.address != topology.master.address;
         if is_switch || old.failover != topology.failover || old.mode != topology.mode {
-            self.stage = Stage { turn: self.turn, began: self.now, ..Stage::default() };
+            let began_without_master = old.master.is_down;
+            self.stage = Stage { turn: self.turn, began: self.now, began_without_master, ..Stage::default() };
             self.alerted_at = self.now;
         }
         if is_switch {
             (self.fault, self.progress_at, self.is_cut_off) = (None, None, false);
-            self.servers.values_mut().for_each(|observed| observed.deviation = None);
+            self.quorum.forget();
+            for observed in self.servers.values_mut() {
+                (observed.deviation, observed.promoted_in, observed.progress) = (None, None, lag::Progress::default());
+            }
         }
         self.topology = topology;
     }
@@ -215,6 +235,9 @@ impl Controller {
                 part(self);
             }
         }
+        if let (None, Some(members)) = (&self.obstacle, &self.quorum.disagreement) {
+            self.obstacle = Some(format!("the master does not answer, but no majority confirms that: {members}"));
+        }
         if self.obstacle.is_none() {
             self.obstacle = self.topology.servers().find_map(|server| {
                 let error = self.observed(&server.address)?.denial.as_ref()?;
@@ -225,6 +248,9 @@ impl Controller {
 
     fn commit(&mut self, mut topology: Topology, records: Vec<Record>) {
         assert!(self.request.is_none(), "one request is under way at a time");
+        if self.options.has_old_members {
+            topology.drop_health();
+        }
         topology.version = self.topology.version + 1;
         self.request = Some(Request { turn: self.turn, topology: Some(topology.clone()) });
         self.actions.push(Action::Commit(Box::new(Change { term: self.term, topology, records })));

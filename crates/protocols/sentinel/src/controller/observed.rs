@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::lag::Progress;
 use super::{Command, Info, Options, Reply, Turn};
 
 /// Refusals in a row that stand for a verdict, if the server never answered. The failure detector knows only lost connections.
@@ -12,7 +13,7 @@ const SEND_FAILURES: u32 = 5;
 const RECONNECT: Duration = Duration::from_millis(10);
 
 /// An answer to `INFO`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Sample {
     pub(super) info: Info,
     pub(super) is_foreign: bool,
@@ -77,6 +78,19 @@ pub(super) struct Observed {
     pub(super) linked_at: Duration,
     /// Since this time, the server reports the role of a replica.
     pub(super) replica_since: Option<Duration>,
+    /// The turn of the first answer as a master, if the process was a replica before.
+    pub(super) promoted_in: Option<Turn>,
+    /// The turn of the last answer with a link, and of the first answer without one since then.
+    pub(super) linked_in: Turn,
+    pub(super) unlinked_since: Option<Turn>,
+    pub(super) progress: Progress,
+    /// Since this time, the server refuses writes.
+    unwritable_since: Option<Duration>,
+    /// The last time at which a command was to close the clients of a replica.
+    pub(super) clients_closed_at: Duration,
+    /// The result of the last `CONFIG REWRITE` of this process, and the time of the last attempt.
+    pub(super) rewrite: Option<Result<(), String>>,
+    pub(super) rewritten_at: Duration,
     pub(super) link_test: LinkTest,
     /// The turn in which the server was first seen to differ from the row.
     pub(super) deviation: Option<Turn>,
@@ -126,10 +140,24 @@ impl Observed {
         verdict.or(is_unreached.then_some("the port refused each connection of this leader"))
     }
 
+    /// The error with which the server has refused writes for `time`.
+    pub(super) fn lasting_write_error(&self, time: Duration) -> Option<&str> {
+        let sample = self.sample.as_ref()?;
+        let is_lasting = sample.asked_at.saturating_sub(self.unwritable_since?) >= time;
+        sample.info.write_error.as_deref().filter(|_| is_lasting)
+    }
+
     /// The times that a stall of the member moves.
     pub(super) fn timers(&mut self) -> impl Iterator<Item = &mut Duration> {
         let closed_at = if let LinkTest::Closed(time) = &mut self.link_test { Some(time) } else { None };
-        let optional = [self.silent_since.as_mut(), self.replica_since.as_mut(), closed_at];
+        let goal_since = self.progress.goal.as_mut().map(|(_, since)| since);
+        let optional = [
+            self.unwritable_since.as_mut(),
+            goal_since,
+            self.silent_since.as_mut(),
+            self.replica_since.as_mut(),
+            closed_at,
+        ];
         optional.into_iter().flatten().chain([&mut self.linked_at, &mut self.process_since])
     }
 
@@ -179,7 +207,11 @@ impl Observed {
                 if self.connection.is_none_or(|connection| connection.number != number) {
                     self.connection = Some(Connection { number, proof_from: turn });
                 }
-                self.take_answer(Sample { info: *info, is_foreign, asked: pending.turn, asked_at: pending.at }, now);
+                self.take_answer(
+                    Sample { info: *info, is_foreign, asked: pending.turn, asked_at: pending.at },
+                    turn,
+                    now,
+                );
                 self.finish(pending, error, now);
             }
             Reply::Denied(error) => {
@@ -196,10 +228,22 @@ impl Observed {
         self.replied_at = now;
     }
 
-    fn take_answer(&mut self, sample: Sample, now: Duration) {
+    fn take_answer(&mut self, sample: Sample, turn: Turn, now: Duration) {
         if self.sample.as_ref().is_none_or(|last| last.info.run_id != sample.info.run_id) {
             self.process_since = now;
             (self.done, self.deviation, self.rejected_at, self.replica_since) = (None, None, None, None);
+            (self.promoted_in, self.unwritable_since, self.rewrite) = (None, None, None);
+        }
+        let info = &sample.info;
+        self.promoted_in = self.promoted_in.or(self.replica_since.map(|_| turn)).filter(|_| info.is_master());
+        self.unwritable_since = info.write_error.as_ref().map(|_| self.unwritable_since.unwrap_or(now));
+        if info.is_linked() {
+            (self.linked_in, self.unlinked_since) = (turn, None);
+        } else {
+            self.unlinked_since.get_or_insert(turn);
+        }
+        if info.rewrite.is_some() {
+            (self.rewrite, self.rewritten_at) = (info.rewrite.clone(), now);
         }
         self.replica_since = if sample.info.is_master() { None } else { self.replica_since.or(Some(now)) };
         (self.silent_since, self.verdict, self.failure) = (None, None, None);
@@ -226,7 +270,15 @@ impl Observed {
         if command == Command::Relink {
             self.link_test = if error.is_some() { LinkTest::Rejected } else { LinkTest::Closed(now) };
         }
-        self.done = Some(Done { command, error, offset: info.offset, sent: pending.turn, at: now });
+        if matches!(command, Command::CloseClients | Command::Repoint(_)) {
+            self.clients_closed_at = now;
+        }
+        // A failover still needs the result of the command before these two.
+        match command {
+            Command::CloseClients => {}
+            Command::Rewrite => self.rewritten_at = now,
+            _ => self.done = Some(Done { command, error, offset: info.offset, sent: pending.turn, at: now }),
+        }
         self.send_failures = 0;
     }
 }

@@ -26,6 +26,10 @@ impl Controller {
             let (time, evidence) = (self.options.catch_up_timeout, self.candidates(Reason::Planned).evidence());
             self.stage.abort = Some(format!("no replica reached the master's offset within {time:?}: {evidence}"));
         }
+        let limit = self.options.failover_timeout.max(self.options.catch_up_timeout);
+        if self.stage.abort.is_none() && self.now.saturating_sub(self.stage.began) >= limit {
+            self.stage.abort = Some("the master did not answer the leader within failover-timeout".to_owned());
+        }
         if self.stage.abort.is_some() {
             return self.abort();
         }

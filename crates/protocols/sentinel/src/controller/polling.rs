@@ -7,6 +7,8 @@ use super::{Action, Address, Controller, Failover, Phase, Turn};
 
 /// The time between two polls of a replica while writes wait for it.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
+/// The time between two polls of a master with an append-only file. A link that breaks after the last poll goes unnoticed.
+const DURABLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Trouble gets fast polls for this time. Sets that stay broken then cost as little as healthy ones.
 const FAST_FOR: Duration = Duration::from_secs(60);
 
@@ -96,6 +98,8 @@ impl Controller {
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
         if (is_recent && is_troubled) || is_suspected(master) || is_failing {
             self.options.fast_interval()
+        } else if address == master && self.info(&self.topology.master).is_some_and(|info| info.aof_bytes.is_some()) {
+            self.options.interval().min(DURABLE_INTERVAL)
         } else {
             self.options.interval()
         }

@@ -7,6 +7,10 @@ use super::{Address, Command, Controller, Info, Reason, Server};
 
 /// A repointed replica that neither links nor copies delays the next one for this time. Redis starts a full copy after 5 seconds.
 const LINK_WAIT: Duration = Duration::from_secs(10);
+/// A pool can connect to the old master again before it has handled `+switch-master`. It has this time for the event.
+const LATE_CLIENTS_AFTER: Duration = Duration::from_secs(5);
+/// The wait before a failed `CONFIG REWRITE` is repeated.
+const REWRITE_RETRY: Duration = Duration::from_secs(30);
 /// The lag up to which a replica counts for the fence: `min-replicas-max-lag`.
 const GOOD_LAG_SECONDS: u64 = 1;
 
@@ -34,6 +38,30 @@ impl Controller {
         if self.topology.has_fence && self.topology.failover.is_none() {
             self.repair_fence();
         }
+        if self.topology.failover.is_none() {
+            self.tidy_servers();
+        }
+    }
+
+    /// Closes the late clients of former masters, and saves roles that the servers could not save before.
+    fn tidy_servers(&mut self) {
+        let due = |server: &Server| {
+            let observed = self.observed(&server.address)?;
+            self.info(server).filter(|info| !info.is_detached() && !info.is_loading)?;
+            if self.has_late_clients(server) && self.now >= self.stage.began + LATE_CLIENTS_AFTER {
+                return Some((server.address.clone(), Command::CloseClients));
+            }
+            let is_due = server.has_unsaved_role && self.now >= observed.rewritten_at + REWRITE_RETRY;
+            is_due.then(|| (server.address.clone(), Command::Rewrite))
+        };
+        for (address, command) in self.topology.servers().filter_map(due).collect::<Vec<_>>() {
+            self.send(&address, command);
+        }
+    }
+
+    pub(super) fn has_late_clients(&self, server: &Server) -> bool {
+        let is_closed = |observed: &Observed| observed.clients_closed_at >= self.stage.began + LATE_CLIENTS_AFTER;
+        server.has_late_clients && !self.observed(&server.address).is_some_and(is_closed)
     }
 
     /// Whether this leader has repointed the replica since the last failover.

@@ -7,6 +7,9 @@ use std::mem::replace;
 
 use prost::{Enumeration, Message};
 
+/// The peer protocol that brings the fields which [`Topology::drop_health`] clears.
+pub(crate) const HEALTH_VERSION: u16 = 9;
+
 /// The address of a server. The host is a name or an IP address without brackets, as it was given.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub(crate) struct Address {
@@ -56,6 +59,18 @@ pub(crate) struct Server {
     /// `replica-announced no`: `SENTINEL REPLICAS` leaves the replica out.
     #[prost(bool, tag = "8")]
     pub(crate) is_hidden: bool,
+    /// The replica has no link to its running master.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_unlinked: bool,
+    /// The replica is some seconds behind its running master, or has had no link for as long.
+    #[prost(bool, tag = "10")]
+    pub(crate) is_lagging: bool,
+    /// The process was the master. Its clients are closed once more, some seconds after the switch.
+    #[prost(bool, tag = "11")]
+    pub(crate) has_late_clients: bool,
+    /// `CONFIG REWRITE` failed, so a restart gives the server an earlier role.
+    #[prost(bool, tag = "12")]
+    pub(crate) has_unsaved_role: bool,
 }
 
 impl Server {
@@ -94,6 +109,8 @@ pub(crate) enum Reason {
     Restarted = 3,
     /// The master reports the role of a replica.
     Demoted = 4,
+    /// The master answers `MISCONF`.
+    Unwritable = 5,
 }
 
 impl Reason {
@@ -105,6 +122,7 @@ impl Reason {
             Reason::Silent => "the master did not answer for down-after-milliseconds",
             Reason::Restarted => "the master restarted, and may have lost data",
             Reason::Demoted => "the master reports the role of a replica",
+            Reason::Unwritable => "the master refused writes for down-after-milliseconds, because its disk fails",
         }
     }
 }
@@ -172,6 +190,9 @@ pub(crate) struct Topology {
     /// The controller may have set `min-replicas-to-write` on a server. Without this flag, the setting is the operator's.
     #[prost(bool, tag = "11")]
     pub(crate) has_fence: bool,
+    /// Replicas that a master has listed, and that could not join the set. A server with such a replica is no stranger.
+    #[prost(message, repeated, tag = "12")]
+    pub(crate) outside_replicas: Vec<Address>,
 }
 
 /// Why `SENTINEL FAILOVER` is refused.
@@ -210,6 +231,15 @@ impl Topology {
         self.failover = None;
     }
 
+    /// Clears the fields that members before [`HEALTH_VERSION`] do not know.
+    pub(super) fn drop_health(&mut self) {
+        self.outside_replicas.clear();
+        for server in once(&mut self.master).chain(&mut self.replicas) {
+            (server.is_unlinked, server.is_lagging) = (false, false);
+            (server.has_late_clients, server.has_unsaved_role) = (false, false);
+        }
+    }
+
     /// Takes the master's present replication ID.
     pub(super) fn note_replication_id(&mut self, id: &str) {
         if self.replication_id != id {
@@ -239,7 +269,9 @@ impl Topology {
         if self.mode() == Mode::Following {
             return Err(FailoverRefusal::Following);
         }
-        if !self.replicas.iter().any(|replica| replica.is_eligible() && !replica.is_down) {
+        // Without a master, the operator may prefer old data to none.
+        let may_be_forced = |replica: &Server| self.master.is_down && replica.is_stale && replica.priority != Some(0);
+        if !self.replicas.iter().any(|replica| (replica.is_eligible() || may_be_forced(replica)) && !replica.is_down) {
             return Err(FailoverRefusal::NoGoodReplica);
         }
         self.failover = Some(Failover::default());

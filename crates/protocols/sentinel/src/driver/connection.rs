@@ -120,7 +120,20 @@ impl Connection {
         if self.poll != parse::SHORT_INFO && replies[0].as_str().is_some_and(parse::takes_sections) {
             self.poll = parse::SHORT_INFO;
         }
-        self.read_info(&replies[0], access)
+        self.examine(&replies[0], access).await
+    }
+
+    /// Reads `INFO`. After an error of the disk, only `PING` tells whether the server's settings make it refuse writes.
+    async fn examine(&mut self, reply: &Value, access: &Access) -> Result<Info, LinkError> {
+        let mut info = self.read_info(reply, access)?;
+        if parse::has_disk_error(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default())) {
+            let mut pipeline = Pipeline::new(access);
+            pipeline.push(&["PING"]);
+            let replies = self.exchange(&pipeline).await?;
+            let error = replies[0].as_error().filter(|error| error.starts_with("MISCONF"));
+            info.write_error = error.map(|error| access.shown(error));
+        }
+        Ok(info)
     }
 
     /// Sends a command, then `INFO`. The second result is the error of the command.
@@ -135,7 +148,7 @@ impl Connection {
         {
             (info, errors) = self.attempt(command, access, false).await?;
         }
-        Ok((self.read_info(&info, access)?, errors.into_iter().next()))
+        Ok((info, errors.into_iter().next()))
     }
 
     /// The reply to `INFO`, and the errors that count.
@@ -144,17 +157,21 @@ impl Connection {
         command: &Command,
         access: &Access,
         is_atomic: bool,
-    ) -> Result<(Value, Vec<String>), LinkError> {
+    ) -> Result<(Info, Vec<String>), LinkError> {
         let mut requests = command.transaction();
         if is_atomic {
             requests.insert(0, vec!["MULTI".to_owned()]);
             requests.push(vec!["EXEC".to_owned()]);
         }
         let mut pipeline = Pipeline::new(access);
-        requests.iter().chain(&command.afterwards()).for_each(|words| pipeline.push(words));
+        let afterwards = command.afterwards();
+        requests.iter().chain(&afterwards).for_each(|words| pipeline.push(words));
         pipeline.push(&["INFO"]);
         let mut replies = self.exchange(&pipeline).await?;
-        let info = replies.pop().expect("each request has a reply");
+        let mut info = self.examine(&replies.pop().expect("each request has a reply"), access).await?;
+        let rewrite =
+            afterwards.iter().zip(&replies[requests.len()..]).find(|(words, _)| **words == ["CONFIG", "REWRITE"]);
+        info.rewrite = rewrite.map(|(_, reply)| reply.as_error().map_or(Ok(()), |error| Err(access.shown(error))));
         let counted = &replies[..requests.len()];
         let results = counted.last().and_then(Value::as_array).unwrap_or_default();
         let errors = counted.iter().chain(results).filter_map(Value::as_error).map(|error| access.shown(error));

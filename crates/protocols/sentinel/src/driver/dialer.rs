@@ -11,7 +11,7 @@ use frontend::failure_detector::Outcome;
 use frontend::{BudgetPermit, Scope};
 use tls::MaybeTls;
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -94,6 +94,16 @@ impl Dialer {
     /// A new connection, with a number that no other one has. The caller has closed the slot's last one, and limits the time.
     pub(super) async fn connect(&self, address: &Address, slot: &mut Slot) -> Result<Connection, LinkError> {
         self.fill(slot)?;
+        self.open_connection(address).await
+    }
+
+    /// Fills the slot, or waits for one of a few spare sockets. A member that is full of clients must still confirm a death.
+    pub(super) async fn spare_unless_filled(&self, slot: &mut Slot) -> Option<SemaphorePermit<'_>> {
+        if self.fill(slot).is_ok() { None } else { self.spare_probes.acquire().await.ok() }
+    }
+
+    /// A new connection, for a caller that holds a slot or a spare socket.
+    pub(super) async fn open_connection(&self, address: &Address) -> Result<Connection, LinkError> {
         let socket = self.socket(address).await?;
         socket.set_nodelay(true)?;
         let stream = match &self.encryption {

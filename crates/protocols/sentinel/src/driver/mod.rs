@@ -1,4 +1,4 @@
-//! The driver of the controllers: tasks, timers and connections to servers. It runs on the leader, and decides nothing.
+//! The driver of the controllers: tasks, timers and connections to servers. It decides nothing, and only `witness` runs on followers.
 //!
 //! | module | job |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | `link`, `hello` | the task for one server, and the subscription that hears Redis's Sentinels |
 //! | `dialer`, `encryption`, `connection`, `parse` | sockets, TLS, requests, and the texts of replies |
 //! | `liveness` | the failure detector |
+//! | `witness` | the probes that confirm or refute the leader's view |
 //! | `observations` | the last answers, for the port and the view |
 //!
 //! The end of a term drops all tasks and connections.
@@ -22,12 +23,14 @@ mod set;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use frontend::failure_detector::Witnesses;
 use frontend::while_leading;
 use node::{Delivery, Handle, Interest};
 use tokio::sync::Notify;
@@ -38,6 +41,7 @@ pub(crate) use self::dialer::Dialer;
 use self::liveness::Liveness;
 pub(crate) use self::observations::{Observations, Observed, SetObservations};
 pub(crate) use self::settings::{DriverSettings, KEYS};
+use crate::controller::{HEALTH_VERSION, Options};
 use crate::serve::Shared;
 use crate::settings::{PROTOCOL_NAME, Settings};
 use crate::tables::{self, PROTOCOL, ReplicaSet, SETS};
@@ -57,7 +61,15 @@ struct Term {
     settings: Arc<Settings>,
     dialer: Dialer,
     liveness: Arc<Liveness>,
+    witnesses: Witnesses,
     observations: Observations,
+}
+
+impl Term {
+    fn options(&self, row: &ReplicaSet) -> Options {
+        let has_old_members = self.member.status().peer_version < HEALTH_VERSION;
+        Options { has_old_members, ..self.settings.controller_options(&row.options) }
+    }
 }
 
 /// The task of one set, which ends when this value is dropped.
@@ -69,16 +81,21 @@ struct RunningSet {
 
 /// Runs the controllers of all sets while this member leads. Ends when the member stops.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    while_leading(&shared.member, PROTOCOL_NAME, || lead(&shared)).await;
+    let witnesses = Witnesses::new(shared.member.clone(), PROTOCOL, witness::TESTIMONY_TIMEOUT);
+    tokio::select! {
+        () = witnesses.run(Arc::clone(&shared)) => {}
+        () = while_leading(&shared.member, PROTOCOL_NAME, || lead(&shared, &witnesses)) => {}
+    }
 }
 
-async fn lead(shared: &Shared) {
+async fn lead(shared: &Shared, witnesses: &Witnesses) {
     let term = Term {
         number: shared.member.status().term,
         member: shared.member.connection(PROTOCOL),
         settings: Arc::new(shared.settings.clone()),
         dialer: shared.dialer.clone(),
         liveness: Liveness::new(shared.dialer.clone()),
+        witnesses: witnesses.clone(),
         observations: shared.observations.clone(),
     };
     // The rows must hold all decisions of earlier terms.

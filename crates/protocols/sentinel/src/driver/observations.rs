@@ -1,11 +1,12 @@
 //! The last answers of the servers, for the port's fields and the view. Only the member that runs the controllers has them.
-//! No decision reads them.
+//! No controller reads them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::controller::Info;
+use super::witness::subject;
+use crate::controller::{Address, Info};
 
 /// The observations of all sets. Clones share them.
 #[derive(Clone, Default)]
@@ -24,6 +25,10 @@ pub(crate) struct SetObservations {
     pub(crate) hello_error: Option<String>,
     /// The reason why a needed failover or repair does not happen now.
     pub(crate) obstacle: Option<String>,
+    /// The address of a former master at which an unknown master runs.
+    pub(crate) second_master: Option<Address>,
+    /// The silent servers that the controller needs.
+    pub(super) unreached: Vec<Address>,
 }
 
 /// The observations of one server.
@@ -54,6 +59,15 @@ impl Observations {
     pub(crate) fn of_set(&self, name: &[u8]) -> Option<SetObservations> {
         let set = Arc::clone(lock(&self.0).get(name)?);
         Some(lock(&set).clone())
+    }
+
+    /// The silent servers that the controllers need, by their names between members.
+    pub(super) fn unreached(&self) -> Vec<String> {
+        let mut subjects = Vec::new();
+        for (name, set) in &*lock(&self.0) {
+            subjects.extend(lock(set).unreached.iter().map(|server| subject(name, server)));
+        }
+        subjects
     }
 
     pub(super) fn enter(&self, name: &[u8]) -> Entry {

@@ -53,8 +53,22 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         replicas: fields.numbered("slave").filter_map(listed_replica).collect(),
         is_loading: fields.is("loading", "1") || fields.is("async_loading", "1"),
         is_fenced: fields.get("min_slaves_good_slaves").is_some(),
-        has_keys: fields.numbered("db").next().is_some(),
+        keys: fields.numbered("db").filter_map(keys).fold(0, u64::saturating_add),
+        previous_offset: fields.get("second_repl_offset").and_then(offset).unwrap_or(0).saturating_sub(1),
+        aof_bytes: fields.get("aof_current_size").and_then(offset),
+        write_error: None,
+        rewrite: None,
     })
+}
+
+/// Reads `keys=1,expires=0,avg_ttl=0`.
+fn keys(line: &str) -> Option<u64> {
+    line.split(',').find_map(|part| part.strip_prefix("keys="))?.parse().ok()
+}
+
+/// Whether the last write of the RDB file or the append-only file has failed.
+pub(super) fn has_disk_error(text: &str) -> bool {
+    text.contains("rdb_last_bgsave_status:err") || text.contains("aof_last_write_status:err")
 }
 
 /// Whether the server with this `INFO` takes [`SHORT_INFO`]. Before Redis 7, `INFO` takes one section at most.
@@ -126,7 +140,8 @@ mod tests {
     const MASTER: &str = "# Server\r\nrun_id:aa\r\nloading:0\r\nrole:master\r\nmin_slaves_good_slaves:1\r\n\
         slave0:ip=::1,port=7001,state=online,offset=90,lag=1\r\nslave1:ip=10.0.0.9,port=0,state=online,offset=0,lag=0\r\n\
         slave2:ip=cache-2,port=7002,state=wait_bgsave,offset=0,lag=0\r\nslave3:ip=a b,port=7003,state=online\r\n\
-        slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n";
+        slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n\
+        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\naof_current_size:500\r\n";
     const REPLICA: &str = "run_id:cc\r\nasync_loading:1\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:0\r\n\
         master_link_status:down\r\nmaster_sync_in_progress:1\r\nslave_repl_offset:98\r\nmaster_link_down_since_seconds:3\r\n\
         slave_priority:7\r\nslave_read_only:0\r\nreplica_announced:0\r\nmaster_replid:bb\r\nmaster_repl_offset:98\r\n";
@@ -144,7 +159,9 @@ mod tests {
             offset: 99,
             replicas: vec![listed("::1", 7001, true, 1), listed("cache-2", 7002, false, 0)],
             is_fenced: true,
-            has_keys: true,
+            keys: 3,
+            previous_offset: 40,
+            aof_bytes: Some(500),
             ..Info::default()
         };
         assert_eq!(info(MASTER), Ok(expected));
@@ -162,7 +179,7 @@ mod tests {
             is_hidden: true,
         };
         let read = info(REPLICA).unwrap();
-        assert_eq!((read.upstream, read.is_loading, read.has_keys), (Some(expected), true, false));
+        assert_eq!((read.upstream, read.is_loading, read.has_keys()), (Some(expected), true, false));
         let link = |from, to| info(&REPLICA.replace(from, to)).unwrap().upstream.unwrap().link;
         assert_eq!([link("seconds:3", "seconds:-1"), link("status:down", "status:up")], [Link::NeverUp, Link::Up]);
     }

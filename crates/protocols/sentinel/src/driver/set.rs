@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use frontend::failure_detector::Outcome;
 use node::{Handle, StreamId};
 use resp::Value;
 use tokio::sync::mpsc::{self, Receiver, Sender};
@@ -16,9 +17,10 @@ use super::connection::Access;
 use super::hello::{Listener, SUBSCRIBE_TIMEOUT, Sources};
 use super::link::{Job, ServerLink};
 use super::observations::Entry;
+use super::witness::subject;
 use super::{RETRY_PAUSE, Term};
 use crate::command::Kind;
-use crate::controller::{Action, Address, Change, Command, Controller, Input, Reply, Topology};
+use crate::controller::{Action, Address, Change, Command, Controller, Input, Options, Reply, Topology};
 use crate::tables::{self, PROTOCOL, ReplicaSet};
 
 /// The inputs that wait for the controller. Senders of further ones wait too.
@@ -30,6 +32,7 @@ struct SetDriver {
     term: Term,
     name: Vec<u8>,
     row: ReplicaSet,
+    options: Options,
     access: Arc<Access>,
     controller: Controller,
     /// The controller's time zero, and its next tick.
@@ -54,7 +57,7 @@ pub(super) async fn run(term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc
     let listener =
         Listener { dialer: term.dialer.clone(), inputs: inputs.clone(), error, subscribe_timeout: SUBSCRIBE_TIMEOUT };
     tasks.spawn(listener.run(known_sources));
-    let options = term.settings.controller_options(&row.options);
+    let options = term.options(&row);
     let began = Instant::now();
     let driver = SetDriver {
         controller: Controller::new(term.number, row.topology.clone(), options, Duration::ZERO),
@@ -63,6 +66,7 @@ pub(super) async fn run(term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc
         term,
         name,
         row,
+        options,
         began,
         wake_at: began,
         inputs,
@@ -79,6 +83,10 @@ impl SetDriver {
     async fn run(mut self, mut queue: Receiver<Input>, changed: &Notify) {
         self.read_row();
         loop {
+            // The end of an upgrade changes no row.
+            if self.options.has_old_members {
+                self.read_row();
+            }
             // Replies come before the timer: after a stall of this member, they show that the servers were not silent.
             tokio::select! {
                 biased;
@@ -97,9 +105,13 @@ impl SetDriver {
     /// Tells the controller of the newest committed row.
     fn read_row(&mut self) {
         let row = tables::replica_set(&self.term.member.view(), &self.name);
-        let Some(row) = row.filter(|row| row.topology.id == self.row.topology.id && *row != self.row) else { return };
-        let input = Input::Row(Box::new(row.topology.clone()), self.term.settings.controller_options(&row.options));
-        (self.access, self.row) = (Arc::new(Access::of(&row.options)), row);
+        let Some(row) = row.filter(|row| row.topology.id == self.row.topology.id) else { return };
+        let options = self.term.options(&row);
+        if row == self.row && options == self.options {
+            return;
+        }
+        let input = Input::Row(Box::new(row.topology.clone()), options);
+        (self.access, self.row, self.options) = (Arc::new(Access::of(&row.options)), row, options);
         self.step(input);
     }
 
@@ -137,7 +149,7 @@ impl SetDriver {
             Reply::Answered { info, error, .. } => {
                 (observed.last_sent, observed.last_reply) = (None, Some(Instant::now()));
                 observed.info = Some((**info).clone());
-                error.clone()
+                error.clone().or_else(|| info.write_error.clone())
             }
             Reply::Denied(reason) | Reply::Failed(reason) => Some(reason.clone()),
             Reply::Refused => Some("connection refused".to_owned()),
@@ -151,8 +163,11 @@ impl SetDriver {
         for action in output.actions {
             self.act(action);
         }
-        self.observations.lock().obstacle = self.controller.obstacle().map(str::to_owned);
         self.offer_sources();
+        let mut observations = self.observations.lock();
+        observations.obstacle = self.controller.obstacle().map(str::to_owned);
+        observations.second_master = self.controller.second_master().cloned();
+        observations.unreached = self.controller.unreached();
     }
 
     fn act(&mut self, action: Action) {
@@ -167,6 +182,7 @@ impl SetDriver {
                 self.answering.remove(&server);
                 self.observations.lock().servers.remove(&server.to_string());
             }
+            Action::Confirm { server, is_refused } => self.confirm(&server, is_refused),
             Action::Prove => self.decide(prove(self.term.member.clone(), self.term.number)),
             Action::Commit(change) => self.decide(commit(self.term.member.clone(), self.name.clone(), change)),
         }
@@ -184,6 +200,18 @@ impl SetDriver {
         });
         let job = Job { command, timeout, access: Arc::clone(&self.access) };
         assert!(link.try_send(job).is_ok(), "a server has one request under way, and a task that takes it");
+    }
+
+    fn confirm(&mut self, server: &Address, is_refused: bool) {
+        let (witnesses, inputs, subject) =
+            (self.term.witnesses.clone(), self.inputs.clone(), subject(&self.name, server));
+        self.tasks.spawn(async move {
+            let seen = if is_refused { Outcome::Refused } else { Outcome::Unanswered };
+            let testimony = witnesses.confirm(&subject, seen).await;
+            let (is_confirmed, is_disputed) = (testimony.is_confirmed, !testimony.dissenting.is_empty());
+            // It fails only if the set is gone.
+            let _ = inputs.send(Input::Testimony { is_confirmed, is_disputed, members: testimony.to_string() }).await;
+        });
     }
 
     fn decide(&mut self, decision: impl Future<Output = bool> + Send + 'static) {

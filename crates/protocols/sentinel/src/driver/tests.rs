@@ -160,6 +160,26 @@ async fn only_errors_of_the_transaction_count() {
         peer.answer("INFO", Value::bulk(INFO)).await;
         let Reply::Answered { info, error, .. } = link.reply().await else { panic!("the command failed") };
         assert_eq!((info.offset, error.as_deref()), (7, expected));
+        assert_eq!(info.rewrite, Some(Err("ERR The server is running without a config file".to_owned())));
+    }
+}
+
+#[tokio::test]
+async fn after_an_error_of_the_disk_ping_tells_whether_the_server_refuses_writes() {
+    let (listener, address) = listener().await;
+    let mut link = TestLink::start(&address);
+    let (mut peer, _) = link.connect(&listener).await;
+    for (field, reply, expected) in [
+        ("rdb_last_bgsave_status", Value::error("MISCONF no"), Some("MISCONF no")),
+        ("aof_last_write_status", Value::error("MISCONF no"), Some("MISCONF no")),
+        ("rdb_last_bgsave_status", Value::simple("PONG"), None),
+        ("rdb_last_bgsave_status", Value::error("NOPERM no"), None),
+    ] {
+        link.ask(None, LONG);
+        peer.answer("INFO", Value::bulk(format!("{INFO}{field}:err\r\n"))).await;
+        peer.answer("PING", reply).await;
+        let Reply::Answered { info, .. } = link.reply().await else { panic!("the poll failed") };
+        assert_eq!(info.write_error.as_deref(), expected);
     }
 }
 

@@ -121,7 +121,8 @@ pub(super) fn replica(set: &ReplicaSet, replica: &Server, observations: Option<&
     let (master, observed) = (&set.topology.master, observed(observations, &replica.address));
     let is_disconnected = replica.is_down || replica.run_id.is_empty();
     let flags = flags([("s_down", replica.is_down), ("slave", true), ("disconnected", is_disconnected)]);
-    let is_linked = !(is_disconnected || replica.is_stale || replica.needs_repoint || master.is_down);
+    let is_linked =
+        !(is_disconnected || replica.is_unlinked || replica.is_stale || replica.needs_repoint || master.is_down);
     let upstream = observed.and_then(|observed| observed.info.as_ref()?.upstream.as_ref());
     let link_down_milliseconds = match upstream.map(|upstream| upstream.link) {
         Some(Link::DownFor(time)) => time.as_millis(),

@@ -9,7 +9,7 @@ use std::thread::{JoinHandle, spawn};
 use super::Addresses;
 
 /// The words of the commands that are steps of a failover, as they stand in a request.
-const STEPS: [&str; 4] = ["\nSLAVEOF\r", "\nPAUSE\r", "\nUNPAUSE\r", "\nKILL\r"];
+const STEPS: [&str; 3] = ["\nSLAVEOF\r", "\nPAUSE\r", "\nUNPAUSE\r"];
 
 /// The part of a step that a [`Trap`] holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -57,7 +57,7 @@ fn a_listed_address_that_leads_to_no_replica_is_not_added() {
     for announced in [address(2), address(9), Address::new("127.0.0.1", 0)] {
         world.servers[1].announced = Some(announced);
         world.run(seconds(3));
-        assert_eq!(world.steps, 0);
+        assert!(world.row.replicas.len() == 1 && world.commands.is_empty());
     }
 }
 

@@ -3,8 +3,10 @@
 mod following;
 mod leader_changes;
 mod membership;
+mod partial_faults;
 mod planned;
 mod repair;
+mod restarts;
 mod server;
 mod simulation;
 mod unplanned;

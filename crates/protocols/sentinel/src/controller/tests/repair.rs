@@ -53,7 +53,7 @@ fn parallel_syncs_limits_the_full_copies_after_a_failover() {
         world.run(milliseconds(100));
         world.kill(0);
         let mut most = 0;
-        for _ in 0..800 {
+        for _ in 0..1300 {
             world.tick();
             most = most.max(world.servers.iter().filter(|server| server.copy_began.is_some()).count());
         }

@@ -5,7 +5,7 @@ use std::mem::replace;
 use std::time::Duration;
 
 use super::{milliseconds, seconds};
-use crate::controller::{Address, Command, Info, Link, ListedReplica, Upstream, Words};
+use crate::controller::{Address, Command, Info, Input, Link, ListedReplica, Upstream, Words};
 
 /// The transfer of a full copy takes this time.
 const COPY: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ pub(super) struct Model {
     pub(super) run_id: String,
     pub(super) history: String,
     /// The history before the last promotion, and the offset at its end.
-    previous: (String, usize),
+    pub(super) previous: (String, usize),
     /// The writes. Their number is the offset.
     pub(super) data: Vec<u64>,
     pub(super) upstream: Option<Address>,
@@ -59,6 +59,11 @@ pub(super) struct Model {
     pub(super) is_writable: bool,
     pub(super) is_foreign: bool,
     pub(super) access: Access,
+    /// `access` concerns only the leader.
+    pub(super) is_open_to_followers: bool,
+    pub(super) has_append_only_file: bool,
+    pub(super) is_loading: bool,
+    pub(super) is_disk_full: bool,
     /// The ACL forbids requests that begin with one of these texts.
     pub(super) forbidden: Vec<&'static str>,
     /// The address in its master's list, if that is not its own.
@@ -71,6 +76,16 @@ impl Model {
         let (run_id, history) = (format!("run {name}"), format!("history {name}"));
         let saved_upstream = upstream.clone();
         Model { run_id, history, upstream, saved_upstream, sync_delay: seconds(1), priority: 100, ..Model::default() }
+    }
+
+    /// The answer of the other members to the leader's question about this server.
+    pub(super) fn testimony(&self, is_refused: bool) -> Input {
+        let is_confirmed = match if self.is_open_to_followers { Access::Open } else { self.access } {
+            Access::Cut => !is_refused,
+            Access::Rejected => true,
+            Access::Open | Access::WrongPassword => self.is_dead || (self.is_hung && !is_refused),
+        };
+        Input::Testimony { is_confirmed, is_disputed: !is_confirmed, members: "seen by m1".to_owned() }
     }
 
     pub(super) fn unlink(&mut self, now: Duration) {
@@ -133,7 +148,8 @@ pub(super) fn listed(servers: &[Model], index: usize) -> Vec<ListedReplica> {
     replicas.map(line).collect()
 }
 
-pub(super) fn info(servers: &[Model], index: usize, now: Duration) -> Info {
+/// The answer to `INFO`, behind `command`.
+pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, now: Duration) -> Info {
     let server = &servers[index];
     let offset = u64::try_from(server.data.len()).unwrap();
     let down = server.link_lost_at.map_or(Link::NeverUp, |time| Link::DownFor(seconds((now - time).as_secs())));
@@ -146,6 +162,8 @@ pub(super) fn info(servers: &[Model], index: usize, now: Duration) -> Info {
         is_writable: server.is_writable,
         is_hidden: false,
     });
+    let rewrites = command.is_some_and(|command| command.afterwards().iter().any(|words| words[1] == "REWRITE"));
+    let may_rewrite = !server.forbidden.iter().any(|text| "CONFIG REWRITE".starts_with(text));
     Info {
         run_id: server.run_id.clone(),
         replication_id: server.history.clone(),
@@ -153,9 +171,13 @@ pub(super) fn info(servers: &[Model], index: usize, now: Duration) -> Info {
         offset,
         upstream,
         replicas: listed(servers, index),
-        is_loading: false,
+        is_loading: server.is_loading,
         is_fenced: server.is_fenced,
-        has_keys: offset > 0,
+        keys: offset,
+        previous_offset: u64::try_from(server.previous.1).unwrap(),
+        aof_bytes: server.has_append_only_file.then_some(offset),
+        write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
+        rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
     }
 }
 
@@ -172,7 +194,7 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         replica.unlink(now);
         return false;
     }
-    if master.is_hung || (!replica.is_linked && master.upstream.is_some() && !master.is_linked) {
+    if master.is_hung || master.is_loading || (!replica.is_linked && master.upstream.is_some() && !master.is_linked) {
         return false;
     }
     let is_partial = replica.is_linked

@@ -64,6 +64,7 @@ impl World {
             replicas_max: 8,
             catch_up_timeout: seconds(2),
             forget_after: seconds(120),
+            has_old_members: false,
         };
         let mut world = World {
             now: Duration::ZERO,
@@ -181,7 +182,7 @@ impl World {
         let has_replica =
             server::listed(&self.servers, index).iter().any(|line| line.is_online && line.lag_seconds < 2);
         let server = &mut self.servers[index];
-        if server.is_hung || self.now < server.paused_until {
+        if server.is_hung || server.is_loading || server.is_disk_full || self.now < server.paused_until {
             return;
         }
         if server.upstream.is_none() && (has_replica || !server.is_fenced) {
@@ -221,6 +222,10 @@ impl World {
             Action::Send { server, connection, command, timeout } => (server, Some((*connection, command)), timeout),
             Action::Release(address) => {
                 self.leaders[leader].connections.remove(address);
+                return true;
+            }
+            Action::Confirm { server, is_refused } => {
+                self.step(leader, self.servers[index_of(server).unwrap()].testimony(*is_refused));
                 return true;
             }
             Action::Prove => {
@@ -273,7 +278,7 @@ impl World {
         self.commands.extend(send.map(|(_, command)| (index, command.clone())));
         let error = send.and_then(|(_, command)| server.run(command, connection, self.now));
         let is_foreign = server.is_foreign;
-        let info = Box::new(server::info(&self.servers, index, self.now));
+        let info = Box::new(server::info(&self.servers, index, send.map(|(_, command)| command), self.now));
         Some(Reply::Answered { connection, info, error, is_foreign })
     }
 
@@ -346,6 +351,14 @@ impl World {
     pub(super) fn kill(&mut self, index: usize) {
         self.servers[index].is_dead = true;
         self.servers[index].connections.clear();
+    }
+
+    /// Starts a process from the server's configuration file and append-only file, which holds no replication ID.
+    pub(super) fn restart_from_disk(&mut self, index: usize) {
+        let old = self.servers[index].clone();
+        self.restart(index, old.saved_upstream.as_ref().and_then(index_of));
+        let server = &mut self.servers[index];
+        (server.data, server.forbidden, server.has_append_only_file) = (old.data, old.forbidden, true);
     }
 
     /// Starts an empty process at the address.

@@ -34,6 +34,7 @@ pub(super) enum Notice {
     },
     /// The failure detector's verdict.
     Dead(usize),
+    Testimony(Input),
 }
 
 #[derive(Default)]
@@ -73,6 +74,7 @@ impl Run {
     pub(super) fn notify(&mut self, leader: Leader, notice: Notice) {
         let Some(driver) = self.drivers.get_mut(&leader) else { return };
         match notice {
+            Notice::Testimony(input) => self.step(leader, input),
             Notice::Row => self.read_row(leader),
             Notice::Answer((tag, answer)) => {
                 if let Some((_, step)) = driver.decision.take_if(|(expected, _)| *expected == tag) {
@@ -161,6 +163,11 @@ impl Run {
                     self.request(leader, index_of(&server).unwrap(), Some((connection, command)), timeout);
                 }
                 Action::Release(server) => drop(driver.connections.remove(&index_of(&server).unwrap())),
+                Action::Confirm { server, is_refused } => {
+                    let testimony = self.servers[index_of(&server).unwrap()].testimony(is_refused);
+                    let arrival = self.now + self.latency();
+                    self.at(arrival, Due::Notice(leader, Notice::Testimony(testimony)));
+                }
                 Action::Prove => self.prove(leader),
                 Action::Commit(change) => self.commit(leader, change),
             }

@@ -5,6 +5,7 @@
 //! | The set ends with one master. The row names it, the writer uses it, and all other servers replicate it. | always |
 //! | No command takes the role of the row's master, unless the row has a failover that changes roles. | always |
 //! | The master has every acknowledged write. | while no master fails |
+//! | The same. | if masters restart from their disks while no replica is linked, or only the leader is cut from them |
 //! | No replica copies an empty master. | while the members have a quorum |
 //! | No server gets a change of role. | with only broken connections, slow commands and faults of members |
 //!

@@ -162,6 +162,46 @@ fn fail_server(run: &mut Run) {
     }
 }
 
+/// Ends the links of all replicas for 12 seconds. Returns whether the set was ready for that.
+fn unlink_replicas(run: &mut Run) -> bool {
+    let is_ready = run.is_calm() && run.is_settled();
+    let master = run.master();
+    for index in (0..run.servers.len()).filter(|index| is_ready && *index != master) {
+        run.harm(index, "cannot link", seconds(12), |run, index| run.servers[index].cannot_link = false).cannot_link =
+            true;
+    }
+    is_ready
+}
+
+fn restart_master_ahead_of_replicas(run: &mut Run) {
+    if unlink_replicas(run) {
+        let (master, time, fate) = (run.master(), run.time(1, 4_000), run.fate());
+        run.servers[master].has_append_only_file = true;
+        run.wait(seconds(3));
+        run.kill(master, time, true);
+        if let Some(leader) = run.leader().filter(|_| run.rng.percent(50)) {
+            run.strike(leader, fate, time);
+        }
+    }
+}
+
+fn cut_leader_and_replicas_from_master(run: &mut Run) {
+    if unlink_replicas(run) {
+        let heal = |run: &mut Run, index: usize| run.servers[index].access = Access::Open;
+        let master = run.harm(run.master(), "is cut from the leader", seconds(12), heal);
+        (master.access, master.is_open_to_followers) = (Access::Cut, true);
+    }
+}
+
+#[test]
+fn a_master_that_is_ahead_of_its_replicas_keeps_its_writes_through_restarts_and_cuts() {
+    for seed in seeds(ROUNDS) {
+        with_faults(seed, &[restart_master_ahead_of_replicas, cut_leader_and_replicas_from_master], |run| {
+            assert_eq!((run.lost(), run.row.epoch), (0, 0), "lost writes, and the epoch");
+        });
+    }
+}
+
 /// The sum of the epochs shows that the runs had failovers.
 fn assert_failovers(epochs: impl Iterator<Item = u64>) {
     let epochs: Vec<u64> = epochs.collect();

@@ -210,6 +210,10 @@ impl Run {
     /// Notes a step of a leader, which may meet the trap there.
     pub(super) fn pass(&mut self, leader: Leader, step: &str) {
         self.note(&format!("{} is {step}", leader.0));
+        // A timer sends these commands. They are no part of a failover.
+        if step.ends_with("CloseClients") || step.ends_with("Rewrite") {
+            return;
+        }
         if let Some((_, fate)) = self.trap.take_if(|(index, _)| *index == self.steps.len()) {
             self.strike(leader, fate, seconds(2));
         }
@@ -269,6 +273,7 @@ impl Run {
         let server = &mut self.servers[index];
         *server = Model::new(&name, old.saved_upstream);
         (server.data, server.forbidden, server.sync_delay) = (old.data, old.forbidden, old.sync_delay);
+        server.has_append_only_file = old.has_append_only_file;
     }
 
     pub(super) fn wait(&mut self, time: Duration) {
@@ -421,7 +426,7 @@ impl Run {
         } else {
             model.connections.insert(connection);
             let error = request.command.as_ref().and_then(|command| self.run_command(request, command, connection));
-            let info = Box::new(server::info(&self.servers, server, self.now));
+            let info = Box::new(server::info(&self.servers, server, request.command.as_ref(), self.now));
             Reply::Answered { connection, info, error, is_foreign: false }
         };
         let arrival = self.now + self.latency();

@@ -1,0 +1,140 @@
+//! Lag of replicas: whether a promotion would drop writes that the master's disk holds. Sends no command and changes no row.
+//!
+//! A master that stops may return with all its writes. So only a replica that was in step replaces it at once. Otherwise the master
+//! has `down-after-milliseconds` to return, as under Sentinel. Then the server with more data wins.
+
+use std::time::Duration;
+
+use super::candidates::{Candidate, History};
+use super::observed::{Observed, Sample};
+use super::{Controller, Info, Reason, Server};
+
+/// A replica lags if it needs this time to reach an offset of its master.
+const LAG_LIMIT: Duration = Duration::from_secs(4);
+
+/// The progress of one replica, while the master is healthy.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// An offset of the master that the replica must reach, and the time since which it is known.
+    pub(super) goal: Option<(u64, Duration)>,
+    /// `None` until the replica has reached or missed a goal.
+    pub(super) is_lagging: Option<bool>,
+}
+
+impl Progress {
+    /// `reached` is `None` for a replica without a link.
+    fn note(&mut self, reached: Option<u64>, master_offset: u64, now: Duration) {
+        let (goal, since) = *self.goal.get_or_insert((master_offset, now));
+        let is_late = now >= since + LAG_LIMIT;
+        if let Some(offset) = reached.filter(|offset| *offset >= goal) {
+            (self.goal, self.is_lagging) = (Some((master_offset, now)), Some(is_late && offset < master_offset));
+        } else if is_late {
+            self.is_lagging = Some(true);
+        }
+    }
+}
+
+impl Controller {
+    /// Keeps the master's last answer beyond its restart, and compares the replicas with it.
+    pub(super) fn note_lag(&mut self) {
+        let master = &self.topology.master;
+        if let Some(sample) = self.observed(&master.address).and_then(|observed| observed.sample.as_ref())
+            && sample.info.run_id == master.run_id
+            && self.master_sample().is_none_or(|known| known.asked != sample.asked)
+        {
+            self.master_sample = Some(sample.clone());
+        }
+        let master_offset = self.healthy_master().map(|info| info.offset);
+        for replica in &self.topology.replicas {
+            let info = self.recent_info(replica, self.options.answer_wait());
+            let reached = info.filter(|info| self.is_replicating(info)).map(Info::applied_offset);
+            let Some(Observed { progress, .. }) = self.servers.get_mut(&replica.address) else { continue };
+            match master_offset {
+                Some(offset) => progress.note(reached, offset, self.now),
+                None => progress.goal = None,
+            }
+        }
+    }
+
+    /// The last answer of the process that the row names as the master.
+    pub(super) fn master_sample(&self) -> Option<&Sample> {
+        self.master_sample.as_ref().filter(|sample| sample.info.run_id == self.topology.master.run_id)
+    }
+
+    /// Whether the master still ran after the replica had lost its link. The master's own death ends all links too.
+    pub(super) fn has_master_outlived_link(&self, replica: &Server) -> bool {
+        let (Some(master), Some(observed)) = (self.master_sample(), self.observed(&replica.address)) else {
+            return replica.is_unlinked;
+        };
+        // The master may list the replica by an address that the row does not have.
+        let mut listed = master.info.replicas.iter().map(|listed| &listed.address);
+        let is_listed = listed.any(|address| *address == replica.address || !self.topology.contains(address));
+        observed.unlinked_since.is_some_and(|turn| turn <= master.asked)
+            || (!is_listed && observed.linked_in <= master.asked)
+    }
+
+    /// The evidence that the candidate lacks more than the writes that were on their way when the master failed.
+    pub(super) fn gap(&self, candidate: &Candidate<'_>) -> Option<String> {
+        let (address, replica) = (candidate.address, self.topology.replica(candidate.address)?);
+        let offset = self.master_sample().map(|sample| sample.info.offset);
+        let missing_bytes = offset.unwrap_or(0).saturating_sub(candidate.info.applied_offset());
+        if self.successor() == Some(address) {
+            None
+        } else if candidate.history == History::Current && missing_bytes > 0 {
+            Some(format!("{address} lacks at least {missing_bytes} bytes of the master's writes"))
+        } else if candidate.has_restarted || self.has_master_outlived_link(replica) {
+            Some(format!("{address} had no link when the master failed"))
+        } else {
+            let was_behind = candidate.history == History::Previous || (offset.is_none() && replica.is_lagging);
+            was_behind.then(|| format!("{address} was behind when the master failed"))
+        }
+    }
+
+    /// Whether the master still has time to return with the writes that the candidate lacks.
+    pub(super) fn awaits_master(&self, reason: Reason, candidate: &Candidate<'_>) -> bool {
+        // After a power cut, the master may only be the last server that starts.
+        let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
+        let is_new = started.is_some_and(|one| self.now.saturating_sub(one.process_since) < self.options.down_after);
+        self.gap(candidate).is_some()
+            && match reason {
+                Reason::Refused | Reason::Silent => is_new || !self.is_master_overdue(),
+                Reason::Restarted => self.restarted_master().is_some_and(|master| master.is_loading),
+                Reason::Planned | Reason::Demoted | Reason::Unwritable => false,
+            }
+    }
+
+    /// The last answer from the master's address, unless it comes from a server of another set.
+    pub(super) fn restarted_master(&self) -> Option<&Info> {
+        let sample = self.observed(&self.topology.master.address)?.sample.as_ref()?;
+        (!sample.is_foreign).then_some(&sample.info)
+    }
+
+    /// Whether the restarted master holds at least the candidate's data. It may be empty, or come from an old disk.
+    pub(super) fn has_master_kept_more(&self, candidate: &Candidate<'_>) -> bool {
+        let Some(master) = self.restarted_master().filter(|master| !master.is_loading) else { return false };
+        let (replica, before) = (candidate.info, self.master_sample().map(|sample| &sample.info));
+        let is_comparable = candidate.history == History::Current;
+        if self.successor() == Some(candidate.address) {
+            return false;
+        }
+        // An RDB file holds its offset.
+        if let Some(offset) = master.offset_in(&self.topology.replication_id).filter(|_| is_comparable) {
+            return offset >= replica.applied_offset();
+        }
+        // Clients write to an empty master at once, so some keys prove nothing.
+        if master.keys.saturating_mul(2) < before.map_or(replica.keys, |before| before.keys.min(replica.keys)) {
+            return false;
+        }
+        let (is_behind, has_as_many_keys) = (self.gap(candidate).is_some(), master.keys >= replica.keys);
+        match (master.aof_bytes, before.and_then(|before| Some((before.offset, before.aof_bytes?)))) {
+            _ if !is_comparable => true,
+            // An append-only file holds no offset, but it grows by the same bytes.
+            (Some(bytes), Some((offset, bytes_before))) => {
+                let is_ahead = offset.saturating_add(bytes).saturating_sub(bytes_before) >= replica.applied_offset();
+                if is_behind { is_ahead || bytes >= bytes_before } else { is_ahead && has_as_many_keys }
+            }
+            (Some(_), None) => is_behind || has_as_many_keys,
+            (None, _) => is_behind && has_as_many_keys,
+        }
+    }
+}

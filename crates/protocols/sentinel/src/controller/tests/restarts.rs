@@ -1,0 +1,194 @@
+//! Tests of servers that restart from their disks: the server with more data must end as the master.
+
+use super::server::{Access, Model, address};
+use super::world::World;
+use super::{milliseconds, seconds};
+use crate::view::problems_of;
+
+/// A set with append-only files.
+fn durable(replicas: usize) -> World {
+    let mut world = World::new(replicas);
+    world.servers.iter_mut().for_each(|server| server.has_append_only_file = true);
+    world.run(seconds(2));
+    world
+}
+
+/// A set whose master has stopped, 6 seconds ahead of its only replica.
+fn stopped_ahead(is_linked: bool) -> World {
+    let mut world = durable(1);
+    (world.servers[1].is_lagging, world.servers[1].cannot_link) = (is_linked, !is_linked);
+    world.run(seconds(6));
+    world.kill(0);
+    (world.servers[1].is_lagging, world.servers[1].cannot_link) = (false, false);
+    world
+}
+
+#[test]
+fn a_master_that_restarts_ahead_of_its_replica_keeps_its_writes() {
+    for (is_linked, is_leader_new) in [(false, false), (false, true), (true, false), (true, true)] {
+        for pause in [seconds(0), seconds(4)] {
+            let mut world = stopped_ahead(is_linked);
+            if is_leader_new {
+                world.leaders.clear();
+                world.elect();
+            }
+            world.run(pause);
+            world.restart_from_disk(0);
+            world.servers[0].is_loading = true;
+            world.run(seconds(8));
+            assert!(world.row.master.is_down && world.obstacle().contains("may return"), "{}", world.obstacle());
+            world.servers[0].is_loading = false;
+            world.settle();
+            assert_eq!((world.master(), world.lost()), (0, 0), "{is_linked}, {is_leader_new}, {pause:?}");
+        }
+    }
+}
+
+#[test]
+fn a_replica_without_a_link_may_lack_writes_that_came_after_the_last_poll() {
+    let mut world = durable(1);
+    world.is_writing = false;
+    world.run(seconds(1));
+    world.servers[1].cannot_link = true;
+    world.run(milliseconds(250));
+    world.servers[0].data.push(0);
+    world.acknowledged.push(0);
+    world.kill(0);
+    world.run(seconds(2));
+    world.restart_from_disk(0);
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
+#[test]
+fn a_master_that_returns_with_less_than_its_replica_is_replaced() {
+    for has_append_only_file in [true, false] {
+        for (percent, winner) in [(0, 1), (90, 1), (110, 0)] {
+            let mut world = stopped_ahead(false);
+            world.run(seconds(1));
+            let (history, kept) = (world.servers[0].history.clone(), world.servers[1].data.len() * percent / 100);
+            world.restart_from_disk(0);
+            world.servers[0].data.truncate(kept);
+            if !has_append_only_file {
+                (world.servers[0].previous, world.servers[0].has_append_only_file) = ((history, kept), false);
+            }
+            world.settle();
+            assert_eq!(world.master(), winner, "{has_append_only_file}, {percent} %");
+        }
+    }
+}
+
+#[test]
+fn the_wait_for_a_master_ends_after_down_after_or_by_command_and_records_the_gap() {
+    for is_forced in [false, true] {
+        let mut world = stopped_ahead(false);
+        world.run(milliseconds(if is_forced { 500 } else { 4900 }));
+        assert_eq!(world.master(), 0);
+        if is_forced {
+            world.row.request_failover().unwrap();
+        }
+        world.until(milliseconds(400), |world| world.master() == 1);
+        assert!(world.recorded("127.0.0.1:2 lacks at least"));
+    }
+}
+
+#[test]
+fn a_replica_in_step_replaces_a_durable_master_at_once() {
+    for moment in 0..20 {
+        let mut world = durable(2);
+        world.run(milliseconds(53 * moment));
+        world.kill(0);
+        world.until(milliseconds(300), |world| world.master() == 1);
+    }
+}
+
+/// A set whose servers have been dead for a while. The first replica lacks the last writes.
+fn after_power_cut() -> World {
+    let mut world = durable(2);
+    world.kill(1);
+    world.run(milliseconds(100));
+    world.kill(2);
+    world.kill(0);
+    world.run(seconds(20));
+    world
+}
+
+#[test]
+fn after_a_power_cut_the_best_replica_replaces_a_master_that_stays_away_or_is_empty() {
+    type Return = fn(&mut World);
+    let returns: [(Return, usize); 3] =
+        [(|_| {}, 2), (|world| world.restart(0, None), 2), (|world| world.restart_from_disk(0), 0)];
+    for (master_returns, winner) in returns {
+        let mut world = after_power_cut();
+        (1..3).for_each(|index| world.restart_from_disk(index));
+        world.run(seconds(3));
+        world.is_writing = false;
+        master_returns(&mut world);
+        world.settle();
+        assert_eq!((world.master(), world.lost()), (winner, 0));
+    }
+}
+
+#[test]
+fn a_replica_that_an_operator_promotes_replaces_a_dead_master() {
+    for pause in [seconds(0), seconds(1)] {
+        let mut world = after_power_cut();
+        world.restart_from_disk(2);
+        world.run(pause);
+        world.servers[2].promote();
+        world.until(seconds(if pause.is_zero() { 9 } else { 1 }), |world| world.master() == 2);
+        world.restart_from_disk(0);
+        world.settle();
+        assert_eq!((world.master(), world.lost()), (2, 0));
+    }
+}
+
+#[test]
+fn a_forced_failover_takes_an_empty_replica_or_ends() {
+    let mut world = after_power_cut();
+    world.restart(1, Some(0));
+    world.run(seconds(10));
+    for (is_loading, master) in [(true, 0), (false, 1)] {
+        world.servers[1].is_loading = is_loading;
+        world.run(seconds(1));
+        world.row.request_failover().unwrap();
+        world.until(seconds(1), |world| world.phase().is_none());
+        assert_eq!(world.master(), master);
+    }
+}
+
+#[test]
+fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_reported() {
+    for is_listed in [true, false] {
+        let mut world = durable(1);
+        world.servers.push(Model::new("backup", Some(address(0))));
+        (world.servers[2].access, world.servers[2].cannot_link) = (Access::Cut, !is_listed);
+        world.run(seconds(5));
+        world.kill(0);
+        world.leaders.clear();
+        world.elect();
+        world.run(seconds(10));
+        world.servers[2].cannot_link = false;
+        world.restart_from_disk(0);
+        world.run(seconds(if is_listed { 1 } else { 80 }));
+        assert_eq!(world.servers[0].upstream, is_listed.then(|| address(1)));
+        assert_eq!(world.leaders[0].controller.second_master().cloned(), (!is_listed).then(|| address(0)));
+    }
+}
+
+#[test]
+fn servers_that_cannot_save_their_roles_are_reported_and_restart_without_a_loss() {
+    let mut world = durable(2);
+    world.servers.iter_mut().for_each(|server| server.forbidden.push("CONFIG REWRITE"));
+    world.kill(0);
+    world.settle();
+    world.run(seconds(1));
+    assert!(matches!(problems_of(&world.row), [.., true]) && world.recorded("CONFIG REWRITE fails: NOPERM"));
+    (0..3).for_each(|index| world.restart_from_disk(index));
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (1, 0));
+
+    world.servers.iter_mut().for_each(|server| server.forbidden.clear());
+    world.until(seconds(32), |world| !problems_of(&world.row).contains(&true));
+    assert!(world.servers.iter().all(|server| server.saved_upstream == server.upstream));
+}
