@@ -2,9 +2,10 @@
 
 mod etcd;
 mod redis;
+mod sentinel;
 mod store;
 mod zookeeper;
 
 use super::system::System;
 
-pub(super) const ALL: &[&System] = &[&etcd::SYSTEM, &zookeeper::SYSTEM, &redis::SYSTEM];
+pub(super) const ALL: &[&System] = &[&etcd::SYSTEM, &zookeeper::SYSTEM, &redis::SYSTEM, &sentinel::SYSTEM];
