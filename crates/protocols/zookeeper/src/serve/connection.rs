@@ -27,6 +27,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure
     let registration = shared.register(&connection, is_secure);
     let Connection { client: peer, wire, meter, permit: _permit, .. } = connection;
     let mut closing = shared.closing.subscribe();
+    let client_info = Arc::clone(&registration.client_info);
     let served = async {
         match wire {
             MaybeTls::Plain(socket) => {
@@ -45,6 +46,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure
     tokio::select! {
         () = served => {}
         _ = closing.changed() => debug!(%peer, "connection closed: no leader"),
+        () = client_info.send_away.notified() => debug!(%peer, "connection closed: no leader hears of its session"),
     }
 }
 

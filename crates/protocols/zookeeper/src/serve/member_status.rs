@@ -15,6 +15,11 @@ use super::sleep_until;
 /// members it would find no leader either. Later ones are sent away at once, as a real server does that is looking for a
 /// leader: they go on to their next address.
 const ELECTION_DURATION_MAX: Duration = Duration::from_secs(1);
+/// A connection closes after this part of its session timeout without a leader. The other members may have one, which counts the
+/// time from the last ping. That ping may be a third of the timeout old, and the client needs time to move.
+const SESSION_PARTS: u32 = 6;
+/// The time between two searches for such connections.
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Notes whether this member is without a leader for longer than an election takes, for as long as it runs.
 pub(super) async fn track_leaderless(shared: &Shared) {
@@ -39,9 +44,11 @@ pub(super) async fn track_leaderless(shared: &Shared) {
 pub(super) async fn close_when_leaderless(shared: &Shared) {
     let mut status_changes = shared.handle.status_changes();
     let mut leaderless_since = None;
+    let mut next_check = Instant::now();
     loop {
         let deadline = leaderless_since.map(|since: Instant| since + shared.options.disconnect_timeout());
         tokio::select! {
+            biased;
             changed = status_changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -53,6 +60,10 @@ pub(super) async fn close_when_leaderless(shared: &Shared) {
                     shared.set_read_only(false);
                 }
             }
+            () = sleep_until(deadline.filter(|_| !shared.is_read_only()).map(|_| next_check)) => {
+                next_check = Instant::now() + SESSION_CHECK_INTERVAL;
+                close_endangered_sessions(shared, leaderless_since.map_or(Duration::ZERO, |since| since.elapsed()));
+            }
             () = sleep_until(deadline.filter(|_| !shared.is_read_only())) => {
                 info!("no leader for {:?}: all connections closed, so that clients try other members", shared.options.disconnect_timeout());
                 shared.closing.send_replace(());
@@ -60,6 +71,16 @@ pub(super) async fn close_when_leaderless(shared: &Shared) {
                 shared.set_read_only(shared.options.read_only_mode && has_state);
                 leaderless_since = Some(Instant::now());
             }
+        }
+    }
+}
+
+fn close_endangered_sessions(shared: &Shared, leaderless: Duration) {
+    for (_, client) in shared.clients_from(0) {
+        // The timeout is zero until the connection has a session.
+        let timeout = Duration::from_millis(client.timeout.load(Ordering::Relaxed));
+        if !timeout.is_zero() && leaderless >= timeout / SESSION_PARTS {
+            client.send_away.notify_one();
         }
     }
 }

@@ -123,6 +123,8 @@ pub(crate) struct ClientInfo {
     pub(crate) port: &'static str,
     /// Its first identity beside its address, as `scheme:name`.
     pub(crate) user: OnceLock<String>,
+    /// Closes the connection, so that its client saves the session at another member.
+    pub(super) send_away: tokio::sync::Notify,
     /// Whether that port accepts only TLS.
     pub(crate) is_secure: bool,
     pub(crate) stats: Stats,
@@ -218,6 +220,7 @@ impl Shared {
             meter: Arc::clone(&connection.meter),
             port: connection.port,
             user: OnceLock::new(),
+            send_away: tokio::sync::Notify::new(),
             is_secure,
             stats: Stats::default(),
             queued: AtomicU64::new(0),

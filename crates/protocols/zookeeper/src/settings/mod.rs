@@ -89,7 +89,7 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "zookeeper.leaderless_timeout",
         Kind::Time(|s: &mut ZooKeeperSettings| &mut s.options.leaderless_timeout, milliseconds(100), seconds(600)),
         Presence::Default,
-        "Time without a leader after which connections are closed, so that clients try another member.",
+        "Time without a leader after which all connections close. Each closes earlier, after a sixth of its session timeout.",
     )
     .or("zookeeper.leaderless_patience"),
     key(

@@ -64,6 +64,12 @@ impl Member {
         Member::serve(running, options).await
     }
 
+    /// One member of two, and the other one.
+    pub(crate) async fn with_peer(options: ZooKeeperOptions) -> (Member, test_kit::Member) {
+        let [running, other] = cluster(2).start_array().await;
+        (Member::serve(running, options).await, other)
+    }
+
     async fn serve(mut running: test_kit::Member, options: ZooKeeperOptions) -> Member {
         let options = ZooKeeperOptions { data_folder: running.plan.options.data.display().to_string(), ..options };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -31,6 +31,17 @@ async fn a_member_without_a_majority_sends_clients_away_at_once() {
 }
 
 #[tokio::test]
+async fn without_a_leader_the_session_timeout_decides_when_a_connection_closes() {
+    const LONG: Duration = Duration::from_secs(600);
+    let options = ZooKeeperOptions { leaderless_timeout: LONG, session_timeout_max: Some(LONG), ..Default::default() };
+    let (member, other) = Member::with_peer(options).await;
+    let (mut long, mut short) = (member.client_for(600_000).await, member.client_for(4000).await);
+    other.stop().await;
+    assert_eq!(short.next().await, None);
+    assert_eq!(long.call(EXISTS, &with_watch("/", false)).await.code, 0);
+}
+
+#[tokio::test]
 async fn a_session_that_is_heard_of_lives_and_one_that_is_not_ends() {
     const TIMEOUT: Duration = Duration::from_secs(4);
     let member = Member::start(ZooKeeperOptions::default()).await;
