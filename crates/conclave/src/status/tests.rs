@@ -121,3 +121,16 @@ fn members_that_the_configuration_file_lacks_are_asked_too() {
     let names = overview::unasked(&[older(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
     assert_eq!(names.collect::<Vec<_>>(), ["m2"]);
 }
+
+#[test]
+fn a_stalled_voter_does_not_count_and_a_link_between_followers_is_named() {
+    let mut answers = [older(1, &[1, 2]), older(2, &[1, 2, 3]), older(3, &[2, 3])];
+    let finding = admin::FindingReport { kind: "stalled_disks".into(), member: "m3".into(), subject: "m3".into() };
+    for answer in &mut answers[1..] {
+        answer.report.as_mut().unwrap().findings.push(finding.clone());
+    }
+    let screen = screen(&answers);
+    for line in ["No voter may fail", "finishes no sync: 1 (m3)\n", "running members: 1 (m1 to m3)\n"] {
+        assert!(screen.contains(line), "{screen}");
+    }
+}

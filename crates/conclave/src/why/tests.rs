@@ -41,6 +41,8 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         hash_at: 0,
         state_bytes: 0,
         diverged: false,
+        obstacle: None,
+        findings: Vec::new(),
         transfers: Vec::new(),
         scrub: admin::ScrubReport::default(),
         backup: None,

@@ -82,7 +82,7 @@ pub enum DiaryKind {
     Quota,
     /// The disk is full, or has room again.
     Space,
-    /// It is elected and has to apply its log before it decides anything, or has done so.
+    /// It has to apply entries before it serves, or has done so.
     Readiness,
     /// Members stood still, so elections wait longer.
     Patience,

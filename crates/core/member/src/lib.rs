@@ -51,7 +51,8 @@ pub use member::{
     Published, Random, RequestTag, SnapshotRequest, SnapshotTransferStep, apply_batch,
 };
 pub use message::{
-    Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, Remaining, StreamId, Topic,
+    Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, ProgressReport, Remaining, StreamId,
+    Topic,
 };
 pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
@@ -63,8 +64,8 @@ pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missi
 pub use replay::{LogReplay, ReplayError};
 pub use roster::{MemberEntry, Members};
 pub use status::{
-    BackupStatus, Counters, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus, ShortageStatus,
-    SnapshotTransferStatus, Status,
+    BackupStatus, Counters, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus,
+    ShortageStatus, SnapshotTransferStatus, Status,
 };
 pub use trace::{EntryTrace, RequestTrace};
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};

@@ -126,6 +126,10 @@ pub enum PeerMessage {
         /// The number of the ping.
         number: u64,
     },
+    /// The leader and each follower send this to each other, several times in an election timeout.
+    Progress(ProgressReport),
+    /// A follower's sign of life in the lane of its forwarded requests. It has no answer.
+    BulkPing,
     /// The member's disk is full, or is not any more.
     Space {
         /// What is left, while it is full.
@@ -159,6 +163,26 @@ pub enum PeerMessage {
         /// The leases.
         leases: Vec<LeaseId>,
     },
+}
+
+/// The progress of the sender.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
+pub struct ProgressReport {
+    /// Its wall clock.
+    pub unix_milliseconds: u64,
+    /// The time until its leaky bucket of recent elections is empty.
+    pub elections_milliseconds: u64,
+    /// It leads, and a lane from the receiver has been silent for an election timeout.
+    pub misses_receiver: bool,
+    /// It receives or writes data that it cannot acknowledge yet.
+    pub is_busy: bool,
+    /// Its log finishes no write.
+    pub is_disk_stalled: bool,
+    /// It lacks committed entries for too long to serve clients.
+    pub is_behind: bool,
+    /// It led a short time ago, and its entries reached no quorum.
+    pub has_stepped_down: bool,
 }
 
 /// What a member with a full disk has left.
@@ -345,10 +369,11 @@ impl PeerMessage {
             | PeerMessage::Branched { .. }
             | PeerMessage::Ping { .. }
             | PeerMessage::Pong { .. }
+            | PeerMessage::Progress(_)
             | PeerMessage::Space { .. } => Lane::Control,
-            PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. } | PeerMessage::Announce { .. } => {
-                Lane::Bulk
-            }
+            PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. }
+            | PeerMessage::BulkPing
+            | PeerMessage::Announce { .. } => Lane::Bulk,
             PeerMessage::Forward { .. } => Lane::Control,
             PeerMessage::ForwardResponse {
                 outcome:

@@ -21,7 +21,7 @@ pub struct Status {
     pub role: MemberRole,
     /// Its term.
     pub term: u64,
-    /// The leader it knows of in that term.
+    /// The leader of that term. `None` also while this member cannot serve current data: front ends then send clients elsewhere.
     pub leader: Option<NodeId>,
     /// Entries up to here are committed, as far as this member knows.
     pub commit: u64,
@@ -59,9 +59,13 @@ pub struct Status {
     pub election_allowance_milliseconds: u64,
     /// What keeps this member from reaching a leader, if it knows: a peer's refusal, or the wait before a bootstrap.
     pub obstacle: Option<String>,
+    /// The reason why `leader` is `None` although a member leads, as a sentence.
+    pub stall: Option<String>,
+    /// The faults that this member sees in itself, and as leader in its followers.
+    pub findings: Vec<Finding>,
     /// A leader is known and this member is not far behind it, so reads can be answered.
     pub can_read: bool,
-    /// This member knows a leader that reaches a majority, and no majority has full disks that nothing can be written to,
+    /// This member knows a leader that reaches a majority, and no majority has full or stalled disks that nothing can be written to,
     /// so writes can be committed.
     pub can_commit: bool,
     /// Leases that ran out here as leader since the start, by whose they were.
@@ -70,6 +74,37 @@ pub struct Status {
     pub work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Counters since the start.
     pub counters: Counters,
+}
+
+/// A fault of a member that still answers heartbeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Finding {
+    /// The member that has the fault.
+    pub member: NodeId,
+    /// The fault.
+    pub kind: FindingKind,
+}
+
+/// The kinds of a [`Finding`]. The observer is the member whose status has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FindingKind {
+    /// The observer's entries do not reach it.
+    GetsNoEntries,
+    /// Its forwarded requests do not reach the observer.
+    SendsNoRequests,
+    /// Its log finishes no write.
+    DiskStalled,
+    /// It lacks committed entries for too long to serve clients.
+    Behind,
+    /// It has lost entries that it had acknowledged.
+    LostEntries,
+    /// Its wall clock differs from the observer's.
+    ClockSkew {
+        /// Negative if it is behind.
+        ahead_seconds: i64,
+    },
+    /// It sees one election after another.
+    FrequentElections,
 }
 
 /// What one protocol's decisions cost a leader.
@@ -102,6 +137,12 @@ impl Status {
     #[must_use]
     pub fn expired_of(&self, protocol: ProtocolId) -> u64 {
         self.expired.get(&protocol).copied().unwrap_or(0)
+    }
+
+    /// Whether this member knows that other members have had newer data for a while. `leader` is `None` then.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.stall.is_some() && self.findings.contains(&Finding { member: self.id, kind: FindingKind::Behind })
     }
 
     /// The member with this id.

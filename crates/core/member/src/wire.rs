@@ -4,6 +4,8 @@
 //! little-endian. The content starts with the kind of message; a message of consensus goes on with the number of its
 //! group. An ensemble has one group, and a message of any other is refused.
 
+mod progress;
+
 use bytes::{Buf, Bytes, BytesMut};
 use raft::{Envelope, Index, Message, Term, VoteRefusal};
 use state::LeaseId;
@@ -131,6 +133,8 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             leases.iter().for_each(|lease| writer.u64(lease.0.cast_unsigned()));
         }
         PeerMessage::Digest { index, hash } => write_hash(writer, 5, *index, *hash),
+        PeerMessage::Progress(report) => progress::write(writer, report),
+        PeerMessage::BulkPing => writer.u8(progress::BULK_PING),
         PeerMessage::Ping { number } => {
             writer.u8(6);
             writer.u64(*number);
@@ -235,6 +239,8 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         5 => PeerMessage::Digest { index: reader.u64()?, hash: reader.u128()? },
         6 => PeerMessage::Ping { number: reader.u64()? },
         7 => PeerMessage::Pong { number: reader.u64()? },
+        progress::REPORT => PeerMessage::Progress(progress::read(reader)?),
+        progress::BULK_PING => PeerMessage::BulkPing,
         8 => PeerMessage::WantState { above: reader.u64()? },
         9 => PeerMessage::Compare { index: reader.u64()?, hash: reader.u128()? },
         10 => PeerMessage::Compared { index: reader.u64()?, hash: reader.u128()? },

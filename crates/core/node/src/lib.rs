@@ -45,6 +45,8 @@ pub use member::{
     decode_record, encode_frame, encode_missing, encode_records, id_of,
 };
 pub use member::{PeerAnswer, Topic};
+// Faults of members that still answer heartbeats.
+pub use member::{Finding, FindingKind};
 // What each protocol uses of the quota.
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};

@@ -2,7 +2,7 @@
 //!
 //! A round lasts one election timeout. At its end:
 //! - A leader that heard no majority in the round steps down.
-//! - A leader whose disk worked on one write for the whole round transfers leadership.
+//! - A leader whose disk worked on one write for the whole round transfers leadership to a member whose disk was faster.
 //! - The leader transfers leadership to a member of higher priority that was healthy for enough rounds. The count restarts after
 //!   each failed transfer, so leadership does not flap.
 
@@ -47,13 +47,22 @@ impl<P: Payload> Raft<P> {
         false
     }
 
+    /// Only the driver can tell a slow link from one that carries no entries.
+    pub(crate) fn replication_stalled(&mut self) {
+        if self.leading().is_some() {
+            self.become_follower(self.ballot.term, None, Cause::ReplicationStalled);
+        }
+    }
+
     fn check_disk(&mut self) {
         if !self.durable.is_stalled() {
             return;
         }
-        let busy = self.leading().is_none_or(|leader| leader.transfer.is_some());
-        match self.best_successor() {
-            _ if busy => {}
+        let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {
+            return;
+        };
+        // If all disks are slow, each successor would hand over again.
+        match self.best_successor().filter(|id| peers.get(id).is_some_and(Progress::is_caught_up)) {
             Some(successor) => self.start_transfer(successor, TransferCause::DiskStalled, None),
             None => self.event(RaftEvent::DiskStalled),
         }

@@ -44,6 +44,8 @@ pub enum Cause {
         /// Of how many.
         voters: usize,
     },
+    /// It led, and its entries reached no majority.
+    ReplicationStalled,
     /// It led, and the one to whom it handed over took over.
     HandedOver {
         /// To whom.
@@ -233,6 +235,7 @@ impl Display for Cause {
             Self::LostMajority { heard, voters } => {
                 write!(f, "lost the quorum: contact to {heard} of {voters} voters")
             }
+            Self::ReplicationStalled => f.write_str("its entries reach no quorum"),
             Self::HandedOver { to, why } => write!(f, "handed over to {to}: {why}"),
             Self::Removed => f.write_str("removed from the ensemble"),
             Self::PreVoteFailed => f.write_str("lost the pre-vote"),

@@ -39,6 +39,8 @@ pub enum Input<P> {
     /// It is not handed leadership for its priority then, nor before others if anybody will do; who is named in a transfer
     /// gets it. A new leader takes all for fit.
     Unfit(NodeId, bool),
+    /// To a leader: the driver finds that its entries reach no majority, although heartbeats do. It steps down.
+    ReplicationStalled,
     /// This durable snapshot of the state covers the beginning of the log; forget those entries, in memory and on the disk.
     /// Ignored beyond what was handed out to apply.
     Compact(SnapshotMeta),

@@ -108,6 +108,7 @@ impl<P: Payload> Raft<P> {
             Input::ReadIndex(tag) => self.read_index(tag),
             Input::TransferLeader(tag, to) => self.transfer(tag, to),
             Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
+            Input::ReplicationStalled => self.replication_stalled(),
             Input::Compact(meta) => self.compact(meta),
             Input::Forget(index) => self.forget(index),
             Input::InstallSnapshot(meta) => self.install(meta),

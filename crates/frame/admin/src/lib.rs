@@ -32,6 +32,7 @@ mod connections;
 #[cfg(debug_assertions)]
 mod debug;
 mod diary;
+mod findings;
 mod host;
 mod host_check;
 mod import;
@@ -72,6 +73,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 pub use access::Role;
+pub use findings::FindingReport;
 use host::Host;
 pub use host::{CertificateFile, HostOptions, HostReport};
 use host_check::Hosts;

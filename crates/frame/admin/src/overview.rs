@@ -39,7 +39,7 @@ pub struct Overview {
     pub revision: u64,
     /// Writes reach a quorum.
     pub can_commit: bool,
-    /// The further voters that may fail before the quorum is lost.
+    /// The further voters that may fail before the quorum is lost. Only voters that make progress count.
     pub failures_tolerated: usize,
     /// All members, in the order of their IDs.
     pub members: Vec<MemberRow>,
@@ -143,6 +143,10 @@ impl Overview {
         let voters = || current.members.iter().filter(|member| member.voter);
         let quorum = voters().count() / 2 + 1;
         let members = members(current, answers);
+        let makes_progress = |voter: &&MemberReport| {
+            let is_cut_off = ranked.iter().any(|(own, _)| own.id == voter.id && !own.can_read);
+            voter.connected && !voter.disk_full && !is_cut_off && !current.is_stalled(&voter.name)
+        };
         Some(Overview {
             ensemble: current.ensemble.clone(),
             reported_by: current.name.clone(),
@@ -150,7 +154,7 @@ impl Overview {
             term: current.term,
             revision: current.revision,
             can_commit: current.can_commit,
-            failures_tolerated: voters().filter(|voter| voter.connected).count().saturating_sub(quorum),
+            failures_tolerated: voters().filter(makes_progress).count().saturating_sub(quorum),
             protocols: protocols(current, &ranked, front_ends),
             problems: problems(current, &ranked, &members),
             members,
@@ -246,8 +250,28 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], members: &[MemberRo
     if silent.count > 0 {
         open.add(None, &current.name, &[silent], true);
     }
+    // The findings of all members replace those of the most current one.
+    let mut found = crate::findings::problems(ranked.iter().flat_map(|(report, _)| &report.findings));
+    found.extend(broken_links(ranked));
+    open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
+    open.add(None, &current.name, &found, true);
     open.0.sort_by_key(|open| (open.problem.severity != Severity::Critical, open.protocol.is_some()));
     open.0
+}
+
+/// Pairs of members that both run, and have no connection. No single member can tell that from a stopped peer.
+fn broken_links(ranked: &[(&Report, &Answer)]) -> Option<Problem> {
+    let mut broken = Problem::warning("broken_links", "broken links between running members", "Check the network.");
+    let mut reports: Vec<&Report> = ranked.iter().map(|(report, _)| *report).collect();
+    reports.retain(|report| report.obstacle.is_none());
+    reports.sort_by_key(|report| report.id);
+    let misses = |one: &Report, other: &Report| one.members.iter().any(|peer| peer.id == other.id && !peer.connected);
+    for (position, one) in reports.iter().enumerate() {
+        for other in reports[position + 1..].iter().filter(|other| misses(one, other) && misses(other, one)) {
+            broken.add(|| format!("{} to {}", one.name, other.name));
+        }
+    }
+    (broken.count > 0).then_some(broken)
 }
 
 #[derive(Default)]

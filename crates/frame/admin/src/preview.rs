@@ -36,7 +36,9 @@ impl Progress {
             return Progress::Disconnected;
         };
         match member.matched.map(|matched| (matched, status.commit.saturating_sub(matched))) {
-            Some((matched, lag)) if matched == 0 || lag > LAG_ENTRIES_MAX => Progress::Behind(lag),
+            Some((matched, lag)) if matched == 0 || lag > LAG_ENTRIES_MAX || status.is_stalled(name) => {
+                Progress::Behind(lag)
+            }
             _ if member.disk_full => Progress::DiskFull,
             _ => Progress::CaughtUp,
         }

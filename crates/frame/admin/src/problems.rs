@@ -42,6 +42,9 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         ),
         disconnected,
     ];
+    let cannot_join = |why: &str| own(Problem::critical("cannot_join", "members that cannot join", why), true);
+    problems.extend(report.obstacle.as_deref().map(cannot_join));
+    problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.retain(|problem| problem.count > 0);
     problems

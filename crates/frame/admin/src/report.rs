@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use node::{NodeId, SnapshotTransferStatus, Status};
+use node::{Finding, FindingKind, NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::HostReport;
+use crate::{FindingReport, HostReport, findings};
 
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +47,12 @@ pub struct Report {
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
     #[serde(default)]
     pub diverged: bool,
+    /// The reason why it cannot join the other members, if it knows one.
+    #[serde(default)]
+    pub obstacle: Option<String>,
+    /// The faults that it sees in itself, and as leader in its followers.
+    #[serde(default)]
+    pub findings: Vec<FindingReport>,
     /// Snapshots on their way from and to this member.
     #[serde(default)]
     pub transfers: Vec<TransferReport>,
@@ -206,6 +212,8 @@ impl Report {
             hash_at: status.hash_at.0,
             state_bytes: status.state_bytes,
             diverged: status.diverged,
+            obstacle: status.obstacle.clone(),
+            findings: findings::reports(status),
             transfers: transfers(status),
             scrub: scrub(&status.scrub),
             backup: status.backup.as_ref().map(backup),
@@ -319,7 +327,7 @@ impl Health {
     }
 }
 
-/// A leader that is reached commits, unless too many disks are full.
+/// A leader that is reached commits, unless too many disks are full or stalled.
 fn disks_stand_against(status: &Status) -> bool {
     status.can_read && !status.can_commit
 }
@@ -347,6 +355,9 @@ fn reason(status: &Status) -> String {
     if let Some(obstacle) = &status.obstacle {
         return obstacle.clone();
     }
+    if let Some(stall) = &status.stall {
+        return receiving(status).map_or_else(|| stall.clone(), |snapshot| format!("{stall}; {snapshot}"));
+    }
     let Some(leader) = status.leader else {
         let unreached = named(&|member| !member.connected);
         return if unreached.is_empty() {
@@ -358,7 +369,11 @@ fn reason(status: &Status) -> String {
     let leader = format!("{} leads in term {}", name_of(status, leader), status.term);
     if disks_stand_against(status) {
         let full = named(&|member| member.disk_full);
-        format!("{leader}, but no quorum for writes: disks full on {full}")
+        let is_stalled = |member| status.findings.contains(&Finding { member, kind: FindingKind::DiskStalled });
+        let stalled = named(&|member| !member.disk_full && is_stalled(member.id));
+        let causes = [("full", full), ("stalled", stalled)].into_iter().filter(|(_, names)| !names.is_empty());
+        let causes: Vec<String> = causes.map(|(state, names)| format!("disks {state} on {names}")).collect();
+        format!("{leader}, but no quorum for writes: {}", causes.join("; "))
     } else if status.can_read {
         leader
     } else if let Some(snapshot) = receiving(status) {

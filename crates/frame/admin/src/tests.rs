@@ -64,6 +64,8 @@ pub(crate) fn leading() -> Status {
         election_allowance_milliseconds: 0,
         diverged: false,
         obstacle: None,
+        stall: None,
+        findings: Vec::new(),
         can_read: true,
         can_commit: true,
         expired: std::collections::BTreeMap::new(),
@@ -168,6 +170,11 @@ fn each_trouble_in_a_status_is_an_open_problem() {
     assert_eq!(check(|status| status.state_bytes = 201), "soft_quota_exceeded quota.soft_bytes");
     assert_eq!(check(|status| status.state_bytes = 396), "quota_full quota.hard_bytes");
     assert_eq!(check(|status| status.usage.0[0].bytes = 297), "quota_full one.quota_bytes");
+    assert_eq!(check(|status| status.obstacle = Some(String::new())), "cannot_join ");
+    let stall = |status: &mut Status| {
+        status.findings.push(node::Finding { member: NodeId(3), kind: node::FindingKind::GetsNoEntries });
+    };
+    assert_eq!(check(stall), "stalled_links m2 to m3");
     let upgrade = |status: &mut Status| {
         status.members[0].release = Some(("0.1.0".to_owned(), 7));
         status.members[1].release = Some(("0.1.0".to_owned(), 8));

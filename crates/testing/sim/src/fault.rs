@@ -43,6 +43,8 @@ faults! {
     SlowBulk = "bulk lane behind control lane",
     /// Votes and heartbeats fall behind entries.
     SlowControl = "control lane behind bulk lane",
+    /// Links of the leader carry heartbeats but no entries, as if they dropped large packets.
+    NoEntries = "heartbeats but no entries",
     /// A connection breaks, and both ends notice.
     Reset = "connection reset",
     /// A connection breaks, and one end notices long after the other.

@@ -44,6 +44,7 @@ impl Member {
         effects.send.into_iter().for_each(|outgoing| self.gate.push(outgoing));
         if let Some(write) = effects.write {
             self.diary.began_to_write(write.ticket);
+            self.note_write(write.ticket);
             self.leading.iter_mut().for_each(|leading| leading.times.began_to_write(write.ticket));
             self.effects.write.push(write);
         }
@@ -82,6 +83,7 @@ impl Member {
             self.respond_from(now, told);
         }
         if leader_changed {
+            self.restart_progress();
             self.mark_requests_in_doubt(now, &former);
             if let Some(leader) = self.soft_state.leader {
                 self.forwarder.led_by(leader);

@@ -280,6 +280,7 @@ impl DiaryWriter {
             Cause::LostMajority { heard, voters } => {
                 format!("lost the quorum: contact to {heard} of {voters} voters")
             }
+            Cause::ReplicationStalled => "its entries reach no quorum".into(),
             Cause::HandedOver { to, why } => {
                 format!("transferred leadership to {}: {}", self.name(*to), transfer(*why))
             }
@@ -340,6 +341,7 @@ impl DiaryWriter {
             Cause::LostMajority { heard, .. } => Facts { count: Some(*heard as u64), ..Facts::default() },
             Cause::Started
             | Cause::SnapshotOfLaterTerm(_)
+            | Cause::ReplicationStalled
             | Cause::Removed
             | Cause::PreVoteFailed
             | Cause::ElectionLost

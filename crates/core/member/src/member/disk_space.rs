@@ -253,7 +253,7 @@ impl Member {
             let room = if id == self.options.id { own } else { self.storage.space.peers.get(&id).copied() };
             room.is_some_and(|room| room.waits)
         };
-        is_majority(self.raft.membership(), |id| !waits(id))
+        is_majority(self.raft.membership(), |id| !waits(id) && !self.is_disk_stalled(id))
     }
 
     /// Whether this peer said that its disk is full.
@@ -269,7 +269,7 @@ impl Member {
 }
 
 /// Whether these are a majority, of both halves while the membership changes.
-fn is_majority(membership: &Membership, counts: impl Fn(NodeId) -> bool) -> bool {
+pub(super) fn is_majority(membership: &Membership, counts: impl Fn(NodeId) -> bool) -> bool {
     [&membership.voters, &membership.outgoing].into_iter().filter(|voters| !voters.is_empty()).all(|voters| {
         let counted = voters.iter().filter(|&&id| counts(id)).count();
         counted > voters.len() / 2

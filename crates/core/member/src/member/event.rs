@@ -61,6 +61,8 @@ pub enum Event {
     Connected(NodeId),
     /// The connection to this peer broke, in either direction.
     ConnectionLost(NodeId),
+    /// A long message of this peer is arriving in the bulk lane. Comes again as long as its bytes do.
+    Receiving(NodeId),
     /// The write with this ticket and all before it are durable.
     Written(Ticket),
     /// How long the log took to make writes durable; known to nobody but the disk, told to nobody but the diary.

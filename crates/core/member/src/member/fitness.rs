@@ -27,7 +27,7 @@ impl Member {
 
     /// Tells a leader's core whether any reason speaks against this peer.
     pub(super) fn judge_peer(&mut self, peer: NodeId) {
-        let is_unfit = self.ensemble.unfit.contains(&peer) || self.is_peer_short(peer);
+        let is_unfit = self.ensemble.unfit.contains(&peer) || self.is_peer_short(peer) || self.reports_stall(peer);
         self.raft.step(Input::Unfit(peer, is_unfit));
     }
 

@@ -33,6 +33,7 @@ mod leases;
 mod log_memory;
 mod membership;
 mod parts;
+mod progress;
 mod publication;
 mod quota;
 mod random;
@@ -68,6 +69,7 @@ pub use self::leading::{Job, JobResult};
 use self::lease_ages::LeaseAges;
 use self::membership::MembershipState;
 use self::parts::{Integrity, PeerState, PendingApply, Reports, Schedule, Storage};
+use self::progress::Progress;
 use self::publication::Publication;
 pub use self::random::Random;
 pub use self::scrub::Corruption;
@@ -104,6 +106,7 @@ pub struct Member {
     next_tag: u64,
     membership: MembershipState,
     ensemble: PeerState,
+    progress: Progress,
 
     // The replicated state.
     committed: State,
@@ -189,6 +192,7 @@ impl Member {
                 bootstrap,
                 stalls: Stalls::default(),
             },
+            progress: Progress::default(),
             publication: Publication::new(applied, &state),
             committed: state,
             applied,
@@ -257,12 +261,8 @@ impl Member {
             Event::DialFailed { peer, refusal } => self.dial_failed(peer, refusal),
             Event::Connected(peer) => self.connection_made(peer),
             Event::ConnectionLost(peer) => self.connection_lost(peer),
-            Event::Written(ticket) => {
-                self.gate.written(ticket);
-                self.diary.written(ticket);
-                self.leading.iter_mut().for_each(|leading| leading.times.written(ticket, now.nanoseconds));
-                self.raft.step(Input::Written(ticket));
-            }
+            Event::Receiving(peer) => self.note_receiving(peer),
+            Event::Written(ticket) => self.written(now, ticket),
             Event::Synced { newest, worst } => self.diary.synced(newest, worst),
             Event::Submit { tag, protocol, client, stream, request } => {
                 self.post(now, tag, stream, LeaderRequest::Decide { protocol, client, stream, request });
@@ -386,6 +386,10 @@ impl Member {
             return self.forwarder.refuse(tag, stream, Reason::Behind);
         }
         let is_urgent = self.is_urgent(&question);
+        let needs_state = matches!(question, LeaderRequest::Decide { .. } | LeaderRequest::Barrier);
+        if needs_state && !is_urgent && self.is_lag_overdue() {
+            return self.forwarder.refuse(tag, stream, Reason::NoLeader);
+        }
         self.schedule.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
         self.forwarder.post(now.nanoseconds, tag, stream, question, is_urgent);
     }
@@ -403,7 +407,7 @@ impl Member {
         while let Some(edge) = self.timers.due(now.nanoseconds) {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
             let campaigns = edge == TimerEvent::ElectionTimeout && self.soft_state.role != Role::Leader;
-            let waits = self.membership.waits() || self.delays_bootstrap();
+            let waits = self.membership.waits() || self.delays_bootstrap() || self.is_unfit_to_campaign();
             let passes = campaigns && (waits || self.integrity.repair.lets_pass() || self.lets_others_campaign());
             if !passes {
                 self.raft.step(edge.into());
@@ -420,7 +424,16 @@ impl Member {
             self.trim_log_memory();
             self.check_bootstrap(now);
             self.check_catch_up(now);
+            self.check_progress(now);
         }
+    }
+
+    fn written(&mut self, now: Now, ticket: raft::Ticket) {
+        self.gate.written(ticket);
+        self.diary.written(ticket);
+        self.note_written(now, ticket);
+        self.leading.iter_mut().for_each(|leading| leading.times.written(ticket, now.nanoseconds));
+        self.raft.step(Input::Written(ticket));
     }
 
     fn connection_made(&mut self, peer: NodeId) {

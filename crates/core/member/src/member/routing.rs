@@ -23,6 +23,7 @@ impl Member {
         if self.soft_state.leader == Some(from) && matches!(message, PeerMessage::Raft(_)) {
             self.count_lease_time();
         }
+        self.note_message(from, &message);
         match message {
             PeerMessage::Raft(_) if self.membership.waits() => {}
             PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
@@ -50,6 +51,8 @@ impl Member {
             PeerMessage::Touch { leases } => self.touched_here(&leases),
             PeerMessage::Ping { number } => self.effects.send.push((from, PeerMessage::Pong { number })),
             PeerMessage::Pong { number } => self.diary.answered(from, number),
+            PeerMessage::Progress(report) => self.handle_progress(now, from, report),
+            PeerMessage::BulkPing => {}
             PeerMessage::Digest { index, hash } => self.handle_digest(now, from, index, hash),
             PeerMessage::Compare { index, hash } => self.handle_compare(now, from, index, hash),
             PeerMessage::Compared { index, hash } => self.handle_compared(now, from, index, hash),

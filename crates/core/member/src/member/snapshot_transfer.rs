@@ -48,6 +48,9 @@ impl Member {
         self.schedule.status_due = true;
         if !sending {
             self.snapshot_arrives(now, &step);
+            if matches!(step, SnapshotTransferStep::At(_) | SnapshotTransferStep::Done) {
+                self.note_receiving(peer);
+            }
         }
         let name = self.diary.name(peer);
         let way = if sending { format!("to {name}") } else { format!("from {name}") };

@@ -99,7 +99,7 @@ impl Member {
         }
     }
 
-    fn check_stall(&mut self, now: Now, stall: u64, of: NodeId) {
+    pub(super) fn check_stall(&mut self, now: Now, stall: u64, of: NodeId) {
         if stall < STALL_MIN && self.ensemble.stalls.longest.0 == 0 {
             return;
         }

@@ -18,7 +18,7 @@ impl Member {
         };
         let leads = self.leading.is_some();
         let diverged = self.integrity.repair.is_under_way();
-        let leader = self.leader_in_reach(diverged);
+        let leader = self.leader_in_reach(diverged).filter(|_| self.stall().is_none());
         let reaches_leader = leader.is_some_and(|leader| leads || self.ensemble.connected.contains(&leader));
         let serves = reaches_leader && !self.is_far_behind();
         let certain = self.membership.members();
@@ -40,6 +40,7 @@ impl Member {
             disk_full: self.is_peer_short(member.id),
             release: self.release_of(member.id),
         });
+        let expired = self.reports.work.iter().map(|(id, work)| (*id, work.expired));
         Status {
             id: self.options.id,
             name: self.diary.name(self.options.id),
@@ -67,15 +68,11 @@ impl Member {
             diverged,
             election_allowance_milliseconds: self.ensemble.stalls.allowance_milliseconds(self.options.pacing()),
             obstacle: if reaches_leader { None } else { self.obstacle() },
+            stall: self.stall_in_words(diverged),
+            findings: self.findings(),
             can_read: serves,
             can_commit: serves && self.disks_can_commit(),
-            expired: self
-                .reports
-                .work
-                .iter()
-                .filter(|(_, work)| work.expired > 0)
-                .map(|(id, work)| (*id, work.expired))
-                .collect(),
+            expired: expired.filter(|(_, leases)| *leases > 0).collect(),
             work: self.reports.work.clone(),
             counters: Counters {
                 healed: self.integrity.repair.healed(),
@@ -86,6 +83,11 @@ impl Member {
                 ..self.reports.counters
             },
         }
+    }
+
+    fn stall_in_words(&self, diverged: bool) -> Option<String> {
+        let (why, leader) = (self.stall()?, self.leader_in_reach(diverged)?);
+        Some(format!("{} leads in term {}, but {why}", self.diary.name(leader), self.soft_state.term.0))
     }
 
     /// Whom clients are told of. Whoever is not to be served here is to look for another member, and so is one whose member

@@ -38,6 +38,8 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Digest { index: 4, hash: u128::MAX - 1 },
         PeerMessage::WantState { above: 3 },
         PeerMessage::Announce { after: 9, delta: Bytes::from_static(b"delta") },
+        PeerMessage::BulkPing,
+        PeerMessage::Progress(crate::ProgressReport { unix_milliseconds: 7, is_busy: true, ..Default::default() }),
         PeerMessage::Branched { after: 9 },
         PeerMessage::ForwardResponse {
             number: 3,

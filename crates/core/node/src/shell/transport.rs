@@ -8,17 +8,17 @@
 //! Invariant: **a message reaches the member only once the way back is open.** Both ends count their fourth connection at different
 //! times, and an answer without a way would be lost on a connection that stands.
 
+mod reading;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use bytes::BytesMut;
 use log::Folder;
 use raft::{Lane, NodeId};
 use tls::MaybeTls;
-use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -35,7 +35,7 @@ use super::snapshot_transfer::Store;
 use crate::handle::Shared;
 use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
 use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
-use member::wire::{decode_frame, encode_frame};
+use member::wire::encode_frame;
 use member::{Event, PeerAnswer, PeerKind, PeerMessage, Peers, id_of, initial_revision};
 
 /// A greeting must come within this time.
@@ -47,8 +47,6 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// a peer whose machine vanished closes nothing.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
-/// The largest frame that is accepted from a peer, in bytes: an append of several entries of bounded size.
-const FRAME_MAX: usize = 64 * 1024 * 1024;
 
 /// Connections to a member that was removed stay so long, so that it hears of it.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -306,7 +304,7 @@ impl Transport {
         let mut generation = self.stands(&peer, lane, Direction::Inbound, release, || {});
         peer.there.notify_waiters();
         let ended = tokio::select! {
-            ended = self.read_frames(&peer, generation.number, &mut stream) => ended,
+            ended = self.read_frames(&peer, lane, generation.number, &mut stream) => ended,
             _ = generation.changes.changed() => return Ok(()),
         };
         self.close(&peer, &generation);
@@ -387,32 +385,6 @@ impl Transport {
         info!("accepted new member {} at {}", handshake.name, handshake.address);
         self.replace(&Handle::current(), larger);
         Ok(self.peer(handshake.from).expect("it was just put there"))
-    }
-
-    async fn read_frames(&self, peer: &Peer, generation: u64, stream: &mut MaybeTls) -> io::Result<()> {
-        let from = peer.id;
-        let mut received = BytesMut::with_capacity(64 * 1024);
-        let flow = self.shared.traffic.with(from);
-        let stands = || *peer.generation.borrow() == generation;
-        let mut has_way_back = false;
-        loop {
-            while let Some(message) = decode_frame(&mut received, FRAME_MAX).map_err(io::Error::other)? {
-                if !std::mem::replace(&mut has_way_back, true) {
-                    timeout(SILENCE_MAX, peer.until_connected()).await?;
-                }
-                let (weight, questions) = (message.weight(), &self.shared.questions);
-                match message {
-                    PeerMessage::Question { topic, number, question } => questions.asked(from, topic, number, question),
-                    PeerMessage::Answer { topic, number, answer } => questions.answered(from, topic, number, answer),
-                    message => self.shared.inbox.post_peer(Event::Peer { from, message }, weight, stands).await,
-                }
-            }
-            let read = timeout(SILENCE_MAX, stream.read_buf(&mut received)).await;
-            match read.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? {
-                0 => return Err(io::ErrorKind::ConnectionReset.into()),
-                bytes => flow.count_received(bytes),
-            }
-        }
     }
 
     /// Keeps up the connection on which this member speaks to a peer on one lane.

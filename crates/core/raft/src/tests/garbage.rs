@@ -77,6 +77,7 @@ fn inputs() -> impl Strategy<Value = Input<u8>> {
         1 => memberships().prop_map(|target| Input::Reconfigure(Tag(2), target)),
         1 => Just(Input::ReadIndex(Tag(3))),
         1 => prop::option::of((0u64..5).prop_map(NodeId)).prop_map(|to| Input::TransferLeader(Tag(4), to)),
+        1 => Just(Input::ReplicationStalled),
         1 => (0u64..5, any::<bool>()).prop_map(|(id, unfit)| Input::Unfit(NodeId(id), unfit)),
         1 => (ids(), memberships()).prop_map(|(last, membership)| Input::Compact(SnapshotMeta { last, membership })),
         1 => numbers().prop_map(|index| Input::Forget(Index(index))),

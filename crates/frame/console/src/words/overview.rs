@@ -43,6 +43,35 @@ super::words! {
     DIVERGED_ADVICE: "Test the memory of that machine.", "请检测该机器的内存。";
     damaged(members): "Log files are damaged on {members}.", "{members} 的日志文件已损坏。";
     DAMAGED_ADVICE: "Replace the disk. The member repairs its files itself.", "请更换磁盘。节点会自行修复文件。";
+    stalled_links(links):
+        "These links carry heartbeats but no data: {links}.",
+        "以下链路只能传输心跳，无法传输数据：{links}。";
+    STALLED_LINKS_ADVICE: "Check the MTU and the packet filters between these members.", "请检查这些节点之间的 MTU 和包过滤规则。";
+    broken_links(links):
+        "These links between running members are broken: {links}.",
+        "运行中的节点之间的以下链路已断开：{links}。";
+    BROKEN_LINKS_ADVICE: "Check the network.", "请检查网络。";
+    stalled_disks(members):
+        "The disk finishes no sync on {members}.",
+        "{members} 的磁盘无法完成同步写入。";
+    STALLED_DISKS_ADVICE: "Check or replace the disk.", "请检查或更换磁盘。";
+    lagging_members(members):
+        "The data on {members} are too old to serve clients.",
+        "{members} 的数据落后过多，无法为客户端提供服务。";
+    LAGGING_MEMBERS_ADVICE: "If this lasts, check the network, disk and CPU there.", "如果情况持续，请检查其网络、磁盘和 CPU。";
+    lost_entries(members):
+        "{members} started with an old or damaged disk.",
+        "{members} 启动时使用了过旧或已损坏的磁盘。";
+    LOST_ENTRIES_ADVICE: "Never start a member from a copy of its data folder.", "切勿使用数据目录的副本启动节点。";
+    clock_skew(clocks):
+        "Clocks differ: {clocks}.",
+        "时钟不一致：{clocks}。";
+    CLOCK_SKEW_ADVICE: "Synchronize the clocks with NTP.", "请使用 NTP 同步时钟。";
+    frequent_elections(members):
+        "Elections are frequent on {members}.",
+        "{members} 上选举频繁。";
+    FREQUENT_ELECTIONS_ADVICE: "Read the causes of the elections.", "请查看选举的原因。";
+    cannot_join(members): "{members} cannot join the cluster.", "{members} 无法加入集群。";
     backup_failing(members): "The backup fails on {members}.", "{members} 的备份失败。";
     backup_old(member):
         "The backup of {member} lacks changes that are older than 10 minutes.",

@@ -141,6 +141,8 @@ invariants! {
     HealedConverges = "a healed ensemble converges",
     /// After the faults a leader that dies has a successor within ten election timeouts, however far apart the others are.
     LeadersHaveSuccessors = "leaders have successors",
+    /// While a leader's links carry heartbeats but no entries, its followers stop serving old data, and then elect another.
+    StalledLeadersAreReplaced = "stalled leaders are replaced",
     /// After the faults every member answers fresh writes and reads within a second.
     HealedServes = "a healed ensemble serves",
     /// Every answer is what the registers held at its revision, and revisions agree with time and with every stream.

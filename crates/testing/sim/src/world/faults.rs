@@ -44,6 +44,8 @@ pub(super) enum FaultUndo {
     Harm(NodeId),
     /// Connections for snapshots break no more.
     Transfers,
+    /// All links carry entries again.
+    StalledLinks,
     /// A clock runs on.
     Frozen(NodeId),
     /// Clients are themselves again.
@@ -79,6 +81,7 @@ impl World {
             | Fault::Partial
             | Fault::Bridge
             | Fault::Blackout => self.partition(fault),
+            Fault::NoEntries => self.stall_links(),
             Fault::Flapping => self.flap(),
             Fault::Kill
             | Fault::KillLeader
@@ -114,11 +117,7 @@ impl World {
                 self.spoil_clock(fault);
             }
             Fault::StepAside => self.step_aside(),
-            Fault::Corrupt => {
-                let ways = self.network.directions();
-                let way = self.chance.pick(&ways).expect("there are at least two members");
-                self.corrupted_next.insert(way);
-            }
+            Fault::Corrupt => self.corrupted_next.extend(self.chance.pick(&self.network.directions())),
             Fault::BitFlip => self.flip_a_bit(),
             Fault::AddMember
             | Fault::AddLearner
@@ -161,6 +160,7 @@ impl World {
             FaultUndo::DiskFull(id) => self.empty_disk(id),
             FaultUndo::Harm(id) => self.end_harm(id),
             FaultUndo::Transfers => self.transfers.breaking = false,
+            FaultUndo::StalledLinks => self.heal_stalled_links(),
             FaultUndo::Frozen(id) => self.host(id).clock.thaw(now),
             FaultUndo::ClientMode => {
                 self.client_mode = ClientMode { resting: self.client_mode.resting, ..ClientMode::default() };
@@ -173,6 +173,7 @@ impl World {
         self.epoch += 1;
         self.corrupted_next.clear();
         self.transfers.heal();
+        self.heal_stalled_links();
         self.client_mode = ClientMode { resting: true, ..ClientMode::default() };
         for due in self.network.heal(self.now) {
             self.at(due.at, Action::Deliver(due));
@@ -222,7 +223,7 @@ impl World {
     }
 
     /// The leader, or anybody if there is none.
-    fn leader_or_anybody(&mut self) -> NodeId {
+    pub(super) fn leader_or_anybody(&mut self) -> NodeId {
         self.leader().unwrap_or_else(|| self.anybody())
     }
 

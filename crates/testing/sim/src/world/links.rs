@@ -22,7 +22,7 @@ impl World {
         if self.is_traced() {
             self.note_of(from, || format!("to {to}: {message:?}").chars().take(200).collect());
         }
-        if self.unknown_connection(from, to).is_some() {
+        if self.unknown_connection(from, to).is_some() || self.is_stuck((from, to), &message) {
             return Ok(());
         }
         if self.network.generation_of(pair(from, to)).is_some() && self.corrupted_next.remove(&(from, to)) {

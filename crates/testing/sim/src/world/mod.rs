@@ -17,6 +17,7 @@ mod links;
 mod operators;
 mod settle;
 mod snapshots;
+mod stalled_links;
 mod turns;
 mod watchers;
 
@@ -59,6 +60,8 @@ enum Action {
     Learn { id: NodeId, life: u64, peer: NodeId, generation: u64, stands: bool },
     /// Nothing came this way for so long that the receiver gives the connection up.
     Silent { way: Direction, since: u64 },
+    /// The receiver of a stalled lane gives this connection up.
+    LaneTimeout { way: Direction, generation: u64 },
     /// A disk is done with a write.
     Synced { id: NodeId, life: u64 },
     /// A log whose disk was full looks whether there is room.
@@ -127,6 +130,7 @@ pub struct World {
     attempts: BTreeSet<Pair>,
     /// The next message on these ways arrives with other bits.
     corrupted_next: BTreeSet<Direction>,
+    stalled_links: stalled_links::StalledLinks,
     transfers: Transfers,
     clients: Vec<Client>,
     watchers: Vec<Watcher>,
@@ -179,6 +183,7 @@ impl World {
             network,
             attempts: BTreeSet::new(),
             corrupted_next: BTreeSet::new(),
+            stalled_links: stalled_links::StalledLinks::default(),
             transfers: Transfers::default(),
             clients,
             watchers,
@@ -285,6 +290,7 @@ impl World {
             Action::Attempt(pair) => self.attempt(pair),
             Action::Learn { id, life, peer, generation, stands } => self.learn(id, life, peer, generation, stands),
             Action::Silent { way, since } => self.silent(way, since),
+            Action::LaneTimeout { way, generation } => self.end_stalled_lane(way, generation),
             Action::Synced { id, life } => self.synced(id, life)?,
             Action::RetryFullDisk { id, life } => self.retry_full_disk(id, life)?,
             Action::Saved { id, life } => self.snapshot_saved(id, life),
@@ -353,6 +359,7 @@ impl Action {
             Action::Attempt(pair) => 4 << 8 | pair.1.0,
             Action::Learn { id, .. } => 5 << 8 | id.0,
             Action::Silent { way, .. } => 6 << 8 | way.1.0,
+            Action::LaneTimeout { way, .. } => 22 << 8 | way.1.0,
             Action::Synced { id, .. } => 7 << 8 | id.0,
             Action::RetryFullDisk { id, .. } => 20 << 8 | id.0,
             Action::Start { id, .. } => 8 << 8 | id.0,

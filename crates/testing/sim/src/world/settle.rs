@@ -39,6 +39,7 @@ impl World {
         self.converge()?;
         self.coverage.greatest("most milliseconds to converge", (self.now - healed) / MILLISECOND);
         self.outlive_the_leader()?;
+        self.outlive_stalled_links()?;
         self.serve()?;
         self.run_until(self.now + u64::try_from(self.plan.limits.request_timeout.as_nanos()).unwrap_or(0) + SECOND)?;
         for id in self.ids() {
@@ -53,7 +54,7 @@ impl World {
 
     /// Waits until one leader exists that all follow, and all are equal, and that has lasted: what was true at the
     /// moment of healing may be the lull before the next election.
-    fn converge(&mut self) -> Verdict {
+    pub(super) fn converge(&mut self) -> Verdict {
         let lasts = 2 * self.election_timeout();
         let end = self.now + TIMEOUTS_TO_CONVERGE * self.election_timeout() + GRACE;
         let mut well_since = None;

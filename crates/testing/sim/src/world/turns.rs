@@ -179,7 +179,7 @@ impl World {
             PeerMessage::Forward { .. } => 1,
             PeerMessage::ForwardResponse { .. } => 2,
             PeerMessage::Touch { .. } => 3,
-            PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
+            PeerMessage::Progress(_) | PeerMessage::BulkPing | PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
             PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,
             PeerMessage::WantState { .. } => 6,
             PeerMessage::Space { .. } => 7,

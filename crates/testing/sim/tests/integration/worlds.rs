@@ -41,6 +41,14 @@ fn a_few_fixed_seeds_run_without_a_violation() {
     assert!(entries > 1000, "something was decided: {entries} entries");
 }
 
+#[test]
+fn a_leader_whose_links_carry_heartbeats_but_no_entries_is_replaced() {
+    let settings = Settings { duration: Some(1_000_000_000), ..Settings::default() };
+    let mut reports =
+        (1..=40).map(|seed| run(seed, settings).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")));
+    assert!(reports.any(|report| report.coverage.of("stalled leaders replaced") > 0));
+}
+
 /// Runs a world with a minute of faults.
 fn passes(seed: u64) {
     let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };

@@ -189,7 +189,7 @@ fn typed_cause(cause: &Cause) -> DiaryCause {
         },
         Cause::HeardLeader(_) => DiaryCause::HeardLeader,
         Cause::HigherTerm { .. } | Cause::SnapshotOfLaterTerm(_) => DiaryCause::LaterTerm,
-        Cause::LostMajority { .. } => DiaryCause::LostQuorum,
+        Cause::LostMajority { .. } | Cause::ReplicationStalled => DiaryCause::LostQuorum,
         Cause::HandedOver { why, .. } => transfer_cause(*why),
         Cause::Removed => DiaryCause::Removed,
         Cause::PreVoteFailed | Cause::ElectionLost => DiaryCause::NotElected,

@@ -198,9 +198,10 @@ fn number_of(cause: &Cause) -> usize {
         Cause::ElectionLost => 10,
         Cause::Voted { .. } => 11,
         Cause::MembershipChanged => 12,
+        Cause::ReplicationStalled => 13,
     }
 }
-const CAUSES: usize = 13;
+const CAUSES: usize = 14;
 
 #[test]
 fn every_cause_has_its_words() {
@@ -226,6 +227,7 @@ fn every_cause_has_its_words() {
         ),
         (handed_over(TransferCause::Preferred), "transferred leadership to m2: the new leader has a higher priority"),
         (handed_over(TransferCause::Removed), "transferred leadership to m2: the old leader is no longer a voter"),
+        (Cause::ReplicationStalled, "its entries reach no quorum"),
         (Cause::Removed, "removed from the ensemble"),
         (Cause::PreVoteFailed, "lost the pre-vote"),
         (Cause::ElectionLost, "lost the election"),

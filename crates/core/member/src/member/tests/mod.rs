@@ -15,6 +15,7 @@ mod lease_time;
 mod log_memory;
 mod membership;
 mod neighbours;
+mod progress;
 mod quota;
 mod scrub;
 mod snapshots;
@@ -260,6 +261,8 @@ struct Ensemble {
     asked: u64,
     /// Cut off from all others.
     away: Vec<NodeId>,
+    /// Lanes that carry nothing, each with its sender and receiver.
+    stalled_lanes: Vec<(NodeId, NodeId, raft::Lane)>,
     /// Nothing becomes durable there.
     waiting: BTreeSet<NodeId>,
     /// Those that have no turn, and what arrives there meanwhile.
@@ -364,6 +367,7 @@ impl Ensemble {
             answers: BTreeMap::new(),
             asked: 0,
             away: Vec::new(),
+            stalled_lanes: Vec::new(),
             waiting: BTreeSet::new(),
             still: BTreeMap::new(),
             unsaved: BTreeSet::new(),
@@ -438,7 +442,9 @@ impl Ensemble {
             assert_eq!(effects.fatal, None, "{id} stops");
             for (to, message) in effects.send {
                 assert!(seat.promises_only_what_is_durable(&message), "{id} says {message:?}, {}", seat.durable);
-                events.push((to, Event::Peer { from: id, message }));
+                if !self.stalled_lanes.contains(&(id, to, message.lane())) {
+                    events.push((to, Event::Peer { from: id, message }));
+                }
             }
             for write in effects.write {
                 seat.logged += write.append.len();

@@ -85,6 +85,18 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("disk_full", None) => task(words::disk_full(language, members), words::DISK_FULL_ADVICE),
         ("state_diverged", None) => task(words::diverged(language, members), words::DIVERGED_ADVICE).at("why"),
         ("damaged_log", None) => task(words::damaged(language, members), words::DAMAGED_ADVICE).at("why"),
+        ("stalled_links", None) => task(words::stalled_links(language, subjects), words::STALLED_LINKS_ADVICE),
+        ("broken_links", None) => task(words::broken_links(language, subjects), words::BROKEN_LINKS_ADVICE),
+        ("stalled_disks", None) => task(words::stalled_disks(language, subjects), words::STALLED_DISKS_ADVICE),
+        ("lagging_members", None) => task(words::lagging_members(language, subjects), words::LAGGING_MEMBERS_ADVICE),
+        ("lost_entries", None) => task(words::lost_entries(language, subjects), words::LOST_ENTRIES_ADVICE),
+        ("clock_skew", None) => task(words::clock_skew(language, subjects), words::CLOCK_SKEW_ADVICE),
+        ("frequent_elections", None) => {
+            task(words::frequent_elections(language, subjects), words::FREQUENT_ELECTIONS_ADVICE).at("why")
+        }
+        ("cannot_join", None) => {
+            Task::new(Tone::Failure, words::cannot_join(language, members), problem.advice.as_str())
+        }
         ("backup_failing", None) => task(words::backup_failing(language, members), words::BACKUP_ADVICE).at("backups"),
         ("quota_full", None) => task(words::quota_full(language, subjects), words::QUOTA_ADVICE),
         ("soft_quota_exceeded", None) => task(words::soft_quota(language, subjects), words::QUOTA_ADVICE),

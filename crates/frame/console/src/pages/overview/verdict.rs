@@ -34,8 +34,9 @@ fn sentence(language: Language, current: &Report, tasks: &[Task]) -> (Tone, Stri
     let has_tasks = if tasks.is_empty() { Tone::Well } else { Tone::Warning };
     // As on the page Members, a voter that is far behind or has a full disk replaces no other one.
     let names = current.members.iter().filter(|member| member.voter).map(|voter| voter.name.as_str());
+    let has_stall = names.clone().any(|name| current.is_stalled(name));
     let (tone, text) = match Quorum::of(names, current).margin().unwrap_or(0) {
-        _ if current.can_read && !current.can_commit => (Tone::Failure, words::DISKS_FULL),
+        _ if current.can_read && !current.can_commit && !has_stall => (Tone::Failure, words::DISKS_FULL),
         _ if !current.can_commit && (current.leader.is_some() || connected <= voters / 2) => {
             (Tone::Failure, words::NO_QUORUM)
         }
