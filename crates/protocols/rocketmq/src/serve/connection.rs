@@ -35,6 +35,9 @@ const WRITE_BYTES: usize = 16 << 10;
 const KEPT_BYTES: usize = 32 << 10;
 /// How often the leases of a connection are renewed while the member does not read it. The shortest lease has a second.
 const TOUCH_PAUSE: Duration = Duration::from_millis(200);
+/// A client keeps its name server until the connection closes. A member without a leader may have old routes, so it closes the
+/// connection this long after a request. Clients ask every 30 seconds.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
@@ -95,6 +98,7 @@ impl ConnectionState {
         let mut idle_at = Instant::now() + settings.idle_timeout;
         // When the frame that has begun must be whole.
         let mut whole_at = None;
+        let mut leave_at = None;
         loop {
             while self.waiting.len() < WAITING_MAX {
                 let Some(received) = input.take(settings.listener.max_request_bytes, client.member.share())? else {
@@ -123,6 +127,13 @@ impl ConnectionState {
                         Progress::Bytes => {}
                     }
                     idle_at = Instant::now() + settings.idle_timeout;
+                    leave_at = self.should_move().then(|| leave_at.unwrap_or(Instant::now() + LEADERLESS_TIMEOUT));
+                }
+                () = sleep_until(leave_at.unwrap_or(wake_at)), if leave_at.is_some() => {
+                    if self.should_move() {
+                        break;
+                    }
+                    leave_at = None;
                 }
                 Some(answered) = self.waiting.join_next() => self.put_answered(answered?).await?,
                 () = sleep_until(wake_at) => match whole_at {
@@ -137,6 +148,11 @@ impl ConnectionState {
         // A frame that is half read may hold memory that an answer waits for.
         drop(input);
         self.finish().await
+    }
+
+    /// Brokers stay: they are connected to all members.
+    fn should_move(&self) -> bool {
+        self.brokers.is_empty() && !self.client.member.status().can_read
     }
 
     async fn take(&mut self, received: Received) -> Result<(), End> {

@@ -48,6 +48,12 @@ pub(super) struct Liveness {
 #[derive(Default)]
 pub(super) struct ConnectedBrokers(BTreeMap<String, ConnectionGuard<String>>);
 
+impl ConnectedBrokers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 impl Liveness {
     pub(super) fn new(settings: &RocketMqSettings) -> Liveness {
         let policy = Policy {

@@ -70,6 +70,10 @@ impl Shared {
             verb => verb,
         };
         Answer::Reply(match (verb, arguments) {
+            // redis-py asks its next Sentinel only after a connection error, and counts LOADING as one.
+            ("get-master-addr-by-name" | "masters" | "master" | "replicas", _) if self.member.status().is_behind() => {
+                Value::error("LOADING this member is far behind the leader. Ask another Sentinel")
+            }
             ("get-master-addr-by-name", [name]) => self.snapshot(client).await.master_address(name),
             ("masters", []) => return self.snapshot(client).await.masters().await,
             ("master", [name]) => self.snapshot(client).await.about(name, Snapshot::master),
