@@ -4,14 +4,11 @@
 //! not read, subscriptions and their messages.
 
 use std::pin::pin;
-use std::time::Duration;
 
 use frontend::{Connection, is_stopping, wait_for_shutdown};
 use node::Charge;
-use socket2::{SockRef, TcpKeepalive};
-use tls::MaybeTls;
 use tokio::time::{Instant, sleep_until};
-use tracing::{debug, info};
+use tracing::info;
 
 use super::handshake::Identity;
 use super::input::{Input, Progress};
@@ -24,8 +21,6 @@ use crate::{ProtocolError, Request, Value, Version, errors};
 
 /// The size of the largest command of a client that has not authenticated.
 const ANONYMOUS_BYTES: usize = 8 << 10;
-/// Subscribers and pools are silent for days, so only TCP finds a client that is gone. Redis has the same time.
-const KEEPALIVE: Duration = Duration::from_secs(300);
 
 /// The state of one connection.
 pub(super) struct Link<'a, S: Service> {
@@ -40,7 +35,6 @@ pub(super) struct Link<'a, S: Service> {
 
 /// Serves a connection to its end.
 pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: Connection) {
-    keep_alive(&connection);
     let (id, address, options) = (connection.id, connection.client, &server.options);
     let member = options.member.client(options.protocol, &connection.meter);
     let mut link = Link {
@@ -59,16 +53,6 @@ pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: 
     }
     // The client notices a lost connection by itself.
     let _ = link.finish(end).await;
-}
-
-fn keep_alive(connection: &Connection) {
-    let socket = match &connection.wire {
-        MaybeTls::Plain(socket) => socket,
-        MaybeTls::Encrypted(stream) => stream.get_ref().0,
-    };
-    if let Err(error) = SockRef::from(socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE)) {
-        debug!(client = %connection.client, %error, "cannot enable TCP keep-alive");
-    }
 }
 
 impl<S: Service> Drop for Link<'_, S> {
@@ -160,6 +144,8 @@ impl<S: Service> Link<'_, S> {
         }
         let own = command_list::own(&name);
         let is_restricted = self.client.version == Version::Resp2 && self.client.is_subscribed;
+        let outage =
+            matches!(name.as_str(), "ping" | "subscribe" | "psubscribe").then(|| self.service.outage()).flatten();
         let reply = match (name.as_str(), own) {
             ("quit", _) => {
                 self.put(Value::ok()).await?;
@@ -171,6 +157,7 @@ impl<S: Service> Link<'_, S> {
             ("auth", _) if !is_restricted => self.auth(arguments),
             ("hello", _) if !is_restricted => self.hello(arguments).unwrap_or_else(|refusal| refusal),
             _ if !self.is_admitted() => Value::error("NOAUTH Authentication required."),
+            _ if outage.is_some() => return Ok(outage),
             ("subscribe", _) => return self.subscribe(Kind::Channel, arguments).await,
             ("psubscribe", _) => return self.subscribe(Kind::Pattern, arguments).await,
             ("unsubscribe", _) => return self.unsubscribe(Kind::Channel, arguments).await,
@@ -187,7 +174,7 @@ impl<S: Service> Link<'_, S> {
             ("echo", _) => Value::Bulk(arguments[0].clone()),
             ("client", _) => self.client_command(&arguments[0], &arguments[1..]),
             ("command", _) => command_list::reply(self.service.commands(), arguments),
-            ("pubsub", _) => self.server.pubsub_command(&arguments[0], &arguments[1..]),
+            ("pubsub", _) if !S::ANSWERS_PUBSUB => self.server.pubsub_command(&arguments[0], &arguments[1..]),
             _ => return self.execute(request).await,
         };
         Ok(Some(reply))

@@ -82,6 +82,14 @@ pub trait Service: Send + Sync + 'static {
     /// The kind of server.
     const MODE: Mode;
 
+    /// Whether `PUBSUB` goes to [`Service::execute`]. Otherwise it shows the subscriptions of this member.
+    const ANSWERS_PUBSUB: bool = false;
+
+    /// The error for `PING` and for new subscriptions, while this member cannot serve.
+    fn outage(&self) -> Option<Value> {
+        None
+    }
+
     /// Its commands, for `COMMAND`.
     fn commands(&self) -> Vec<CommandInfo>;
 

@@ -165,8 +165,15 @@ impl<S: Service> Link<'_, S> {
 }
 
 impl Server {
+    /// The patterns that have a subscriber at this member.
+    #[must_use]
+    pub fn patterns(&self) -> Vec<Bytes> {
+        lock(&self.subscriptions).patterns.keys().cloned().collect()
+    }
+
     /// Answers `PUBSUB` with the subscriptions of this member.
-    pub(super) fn pubsub_command(&self, subcommand: &[u8], arguments: &[Bytes]) -> Value {
+    #[must_use]
+    pub fn pubsub_command(&self, subcommand: &[u8], arguments: &[Bytes]) -> Value {
         let name = lower_case(subcommand);
         match (name.as_str(), arguments) {
             ("channels", [pattern]) if pattern.len() > SEARCH_BYTES => {

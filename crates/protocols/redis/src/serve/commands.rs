@@ -30,6 +30,11 @@ impl Service for Shared {
     type Session = Transaction;
 
     const MODE: Mode = Mode::Standalone;
+    const ANSWERS_PUBSUB: bool = true;
+
+    fn outage(&self) -> Option<Value> {
+        self.is_cut_off().then(|| Value::error("MASTERDOWN this member has no leader: connect to another member"))
+    }
 
     fn commands(&self) -> Vec<CommandInfo> {
         prepare::commands().map(|(name, arity, _)| CommandInfo { name, arity }).chain(OWN).collect()
@@ -52,10 +57,11 @@ impl Service for Shared {
             "watch" => self.watch(client, transaction, request.arguments()).await,
             "unwatch" => transaction.clear(),
             "info" => select_sections(&self.info(), request.arguments()),
-            "role" => {
+            "pubsub" => self.pubsub(&request.words[1], &request.words[2..]).await,
+            "role" => self.outage().unwrap_or_else(|| {
                 let revision = Value::Integer(self.member.view().revision().cast_signed());
                 Value::Array(vec![Value::bulk("master"), revision, Value::Array(Vec::new())])
-            }
+            }),
             _ => match prepare::classify(&request.words) {
                 Ok(known) => return self.single(client, &known, request.words).await,
                 Err(refusal) => refusal,
@@ -71,13 +77,14 @@ impl Service for Shared {
 
 impl Shared {
     async fn single(&self, client: &Client, known: &Known, words: Vec<Bytes>) -> Answer {
-        // As in a Redis Cluster, the reply counts only the subscribers of this node.
         let channel =
             words.get(1).filter(|name| known.name == "publish" && name.len() <= self.settings.limits.max_key_bytes);
-        let subscribers = channel.map(|channel| self.server.subscribers(channel));
-        let mut outcome = self.dispatch(&client.member, known, words).await;
+        // On the heap, so that other commands do not pay for its size.
+        let count = channel.map(|channel| Box::pin(self.count_receivers(channel.clone())));
+        let count = async { Some(count?.await) };
+        let (subscribers, mut outcome) = tokio::join!(count, self.dispatch(&client.member, known, words));
         if let (Some(subscribers), Ok((reply @ Value::Integer(_), _))) = (subscribers, &mut outcome) {
-            *reply = Value::count(subscribers);
+            *reply = subscribers;
         }
         self.answer(client, outcome).await
     }

@@ -1,10 +1,12 @@
 //! The connections of clients. Decides nothing: changes go to the leader, and reads pass a barrier.
 
+mod census;
 mod commands;
 mod messages;
+mod presence;
 mod transaction;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use frontend::{AcceptOptions, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on, serve_connections};
 use node::Handle;
@@ -12,6 +14,7 @@ use resp::{Password, Server, ServerOptions};
 use tokio::sync::watch::Receiver;
 
 use self::messages::Messages;
+use self::presence::Presence;
 use crate::settings::Settings;
 use crate::tables::PROTOCOL;
 
@@ -32,6 +35,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) server: Arc<Server>,
     messages: Messages,
+    presence: Mutex<Presence>,
 }
 
 impl OpenedFrontEnd for OpenPorts {
@@ -48,13 +52,17 @@ impl OpenedFrontEnd for OpenPorts {
             shutdown: shutdown.clone(),
         });
         let messages = Messages::new(&member, Arc::clone(&server));
-        let shared = Arc::new(Shared { member: member.connection(PROTOCOL), settings, server, messages });
+        let (member, presence) = (member.connection(PROTOCOL), Mutex::default());
+        let shared = Arc::new(Shared { member, settings, server, messages, presence });
+        let census = Arc::clone(&shared).answer_census();
         let view = Arc::clone(&shared);
         let work = async move {
             let serve = |connection| Arc::clone(&shared.server).serve(Arc::clone(&shared), connection);
             tokio::select! {
                 () = serve_connections(incoming, shutdown, serve) => {}
                 () = shared.messages.follow() => {}
+                () = shared.watch_presence() => {}
+                () = census => {}
             }
         };
         Ok(Serving::new(work, view))

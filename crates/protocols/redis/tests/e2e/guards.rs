@@ -76,7 +76,6 @@ async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_tran
     one.until_alone().await;
     let refused = "-TRYAGAIN not applied*";
     let dialogue = [
-        ("PING", "PONG"),
         ("SELECT 0", "OK"),
         ("GET a", refused),
         ("SET a b", refused),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use conclave_redis::FRONT_END;
 use frontend::ProtocolView;
 use node::Limits;
-use test_kit::{Cluster, long_timeouts};
+use test_kit::{Cluster, Plan, long_timeouts};
 use tokio::net::TcpStream;
 
 use crate::client::Client;
@@ -58,7 +58,7 @@ impl Member {
         self.handle().memory().uses().values().map(|used| used.bytes).sum()
     }
 
-    pub(crate) async fn stop(self) {
-        self.running.stop().await;
+    pub(crate) async fn stop(self) -> Plan {
+        self.running.stop().await
     }
 }

@@ -2,6 +2,7 @@
 
 use resp::Value;
 
+use crate::eventually;
 use crate::member::Member;
 
 #[tokio::test]
@@ -13,7 +14,7 @@ async fn subscribers_on_all_members_get_each_message_in_order() {
         .await;
     fitting.check(&[("HELLO 3", "{*"), ("PSUBSCRIBE [-+]down", r#">["psubscribe", "[-+]down", 1]"#)]).await;
     let published = [
-        ("PUBLISH +down same", "0"),
+        ("PUBLISH +down same", "*"),
         ("PUBLISH down unheard", "0"),
         ("MULTI", "OK"),
         ("PUBLISH +down same", "QUEUED"),
@@ -95,4 +96,47 @@ async fn a_subscriber_that_misses_a_message_is_closed() {
     assert!(subscriber.is_closed().await);
     publisher.check(&[("PUBSUB NUMPAT", "0")]).await;
     member.stop().await;
+}
+
+#[tokio::test]
+async fn subscribers_are_counted_over_all_members_or_not_at_all() {
+    let [one, two, three] = Member::three(&[]).await;
+    let (mut client, mut first, mut second) = (one.client().await, two.client().await, three.client().await);
+    first.check(&[("SUBSCRIBE lock", "[*"), ("PSUBSCRIBE l*", "[*")]).await;
+    second.check(&[("SUBSCRIBE lock other", "[*"), ("", "[*"), ("PSUBSCRIBE l*", "[*")]).await;
+    let counts = [
+        ("PUBSUB NUMSUB lock none other", r#"["lock", 2, "none", 0, "other", 1]"#),
+        ("PUBSUB CHANNELS", r#"["lock", "other"]"#),
+        ("PUBSUB CHANNELS o*", r#"["other"]"#),
+        ("PUBSUB NUMPAT", "1"),
+        ("PUBLISH lock text", "4"),
+    ];
+    for (command, reply) in counts {
+        eventually(command, async || client.shown(command).await == reply).await;
+    }
+    three.stop().await;
+    client.check(&[("PUBSUB NUMSUB other", "-TRYAGAIN cannot count the subscribers of member*")]).await;
+    for member in [&one, &two] {
+        let mut client = member.client().await;
+        let is_counted = async || client.shown("PUBSUB NUMSUB other").await == r#"["other", 0]"#;
+        eventually("a count without the dead member", is_counted).await;
+    }
+    one.stop().await;
+    two.stop().await;
+}
+
+#[tokio::test]
+async fn a_member_that_is_cut_off_fails_ping_and_closes_its_subscribers() {
+    let [one, two, three] = Member::three(&[]).await;
+    let (mut client, mut subscriber) = (one.client().await, one.client().await);
+    subscriber.check(&[("SUBSCRIBE lock", "[*")]).await;
+    let plan = two.stop().await;
+    three.stop().await;
+    assert!(subscriber.is_closed().await);
+    client.check(&["PING", "ROLE", "SUBSCRIBE a", "PSUBSCRIBE a"].map(|command| (command, "-MASTERDOWN *"))).await;
+    client.check(&[("PUBSUB NUMSUB lock", "-TRYAGAIN *")]).await;
+    let two = plan.start().await;
+    eventually("a leader", async || client.shown("PING").await == "PONG").await;
+    one.stop().await;
+    two.stop().await;
 }
