@@ -17,6 +17,8 @@ mod driver;
 mod testimony;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod witness_tests;
 mod witnesses;
 
 use std::fmt;

@@ -15,7 +15,7 @@ use super::*;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
-const POLICY: Policy = Policy {
+pub(super) const POLICY: Policy = Policy {
     is_enabled: true,
     refusals: 3,
     timeouts: None,

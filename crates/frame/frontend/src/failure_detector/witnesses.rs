@@ -7,6 +7,7 @@ use std::time::Duration;
 use node::{Answers, Handle, MemberRole, NodeId, PeerAnswer, ProtocolId, Status, Topic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
+use tracing::warn;
 
 use super::blind_spots::{BlindSpots, Sighting};
 use super::testimony::{Statement, Tally};
@@ -113,7 +114,11 @@ impl Witnesses {
             while let Some(result) = probes.join_next().await {
                 round.extend(result.ok());
             }
+            let had_none = spots.subjects().is_empty();
             spots.note(round);
+            if had_none && let Some(example) = spots.subjects().first() {
+                warn!(?example, "cannot reach brokers or servers that other members reach");
+            }
             self.member.set_unreached(self.topic.protocol, spots.subjects());
             if let Some((to, subject)) = spots.successor(count_blind_spots(&self.member)).filter(|_| leads)
                 && let Some(successor) = status.member(to)
@@ -165,7 +170,5 @@ pub fn leader_cannot_reach(member: &Handle, protocol: ProtocolId) -> Problem {
     let text = "brokers or servers that other members reach, but not the leader";
     let advice = "Check the leader's network and firewall, or run `conclave member lead`.";
     let subjects = member.unreached().remove(&protocol).filter(|_| member.status().role == MemberRole::Leader);
-    let mut problem = Problem::warning("leader_cannot_reach", text, advice).local();
-    subjects.into_iter().flatten().for_each(|subject| problem.add(|| subject));
-    problem
+    Problem::warning("leader_cannot_reach", text, advice).with_count(subjects.unwrap_or_default().len() as u64).local()
 }

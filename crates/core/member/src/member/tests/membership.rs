@@ -7,6 +7,7 @@ use raft::NodeId;
 
 use super::{Answer, Ensemble, Event, Limits, RequestTag};
 use crate::member::PeerKind;
+use crate::release::{QUESTIONS_VERSION, Release};
 use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing};
 
 /// Asks through one member for the removal of another, and goes on until there is an answer, and no turn further.
@@ -191,4 +192,26 @@ fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
         assert_eq!(membership.retires_at(), u64::MAX, "it takes itself for removed");
         ensemble.restart();
     }
+}
+
+#[test]
+fn a_preferred_member_that_gives_way_leads_again_only_when_it_is_fit() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let (preferred, other) = (ensemble.leader(), ensemble.follower());
+    let change =
+        MembershipChange::Update { id: preferred, name: None, peer: None, client: BTreeMap::new(), priority: Some(1) };
+    ensemble.step(preferred, Event::Change { tag: RequestTag(1), change });
+    for peer in [1, 2, 3].map(NodeId).into_iter().filter(|peer| *peer != preferred) {
+        let release = Release { newest: QUESTIONS_VERSION, ..Release::first() };
+        ensemble.step(preferred, Event::PeerRelease { peer, release });
+    }
+    ensemble.step(preferred, Event::Unfit(true));
+    ensemble.pass(Duration::from_secs(1));
+    ensemble.step(preferred, Event::GiveWay { to: other, why: "cannot reach a server".into() });
+    ensemble.pass(Duration::from_secs(20));
+    assert_eq!(ensemble.leader(), other);
+    assert!(format!("{:?}", ensemble.told(preferred, crate::DiaryKind::Transfer)).contains("cannot reach a server"));
+    ensemble.step(preferred, Event::Unfit(false));
+    ensemble.pass(Duration::from_secs(20));
+    assert_eq!(ensemble.leader(), preferred);
 }
