@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::{ConnectionBudget, FrontEnd, Scope, Service};
-use node::{FileBudget, ProtocolId};
+use frontend::{ConnectionBudget, FrontEnd, Scope, Service, unreachable_clients, wait_for_shutdown};
+use node::{FileBudget, Handle, ProtocolId};
+use tokio::sync::watch::Receiver;
 
 use crate::config::Configuration;
 use crate::deferred_start;
@@ -65,6 +66,14 @@ impl Scopes {
         let mut all = self.front_ends().zip(FRONT_ENDS);
         let found = all.find(|((id, _), front_end)| *id == protocol || shares(**front_end));
         found.map_or(&self.import, |((_, scope), _)| scope)
+    }
+
+    /// Looks for clients that are cut off, until the member is told to stop.
+    pub(crate) async fn watch_clients(self: Arc<Self>, member: Handle, stop: Receiver<bool>) {
+        tokio::select! {
+            () = unreachable_clients::watch(member, self.front_ends.clone()) => {}
+            () = wait_for_shutdown(stop) => {}
+        }
     }
 
     pub(crate) fn front_ends(&self) -> impl Iterator<Item = &(ProtocolId, Arc<Scope>)> {

@@ -205,6 +205,7 @@ async fn start(
         return Err(error);
     }
     servers.admin.spawn(finish_loads(handle.clone(), told_to_stop.clone()));
+    servers.admin.spawn(Arc::clone(scopes).watch_clients(handle.clone(), told_to_stop.clone()));
     admin.attach(&member);
     log_start(configuration);
     Ok(member)

@@ -100,7 +100,7 @@ impl ViewReport {
                 None => (ProtocolState::Closed, &[][..], closed()),
             };
             if let Some(protocol) = &slot.protocol {
-                summary = summary.problem(leader_cannot_reach(member, protocol.id));
+                summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
             }
             let (name, title) = (slot.name().to_owned(), slot.component.title().to_owned());
             let connections = slot.scope.connections.open() as u64;

@@ -128,6 +128,9 @@ impl Incoming {
     pub fn new(listeners: Vec<Listener>, options: AcceptOptions) -> Incoming {
         let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES));
         let (scope, refusal_lines) = (Scope::current(), LogThrottle::default());
+        if let Some(scope) = &scope {
+            scope.paths.listen_on(listeners.iter().filter_map(|listener| listener.local_addr().ok()));
+        }
         Incoming {
             listeners,
             options,
@@ -192,6 +195,7 @@ impl Incoming {
             }
         };
         if let Some(scope) = &self.scope {
+            scope.paths.accepted(client.ip());
             permit.budget = scope.connections.admit();
             if permit.budget.is_none() {
                 refused(&|| scope.connections.refusal(scope.name));

@@ -14,6 +14,7 @@
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
 //! | [`scope`] | a protocol's threads, connections and panics |
 //! | [`failure_detector`] | finds outside processes that died, before their leases end |
+//! | [`unreachable_clients`] | notices that the network drops the packets of most clients |
 //! | [`decisions`], [`explanation`], [`why`] | the record of decisions, and the answer and route of `conclave why` |
 //! | [`view`], [`pages`], [`metrics`] | a protocol on the admin address: typed data, the original's own paths, and Prometheus text |
 //! | [`command`] | commands that a protocol adds to the command line |
@@ -50,6 +51,7 @@ pub mod scoped_runtime;
 pub mod service;
 pub mod serving;
 pub mod tls_files;
+pub mod unreachable_clients;
 pub mod view;
 pub mod why;
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::connection_budget::ConnectionShare;
+use crate::unreachable_clients::ClientPaths;
 
 thread_local! {
     static CURRENT: OnceCell<Arc<Scope>> = const { OnceCell::new() };
@@ -22,6 +23,8 @@ pub struct Scope {
     pub name: &'static str,
     /// Its share of the connections of all protocols.
     pub connections: Arc<ConnectionShare>,
+    /// The paths to its clients.
+    pub paths: ClientPaths,
     /// How long a new connection may be silent.
     pub first_byte_timeout: Duration,
     /// Panics in its code since the start.
@@ -42,6 +45,7 @@ impl Scope {
         Arc::new(Scope {
             name,
             connections,
+            paths: ClientPaths::default(),
             first_byte_timeout,
             panics: AtomicU64::new(0),
             panic_lines: node::LogThrottle::default(),

@@ -100,6 +100,16 @@ super::words! {
     NO_SUMMARY_ADVICE: "Look for a panic in the member's log.", "请在节点日志中查找 panic。";
     ports_closed(members): "The ports are closed on {members}.", "{members} 上的端口已关闭。";
     PORTS_CLOSED_ADVICE: "Wait for the end of a load, or read the member's log.", "请等待数据加载结束，或查看节点日志。";
+    cannot_reach(members):
+        "The leader {members} cannot reach brokers or servers that other members reach.",
+        "领导者 {members} 无法访问其他节点可以访问的 Broker 或服务器。";
+    CANNOT_REACH_ADVICE: "Check the leader's network and firewall.", "请检查领导者的网络和防火墙。";
+    clients_silent(members):
+        "Most clients of {members} stopped answering without closing their connections.",
+        "{members} 的多数客户端已无响应，且未关闭连接。";
+    CLIENTS_SILENT_ADVICE:
+        "Check the network, firewall and load balancer between the clients and the members.",
+        "请检查客户端与节点之间的网络、防火墙和负载均衡器。";
     certificate_ends(member, key, date):
         "A certificate of {member} expires on {date}: {key}.",
         "{member} 的证书将于 {date} 到期：{key}。";

@@ -104,6 +104,10 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("not_caught_up", None) => task(words::not_caught_up(language, members), words::NOT_CAUGHT_UP_ADVICE),
         ("summary_unavailable", Some(_)) => task(words::no_summary(language, members), words::NO_SUMMARY_ADVICE),
         ("ports_closed", Some(_)) => task(words::ports_closed(language, members), words::PORTS_CLOSED_ADVICE),
+        ("leader_cannot_reach", Some(_)) => task(words::cannot_reach(language, members), words::CANNOT_REACH_ADVICE),
+        ("clients_unreachable", Some(_)) => {
+            task(words::clients_silent(language, members), words::CLIENTS_SILENT_ADVICE)
+        }
         _ => return None,
     })
 }
