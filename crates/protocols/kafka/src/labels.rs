@@ -26,6 +26,45 @@ pub(crate) const FENCED_BROKERS: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const UNDER_MIN_ISR_PARTITIONS: ProblemLabel = ProblemLabel {
+    kind: "under_min_isr_partitions",
+    text: Text::new("partitions below min.insync.replicas", "同步副本少于 min.insync.replicas 的分区"),
+    advice: Text::new(
+        "Writes with acks=all fail: start fenced brokers, and check the network of the leaders.",
+        "acks=all 的写入会失败：请启动被隔离的 Broker，并检查 Leader 的网络。",
+    ),
+};
+
+pub(crate) const FAILED_LOG_DIRECTORIES: ProblemLabel = ProblemLabel {
+    kind: "failed_log_directories",
+    text: Text::new("brokers with a failed log directory", "日志目录故障的 Broker"),
+    advice: Text::new("Free or replace the disk, and restart the broker.", "请清理或更换磁盘，然后重启该 Broker。"),
+};
+
+pub(crate) const STALLED_FOLLOWERS: ProblemLabel = ProblemLabel {
+    kind: "stalled_followers",
+    text: Text::new("brokers whose in-sync replicas copy no records", "同步副本停止复制记录的 Broker"),
+    advice: Text::new(
+        "Writes with acks=all wait: check their disks, and the network between the brokers.",
+        "acks=all 的写入正在等待：请检查它们的磁盘以及 Broker 之间的网络。",
+    ),
+};
+
+pub(crate) const UNRESPONSIVE_BROKERS: ProblemLabel = ProblemLabel {
+    kind: "unresponsive_brokers",
+    text: Text::new("unfenced brokers that no longer answer requests", "未被隔离但不再响应请求的 Broker"),
+    advice: Text::new("Check their disks and their network, or stop them.", "请检查它们的磁盘和网络，或停止它们。"),
+};
+
+pub(crate) const BROKERS_BEHIND_METADATA: ProblemLabel = ProblemLabel {
+    kind: "brokers_behind_metadata",
+    text: Text::new("brokers that do not apply the metadata log", "未应用元数据日志的 Broker"),
+    advice: Text::new(
+        "Check their logs, disks and network, or restart them.",
+        "请检查它们的日志、磁盘和网络，或重启它们。",
+    ),
+};
+
 pub(crate) const STALLED_MOVES: ProblemLabel = ProblemLabel {
     kind: "stalled_moves",
     text: Text::new("moves whose lag has not fallen for 5 minutes", "延迟 5 分钟未下降的副本迁移"),
@@ -72,5 +111,16 @@ pub(crate) const LABELS: Labels = Labels {
         ("state", Text::new("State", "状态")),
         ("topics", Text::new("Topics", "主题")),
     ],
-    problems: &[OFFLINE_PARTITIONS, UNDER_REPLICATED_PARTITIONS, FENCED_BROKERS, STALLED_MOVES, BROKERS_WITHOUT_SIZES],
+    problems: &[
+        OFFLINE_PARTITIONS,
+        UNDER_REPLICATED_PARTITIONS,
+        FENCED_BROKERS,
+        UNDER_MIN_ISR_PARTITIONS,
+        FAILED_LOG_DIRECTORIES,
+        STALLED_FOLLOWERS,
+        UNRESPONSIVE_BROKERS,
+        BROKERS_BEHIND_METADATA,
+        STALLED_MOVES,
+        BROKERS_WITHOUT_SIZES,
+    ],
 };

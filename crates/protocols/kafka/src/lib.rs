@@ -10,6 +10,7 @@
 //! | [`migration`], [`translate`] | clusters from and to Kafka's own controllers, and their configuration |
 //! | [`balance`] | plans that move replicas between brokers, and `conclave kafka` |
 //! | [`wire`], [`serve`] | frames and connections of brokers |
+//! | [`health`] | brokers that send heartbeats and do no work |
 //! | [`auth`] | users, SASL, and the principals of certificates |
 //! | [`sample`] | sample requests, for the tests that every protocol gets |
 //! | [`java_regex`] | regular expressions as Java reads them |
@@ -25,6 +26,7 @@ mod command;
 mod error;
 mod explain;
 mod front_end;
+mod health;
 mod ids;
 mod java_regex;
 mod labels;

@@ -31,6 +31,8 @@ pub(crate) struct Settings {
     pub(crate) rebalance_interval: Duration,
     /// Whether a broker is fenced as soon as its process is known to be gone.
     pub(crate) fast_fencing: bool,
+    /// The time between two comparisons of the offsets of in-sync replicas. Zero: there are none.
+    pub(crate) replica_check_interval: Duration,
     /// The file with the users of SASL. With it, clients must authenticate.
     pub(crate) sasl_users: Option<String>,
     /// `sasl.enabled.mechanisms`. With any of them, clients must authenticate.
@@ -198,6 +200,7 @@ impl Default for Settings {
             log_bytes: 64 << 20,
             rebalance_interval: Duration::from_secs(300),
             fast_fencing: true,
+            replica_check_interval: Duration::from_secs(2),
             sasl_users: None,
             sasl_mechanisms: BTreeSet::new(),
             first_scram_users: None,
@@ -296,6 +299,12 @@ const PORT: &[SettingKey<Settings>] = &[
         Kind::Flag(|s| &mut s.fast_fencing),
         Presence::Default,
         "Fence a broker as soon as its connections are closed and its port refuses connections, without waiting for the session timeout.",
+    ),
+    key(
+        "kafka.replica_check_interval",
+        Kind::Time(|s| &mut s.replica_check_interval, Duration::ZERO, seconds(86_400)),
+        Presence::Default,
+        "Interval at which the active controller asks the brokers for the offsets of in-sync replicas, to report stalled ones. 0ms means never.",
     ),
     key(
         "kafka.tls_principal_rules",

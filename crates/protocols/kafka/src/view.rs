@@ -1,8 +1,9 @@
 //! The typed view for the admin address: figures, problems, brokers, topics and partitions. Reads the tables, and knows no HTTP.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Problem, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use tokio::sync::watch::Receiver;
 use uuid::Uuid;
@@ -10,11 +11,14 @@ use uuid::Uuid;
 use crate::balance::{Explainer, Observed, moves_under_way};
 use crate::explain::{broker_state, broker_subject, find_partition};
 use crate::labels::{
-    BROKERS_WITHOUT_SIZES, FENCED_BROKERS, OFFLINE_PARTITIONS, STALLED_MOVES, UNDER_REPLICATED_PARTITIONS,
+    BROKERS_BEHIND_METADATA, BROKERS_WITHOUT_SIZES, FAILED_LOG_DIRECTORIES, FENCED_BROKERS, OFFLINE_PARTITIONS,
+    STALLED_FOLLOWERS, STALLED_MOVES, UNDER_MIN_ISR_PARTITIONS, UNDER_REPLICATED_PARTITIONS, UNRESPONSIVE_BROKERS,
 };
 use crate::metrics;
+use crate::prepare::{below_min_in_sync, has_replica_directory};
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::serve::{Clients, Shared};
+use crate::settings::Rules;
 use crate::tables::{BROKERS, PARTITIONS, TOPICS, Tables};
 
 const KINDS: &[ResourceKind] = &[
@@ -35,7 +39,12 @@ pub(crate) struct KafkaView {
 impl ProtocolView for KafkaView {
     fn summary(&self) -> Summary {
         let view = self.shared.member.view();
-        with_balancing(summary(Tables(&view)), Tables(&view), &self.shared.balance.observed())
+        let tables = Tables(&view);
+        let mut summary = summary(tables, &self.shared.settings.rules);
+        if self.shared.is_active() {
+            summary = with_health(summary, tables, &self.shared);
+        }
+        with_balancing(summary, tables, &self.shared.balance.observed())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -74,10 +83,13 @@ impl ProtocolView for KafkaView {
     }
 }
 
-pub(crate) fn summary(tables: Tables<'_>) -> Summary {
+pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
     let mut offline = OFFLINE_PARTITIONS.critical();
     let mut under_replicated = UNDER_REPLICATED_PARTITIONS.warning();
     let mut fenced = FENCED_BROKERS.warning();
+    let (mut under_min, is_below_min) = (UNDER_MIN_ISR_PARTITIONS.critical(), below_min_in_sync(tables, rules));
+    let brokers: BTreeMap<_, _> = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
+    let mut without_directory = BTreeSet::new();
     for partition in tables.partitions_under(&[]) {
         let name =
             || format!("{}-{}", tables.topic_name(partition.topic_id).unwrap_or_default(), partition.partition_id);
@@ -85,9 +97,17 @@ pub(crate) fn summary(tables: Tables<'_>) -> Summary {
             offline.add(name);
         } else if is_under_replicated(&partition) {
             under_replicated.add(name);
+            if is_below_min(&partition) {
+                under_min.add(name);
+            }
+        } else {
+            continue;
         }
+        let replicas = partition.replicas.iter().filter_map(|replica| brokers.get(replica));
+        let lost = replicas.filter(|broker| !broker.fenced && !has_replica_directory(broker, &partition));
+        without_directory.extend(lost.map(|broker| broker.broker_id));
     }
-    for broker in tables.brokers().iter().filter(|broker| broker.fenced) {
+    for broker in brokers.values().filter(|broker| broker.fenced) {
         fenced.add(|| broker_subject(broker.broker_id));
     }
     Summary::default()
@@ -95,8 +115,28 @@ pub(crate) fn summary(tables: Tables<'_>) -> Summary {
         .figure("topics", tables.0.len(TOPICS))
         .figure("partitions", tables.0.len(PARTITIONS))
         .problem(offline)
+        .problem(under_min)
         .problem(under_replicated)
         .problem(fenced)
+        .problem(of_brokers(FAILED_LOG_DIRECTORIES.warning(), without_directory))
+}
+
+fn of_brokers(mut problem: Problem, brokers: impl IntoIterator<Item = i32>) -> Problem {
+    for broker in brokers {
+        problem.add(|| broker_subject(broker));
+    }
+    problem
+}
+
+/// Adds the brokers that send heartbeats to the active controller, and do no work.
+fn with_health(summary: Summary, tables: Tables<'_>, shared: &Shared) -> Summary {
+    let findings = shared.findings.borrow().clone();
+    let brokers = tables.brokers().into_iter().map(|broker| broker.broker_id);
+    let behind = brokers.filter(|&broker| shared.contacts().is_behind(tables, broker));
+    summary
+        .problem(of_brokers(STALLED_FOLLOWERS.critical().local(), findings.stalled))
+        .problem(of_brokers(UNRESPONSIVE_BROKERS.warning().local(), findings.unresponsive))
+        .problem(of_brokers(BROKERS_BEHIND_METADATA.warning().local(), behind))
 }
 
 /// Adds the number of moves while there are any, and the problems that only the active controller sees.

@@ -1,4 +1,4 @@
-//! A client of one broker: connects with TLS and SASL as configured, and sends DescribeLogDirs. Decides nothing.
+//! A client of one broker: connects with TLS and SASL as configured, and sends requests. Decides nothing.
 
 use std::path::Path;
 
@@ -64,11 +64,14 @@ impl BrokerClient {
         Ok(Some(BrokerClient { listener, tls, login: login.transpose()? }))
     }
 
-    /// Asks a broker for all its log directories. The caller limits the time.
-    pub(super) async fn describe_log_dirs(
-        &self,
-        broker: &RegisterBrokerRecord,
-    ) -> anyhow::Result<DescribeLogDirsResponse> {
+    /// A client of a broker's first listener without TLS and SASL, if it has one.
+    pub(crate) fn anonymous(broker: &RegisterBrokerRecord) -> Option<BrokerClient> {
+        let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.security_protocol == 0)?;
+        Some(BrokerClient { listener: endpoint.name.clone(), tls: None, login: None })
+    }
+
+    /// Connects and logs in. The caller limits the time.
+    pub(crate) async fn connect(&self, broker: &RegisterBrokerRecord) -> anyhow::Result<MaybeTls> {
         let Endpoint { host, port, .. } = self.endpoint(broker)?;
         let address = || format!("{}:{port}", shown(host));
         let socket = TcpStream::connect((&**host, *port)).await;
@@ -82,9 +85,19 @@ impl BrokerClient {
         if let Some(login) = &self.login {
             login.authenticate(&mut stream).await.context("SASL authentication failed")?;
         }
+        Ok(stream)
+    }
+
+    /// Asks a broker for all its log directories. The caller limits the time.
+    pub(super) async fn describe_log_dirs(
+        &self,
+        broker: &RegisterBrokerRecord,
+    ) -> anyhow::Result<DescribeLogDirsResponse> {
+        let Endpoint { host, port, .. } = self.endpoint(broker)?;
+        let mut stream = self.connect(broker).await?;
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let response = exchange(&mut stream, &request, LOG_DIRS_VERSION).await;
-        let response = response.with_context(|| format!("DescribeLogDirs at {} failed", address()))?;
+        let response = response.with_context(|| format!("DescribeLogDirs at {}:{port} failed", shown(host)))?;
         match ResponseError::try_from_code(response.error_code) {
             None => Ok(response),
             Some(ResponseError::ClusterAuthorizationFailed) => {
@@ -156,7 +169,7 @@ async fn send_token(stream: &mut MaybeTls, token: String) -> anyhow::Result<Byte
 }
 
 /// Sends a request and reads its response.
-async fn exchange<R: Request<Response: Send + 'static>>(
+pub(crate) async fn exchange<R: Request<Response: Send + 'static>>(
     stream: &mut MaybeTls,
     request: &R,
     version: i16,

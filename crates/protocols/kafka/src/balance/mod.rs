@@ -33,7 +33,7 @@ use tokio::sync::Semaphore;
 
 use self::balancer::Outlook;
 pub(crate) use self::cli::command;
-pub(crate) use self::client::BrokerClient;
+pub(crate) use self::client::{BrokerClient, exchange};
 pub(crate) use self::driver::lead;
 pub(crate) use self::explainer::Explainer;
 pub(crate) use self::json::STATUS_PATH;
@@ -47,7 +47,7 @@ const PARALLEL_SCANS: usize = 2;
 /// The part of balancing that is in the memory of one member.
 pub(crate) struct Balancing {
     /// The folder to which files in the settings are relative.
-    base: PathBuf,
+    pub(crate) base: PathBuf,
     /// A point in time, and its Unix time. Delays then do not jump with the system's clock.
     started: (Instant, Duration),
     observed: Mutex<Observed>,

@@ -134,13 +134,18 @@ impl<'s> Cluster<'s> {
         let name = self.tables.topic_name(topic).unwrap_or_default();
         let replicas = self.tables.partition(topic, 0).map_or(usize::MAX, |partition| partition.replicas.len());
         let min_in_sync = self.topic_setting(&name, MIN_IN_SYNC).and_then(|value| value.trim().parse().ok());
-        let unclean = self.topic_setting(&name, UNCLEAN_ELECTIONS);
         let rules = TopicRules {
             min_in_sync: min_in_sync.unwrap_or(self.rules.min_in_sync as usize).min(replicas),
-            unclean_elections: unclean.map_or(self.rules.unclean_elections, |value| value.eq_ignore_ascii_case("true")),
+            unclean_elections: self.has_unclean_elections(&name),
         };
         *self.topic.borrow_mut() = Some((topic, rules));
         rules
+    }
+
+    /// Whether a replica of this topic can lead although it may lack records.
+    pub(super) fn has_unclean_elections(&self, topic: &str) -> bool {
+        let setting = self.topic_setting(topic, UNCLEAN_ELECTIONS);
+        setting.map_or(self.rules.unclean_elections, |value| value.eq_ignore_ascii_case("true"))
     }
 
     /// A topic's setting, or else that of the controller that leads, or else that of all brokers.

@@ -7,6 +7,7 @@ mod guards;
 mod kafka;
 mod large;
 mod loaded;
+mod partial_faults;
 mod restored;
 mod steps;
 

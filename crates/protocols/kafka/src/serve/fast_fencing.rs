@@ -1,14 +1,15 @@
 //! Fast fencing: a broker whose process is gone is fenced long before its session times out. This is Kafka's part of the
-//! [failure detector](frontend::failure_detector): the policy, the probe of a broker's listeners, and the command.
+//! [failure detector](frontend::failure_detector): the policy, the probes for this member and for others, and the command.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use frontend::failure_detector::{
-    Evidence, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Verdict, probe_port,
+    Evidence, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Verdict, Witness, Witnesses, probe_port,
 };
 use tokio::net::lookup_host;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
@@ -16,12 +17,20 @@ use super::fencing_log::Cause;
 use super::shared::{Shared, SubmitError};
 use crate::command::Command;
 use crate::error::shown;
+use crate::explain::broker_subject;
+use crate::prepare::unclean_election_without;
 use crate::records::Endpoint;
 use crate::settings::Settings;
-use crate::tables::Tables;
+use crate::tables::{PROTOCOL, Tables};
 
 /// The time in which a name must resolve, and a port must accept or refuse a connection.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The wait for the probes of other members.
+pub(super) const WITNESS_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// With a broker's ID, the subject that asks other members for its ports. `broker/ID` asks whether the broker reaches them.
+const PORTS: &str = "ports";
 
 /// The most addresses that the evidence names.
 const ADDRESSES_SHOWN: usize = 4;
@@ -59,6 +68,10 @@ impl Monitor for Shared {
         probe_listeners(&listeners.unwrap_or_default(), probe.source).await
     }
 
+    fn witnesses(&self, broker: &i32) -> Option<(&Witnesses, String)> {
+        Some((&self.witnesses, format!("{PORTS}/{broker}")))
+    }
+
     async fn conclude(&self, Verdict { key: broker, finding, evidence }: Verdict<i32>) {
         match finding {
             Finding::Refused => fence(self, broker, &evidence).await,
@@ -66,9 +79,42 @@ impl Monitor for Shared {
                 warn!(missing = lost, connected, "most brokers lost their connections at once: their sessions decide");
             }
             Finding::Unresponsive | Finding::Inconclusive => {
-                info!(broker, %evidence, "a broker closed its connections, and its ports do not refuse: its session decides");
+                info!(broker, %evidence, "a broker closed its connections, and may be alive: its session decides");
             }
         }
+    }
+}
+
+/// Brokers connect to controllers, so their fetches decide about a hand-over. An open port says nothing about that direction.
+impl Witness for Shared {
+    async fn observe(&self, subject: &str) -> Option<Outcome> {
+        let (kind, broker) = subject.split_once('/')?;
+        let broker = Tables(&self.member.view()).broker(broker.parse().ok()?)?;
+        if kind != PORTS {
+            if is_reached_by(self, broker.broker_id) {
+                return Some(Outcome::Answered);
+            }
+            // After a hand-over the broker has no reason to come here. Only a probe shows that the path works again.
+            let unreached = self.member.unreached().remove(&PROTOCOL).unwrap_or_default();
+            if *self.active.borrow() || !unreached.iter().any(|other| other == subject) {
+                return Some(Outcome::Unanswered);
+            }
+        }
+        Some(probe_listeners(&broker.endpoints, None).await.outcome)
+    }
+
+    fn unreached(&self) -> Vec<String> {
+        let brokers = Tables(&self.member.view()).brokers().into_iter().map(|broker| broker.broker_id);
+        brokers.filter(|&broker| self.is_active() && !is_reached_by(self, broker)).map(broker_subject).collect()
+    }
+}
+
+fn is_reached_by(shared: &Shared, broker: i32) -> bool {
+    let (view, now, is_active) = (shared.member.view(), Instant::now(), *shared.active.borrow());
+    if is_active {
+        shared.contacts().is_following(Tables(&view), broker, now)
+    } else {
+        shared.contacts().is_searching(Tables(&view), broker, now)
     }
 }
 
@@ -98,6 +144,14 @@ async fn probe_listeners(listeners: &[Endpoint], source: Option<IpAddr>) -> Prob
 }
 
 async fn fence(shared: &Shared, broker: i32, evidence: &Evidence) {
+    let (view, rules, detector) = (shared.member.view(), shared.settings.rules.clone(), shared.detector.clone());
+    let search = move || unclean_election_without(Tables(&view), &rules, broker, |other| detector.is_connected(&other));
+    let Ok(at_risk) = spawn_blocking(search).await else { return };
+    // A firewall can refuse all members for a moment. A broker that returns within its session keeps its records.
+    if let Some(partition) = at_risk {
+        warn!(broker, partition, "a broker seems dead, but fencing risks an unclean election: its session decides");
+        return;
+    }
     let known = Tables(&shared.member.view()).broker(broker).filter(|known| !known.fenced);
     // In this order: a new process is unfenced only by a heartbeat, and then it has a connection.
     let Some(epoch) = known.map(|known| known.broker_epoch).filter(|_| !shared.detector.is_connected(&broker)) else {

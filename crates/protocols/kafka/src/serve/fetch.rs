@@ -77,6 +77,8 @@ async fn read(
     partition: &FetchPartition,
     held: &mut RequestMemory,
 ) -> (PartitionData, Option<Quorum>) {
+    let (broker, epoch) = (broker_of(request), partition.current_leader_epoch);
+    shared.contacts().fetched(Tables(&shared.member.view()), broker, epoch, Instant::now());
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let deadline = tokio::time::Instant::now() + wait;
     let mut active = shared.active.subscribe();
@@ -131,7 +133,7 @@ async fn read(
             },
             Position::Diverges { epoch, end_offset } => {
                 error!(
-                    broker = broker_of(request),
+                    broker,
                     "a broker has read the metadata log up to offset {} of epoch {}, and the log ends at {end_offset}: \
                      the ensemble lost records. Delete the folder `__cluster_metadata-0` of the broker",
                     partition.fetch_offset,

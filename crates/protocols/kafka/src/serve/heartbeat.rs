@@ -1,5 +1,7 @@
 //! Broker heartbeats (KIP-631). A heartbeat that changes nothing costs no entry of the log.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
@@ -56,6 +58,7 @@ fn renew(shared: &Shared, request: &BrokerHeartbeatRequest) {
     if let Some(session) = Tables(&view).session(broker) {
         shared.member.touch(session);
     }
+    shared.contacts().heartbeat(Tables(&view), broker, request.current_metadata_offset, Instant::now());
     if let Some(observer) = shared.observers().get_mut(&broker) {
         observer.applied_offset = Some(request.current_metadata_offset);
     }
@@ -71,8 +74,11 @@ fn note_fence_request(shared: &Shared, request: &BrokerHeartbeatRequest) {
 }
 
 /// The offset below which all living brokers but this one know the metadata log. `i64::MIN`: one has not told yet.
+/// A broker that does not apply the log is left out: it would hold up each controlled shutdown for ever.
 fn read_offset(shared: &Shared, stopping: i32) -> i64 {
-    let brokers = Tables(&shared.member.view()).brokers();
+    let view = shared.member.view();
+    let mut brokers = Tables(&view).brokers();
+    brokers.retain(|broker| !shared.contacts().is_behind(Tables(&view), broker.broker_id));
     let observers = shared.observers();
     let living = brokers
         .iter()

@@ -29,6 +29,7 @@ use tokio::sync::watch::Receiver;
 use crate::auth::AuthConfig;
 use crate::balance::{self, Balancing};
 use crate::browser::KafkaBrowser;
+use crate::health::check_replicas;
 use crate::ids::cluster_id;
 use crate::pages::pages;
 use crate::settings::Settings;
@@ -81,12 +82,14 @@ impl OpenedFrontEnd for Service {
                     epoch::append_no_ops(&shared),
                     shared.detector.run(Arc::clone(&shared)),
                     fencing_log::log_fencing(&shared),
+                    check_replicas(&shared),
                     balance::lead(&shared)
                 );
             });
             tokio::select! {
                 () = served => {}
                 () = leading => {}
+                () = shared.witnesses.run(Arc::clone(&shared)) => {}
             }
         };
         Ok(Serving { pages, ..Serving::new(work, Arc::new(view)) })

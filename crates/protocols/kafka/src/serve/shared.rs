@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use frontend::failure_detector::FailureDetector;
+use frontend::failure_detector::{FailureDetector, Witnesses};
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::messages::{ApiKey, BrokerId};
 use kafka_protocol::protocol::StrBytes;
@@ -13,7 +13,7 @@ use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::clients::Clients;
-use super::fast_fencing::policy;
+use super::fast_fencing::{WITNESS_TIMEOUT, policy};
 use super::fencing_log::Causes;
 use super::memory::MemoryPools;
 use super::snapshots::Snapshots;
@@ -21,6 +21,7 @@ use super::throttle::Buckets;
 use crate::auth::AuthConfig;
 use crate::balance::Balancing;
 use crate::command::{Command, Reply, Report, Voter};
+use crate::health::{Contacts, Findings};
 use crate::settings::Settings;
 use crate::tables::{PROTOCOL, Quorum, Tables};
 
@@ -34,6 +35,9 @@ pub(crate) struct Shared {
     pub(super) active: watch::Sender<bool>,
     /// Knows the connections of registered brokers, by broker ID.
     pub(super) detector: FailureDetector<i32>,
+    pub(super) witnesses: Witnesses,
+    /// The result of the last check of replicas. It holds only on the active controller.
+    pub(crate) findings: watch::Sender<Findings>,
     pub(super) clients: Arc<Clients>,
     pub(super) snapshots: Snapshots,
     pub(super) pools: MemoryPools,
@@ -42,6 +46,7 @@ pub(crate) struct Shared {
     /// Locked from before a request with a quota is decided until it is paid for.
     pub(super) buckets: Arc<tokio::sync::Mutex<Buckets>>,
     pub(super) fence_causes: Causes,
+    contacts: Mutex<Contacts>,
     observers: Mutex<BTreeMap<i32, Observer>>,
 }
 
@@ -74,6 +79,8 @@ impl Shared {
         Shared {
             pools: MemoryPools::new(member.limits().client_memory_bytes),
             detector: FailureDetector::new(policy(&settings)),
+            witnesses: Witnesses::new(member.clone(), PROTOCOL, WITNESS_TIMEOUT),
+            findings: watch::Sender::default(),
             member,
             settings,
             auth,
@@ -84,6 +91,7 @@ impl Shared {
             unfinished: Notify::new(),
             buckets: Arc::default(),
             fence_causes: Causes::default(),
+            contacts: Mutex::default(),
             observers: Mutex::default(),
         }
     }
@@ -122,6 +130,10 @@ impl Shared {
     /// Has the leader decide a command of this member's own.
     pub(crate) async fn submit(&self, command: &Command) -> Result<(bytes::Bytes, Report), SubmitError> {
         submit(&self.member, command).await
+    }
+
+    pub(crate) fn contacts(&self) -> MutexGuard<'_, Contacts> {
+        self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn observers(&self) -> MutexGuard<'_, BTreeMap<i32, Observer>> {

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use conclave_kafka::FRONT_END;
 use frontend::view::Page;
 use frontend::{DecisionRecord, FrontEnd as _};
+use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use node::{Context, Protocol, ProtocolId};
 use state::{LeaseId, TableSpec, Transaction};
-use test_kit::eventually;
+use test_kit::{eventually, line_with};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::client::{Client, Member, cluster};
+use crate::client::{CLUSTER_ID, Client, Member, cluster, creation, registration};
 
 /// No session ends during a test.
 const LONG_SESSION: (&str, &str) = ("kafka.session_timeout", "10m");
@@ -46,6 +47,26 @@ async fn a_broker_without_connections_whose_port_refuses_is_fenced() {
     let clients = serde_json::to_string(clients.items()).unwrap();
     assert!(clients.contains("User:ANONYMOUS") && clients.contains(r#""broker":1"#), "{clients}");
     assert!(!clients.contains(r#""broker":2"#), "{clients}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_in_sync_replica_keeps_its_session_if_an_unclean_election_would_follow() {
+    let member = Member::start(&[LONG_SESSION, ("kafka.unclean_elections", "true")]).await;
+    let (mut behind, mut rejected) = (member.connect().await, member.connect().await);
+    let port = TcpSocket::new_v4().unwrap();
+    port.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    rejected.start_broker(2, port.local_addr().unwrap()).await;
+    // Broker 1 is still fenced when the topic is created, so it is out of sync.
+    let epoch = behind.ask(&registration(CLUSTER_ID, 1, member.address), 4).await.broker_epoch;
+    let mut request = creation("risky", -1);
+    request.topics[0].replication_factor = -1;
+    request.topics[0].assignments =
+        vec![CreatableReplicaAssignment::default().with_broker_ids(vec![2.into(), 1.into()])];
+    assert_eq!(behind.ask(&request, 7).await.topics[0].error_code, 0);
+    assert!(!behind.heartbeat(1, epoch).await.is_fenced);
+    drop(rejected);
+    line_with(&["fencing risks an unclean election", "risky-0"]).await;
+    assert_eq!(member.running.view().summary().count("fenced_brokers"), 0);
 }
 
 /// The decisions of a version whose commands end at the number 5.

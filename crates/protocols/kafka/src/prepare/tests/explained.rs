@@ -130,13 +130,13 @@ fn the_summary_counts_offline_and_under_replicated_partitions_and_fenced_brokers
     leader.create("moved", &[2], &[]);
     leader.ask(&reassign("moved", 0, Some(&[3])));
     let problems = |leader: &Leader| {
-        let summary = summary(leader.tables());
+        let summary = summary(leader.tables(), &Rules::default());
         ["offline_partitions", "under_replicated_partitions", "fenced_brokers"].map(|kind| summary.count(kind))
     };
     assert_eq!(problems(&leader), [0, 0, 0], "a replica that is being added is not missed");
     leader.kill(1);
     assert_eq!(problems(&leader), [1, 1, 1]);
-    assert_eq!(summary(leader.tables()).value("partitions"), Some(&Value::Unsigned(3)));
+    assert_eq!(summary(leader.tables(), &Rules::default()).value("partitions"), Some(&Value::Unsigned(3)));
 }
 
 #[test]

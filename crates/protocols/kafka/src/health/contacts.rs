@@ -1,0 +1,87 @@
+//! Fetches and heartbeats of brokers at this member, as a plain value. Knows no socket or clock.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::tables::Tables;
+
+/// A broker fetches every 500 ms. After this time without an answer it asks other controllers.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A broker without an active controller asks each member within this time.
+const SEARCH_ROUND: Duration = Duration::from_secs(10);
+
+/// A broker is behind if its heartbeats show no progress for this time, while records wait for it.
+const STANDSTILL: Duration = Duration::from_secs(8);
+
+/// The contacts of registered brokers in one epoch of the controllers.
+#[derive(Debug, Default)]
+pub(crate) struct Contacts {
+    epoch: i32,
+    brokers: BTreeMap<i32, Contact>,
+}
+
+#[derive(Debug, Default)]
+struct Contact {
+    last_fetch: Option<Instant>,
+    /// The metadata offset of its heartbeats while records wait for it, and the first such heartbeat.
+    waiting: Option<(i64, Instant)>,
+    is_behind: bool,
+}
+
+impl Contacts {
+    /// Notes a fetch that names `epoch`. A broker that names another epoch has not tried the active controller yet.
+    pub(crate) fn fetched(&mut self, tables: Tables<'_>, broker: i32, epoch: i32, now: Instant) {
+        if tables.quorum().is_some_and(|quorum| quorum.epoch == epoch)
+            && let Some(contact) = self.entry(tables, broker)
+        {
+            contact.last_fetch = Some(now);
+        }
+    }
+
+    /// Notes a heartbeat of a broker that has applied the record at `offset`.
+    pub(crate) fn heartbeat(&mut self, tables: Tables<'_>, broker: i32, offset: i64, now: Instant) {
+        let Some(contact) = self.entry(tables, broker) else { return };
+        let since = contact.waiting.filter(|(before, _)| *before == offset).map_or(now, |(_, since)| since);
+        let has_work = tables.quorum().is_some_and(|quorum| offset < quorum.end_offset - 1);
+        contact.waiting = has_work.then_some((offset, since));
+        contact.is_behind = has_work && now.duration_since(since) >= STANDSTILL;
+    }
+
+    /// Whether a broker sends heartbeats, and does not apply the metadata log.
+    pub(crate) fn is_behind(&self, tables: Tables<'_>, broker: i32) -> bool {
+        self.get(tables, broker).is_some_and(|contact| contact.is_behind) && tables.session(broker).is_some()
+    }
+
+    /// On the active controller: whether a broker follows its log.
+    pub(crate) fn is_following(&self, tables: Tables<'_>, broker: i32, now: Instant) -> bool {
+        self.has_fetched(tables, broker, FETCH_TIMEOUT, now) && !self.is_behind(tables, broker)
+    }
+
+    /// On another member: whether a broker knows the active controller, and yet asks here.
+    pub(crate) fn is_searching(&self, tables: Tables<'_>, broker: i32, now: Instant) -> bool {
+        self.has_fetched(tables, broker, SEARCH_ROUND, now)
+    }
+
+    fn has_fetched(&self, tables: Tables<'_>, broker: i32, within: Duration, now: Instant) -> bool {
+        let last = self.get(tables, broker).and_then(|contact| contact.last_fetch);
+        last.is_some_and(|last| now.duration_since(last) < within)
+    }
+
+    fn get(&self, tables: Tables<'_>, broker: i32) -> Option<&Contact> {
+        let is_current = tables.quorum()?.epoch == self.epoch;
+        self.brokers.get(&broker).filter(|_| is_current)
+    }
+
+    fn entry(&mut self, tables: Tables<'_>, broker: i32) -> Option<&mut Contact> {
+        let epoch = tables.quorum()?.epoch;
+        if epoch != self.epoch {
+            *self = Contacts { epoch, brokers: BTreeMap::new() };
+        }
+        if !self.brokers.contains_key(&broker) {
+            tables.broker(broker)?;
+            self.brokers.retain(|&other, _| tables.broker(other).is_some());
+        }
+        Some(self.brokers.entry(broker).or_default())
+    }
+}
