@@ -111,6 +111,21 @@ pub fn program(name: &str, jars: &str, classes: &Path) -> anyhow::Result<Command
     Ok(command)
 }
 
+/// The file `meta.properties`, which makes an empty folder a formatted one.
+#[must_use]
+pub fn meta_properties(cluster_id: &str, id: usize) -> String {
+    format!("version=1\ncluster.id={cluster_id}\nnode.id={id}\n")
+}
+
+/// The properties that make a server a broker under the controllers at these addresses.
+#[must_use]
+pub fn broker_role(id: usize, controllers: &str) -> String {
+    format!(
+        "process.roles=broker\nnode.id={id}\ninter.broker.listener.name=PLAINTEXT\n\
+         controller.quorum.bootstrap.servers={controllers}\ncontroller.listener.names=CONTROLLER\n"
+    )
+}
+
 impl Brokers {
     /// Starts so many brokers that have the members of the ensemble as their controllers, and waits until all serve.
     ///
@@ -152,12 +167,8 @@ impl Brokers {
         let [address, users] = free_addresses::<2>();
         let data = self.folder.path().join(format!("data{id}"));
         std::fs::create_dir(&data)?;
-        std::fs::write(data.join("meta.properties"), format!("version=1\ncluster.id={cluster_id}\nnode.id={id}\n"))?;
-        let mut text = format!(
-            "process.roles=broker\nnode.id={id}\nlog.dirs={}\ninter.broker.listener.name=PLAINTEXT\n\
-             controller.quorum.bootstrap.servers={addresses}\ncontroller.listener.names=CONTROLLER\n",
-            data.display()
-        );
+        std::fs::write(data.join("meta.properties"), meta_properties(cluster_id, id))?;
+        let mut text = format!("{}log.dirs={}\n", broker_role(id, addresses), data.display());
         let (listener, protocol) = if self.setup.has_users {
             text += "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                      super.users=User:ANONYMOUS\nlistener.name.users.sasl.enabled.mechanisms=SCRAM-SHA-256\n\

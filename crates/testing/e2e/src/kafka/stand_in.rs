@@ -13,7 +13,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{
     ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DescribeQuorumRequest,
-    FetchRequest, RequestHeader, ResponseHeader, TopicName,
+    FetchRequest, RequestHeader, ResponseHeader, TopicName, describe_quorum_response,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request};
 use test_kit::Wait;
@@ -44,8 +44,13 @@ impl ControllerClient {
         })
     }
 
-    fn open(address: &str, time_limit: Duration) -> anyhow::Result<ControllerClient> {
-        let socket = TcpStream::connect(address).with_context(|| format!("no controller at {address}"))?;
+    /// Connects to a controller, or to a broker that forwards to one. `time_limit` holds for the connection and for each answer.
+    ///
+    /// # Errors
+    /// Fails if no server accepts the connection.
+    pub fn open(address: &str, time_limit: Duration) -> anyhow::Result<ControllerClient> {
+        let socket = TcpStream::connect_timeout(&address.parse()?, time_limit);
+        let socket = socket.with_context(|| format!("no server at {address}"))?;
         socket.set_read_timeout(Some(time_limit))?;
         socket.set_nodelay(true)?;
         Ok(ControllerClient(socket))
@@ -77,12 +82,19 @@ impl ControllerClient {
     /// # Errors
     /// Fails if the controller is not the active one.
     pub fn high_watermark(&mut self) -> anyhow::Result<i64> {
+        Ok(self.describe_quorum()?.context("the controller is not active")?.high_watermark)
+    }
+
+    /// The metadata log with its replicas. `None`: the controller is not the active one.
+    ///
+    /// # Errors
+    /// Fails if it does not answer.
+    pub fn describe_quorum(&mut self) -> anyhow::Result<Option<describe_quorum_response::PartitionData>> {
         let topic = TopicData::default().with_topic_name(TopicName("__cluster_metadata".into()));
         let topic = topic.with_partitions(vec![PartitionData::default()]);
         let answer = self.ask(&DescribeQuorumRequest::default().with_topics(vec![topic]), 1)?;
         let log = answer.topics.first().and_then(|topic| topic.partitions.first());
-        let log = log.filter(|log| log.error_code == 0 && log.high_watermark > 0);
-        Ok(log.context("the controller is not active")?.high_watermark)
+        Ok(log.filter(|log| log.error_code == 0 && log.high_watermark > 0).cloned())
     }
 
     /// Creates a topic with fewer than 10,000 partitions.
@@ -152,7 +164,7 @@ impl StandInBroker {
             while stopped.recv_timeout(BEAT) == Err(RecvTimeoutError::Timeout) {
                 // As a real broker does, it connects anew if the answer is late.
                 connected = connected.or_else(|| ControllerClient::open(&address, BEAT).ok());
-                connected.take_if(|client| client.heartbeat(broker, epoch, 0).is_err());
+                connected.take_if(|client| client.heartbeat(broker, epoch, i64::MAX).is_err());
             }
         });
         Ok(StandInBroker { epoch, beating: Some((stop, thread)) })
