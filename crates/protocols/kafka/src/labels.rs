@@ -65,6 +65,15 @@ pub(crate) const BROKERS_BEHIND_METADATA: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const BROKERS_CHANGING_CONTROLLER: ProblemLabel = ProblemLabel {
+    kind: "brokers_changing_controller",
+    text: Text::new("brokers that are cut off from the former active controller", "与原活动 Controller 断开的 Broker"),
+    advice: Text::new(
+        "Their requests to it can wait for 30 seconds: check that member's network.",
+        "它们发出的请求最多会等待 30 秒：请检查该成员的网络。",
+    ),
+};
+
 pub(crate) const STALLED_MOVES: ProblemLabel = ProblemLabel {
     kind: "stalled_moves",
     text: Text::new("moves whose lag has not fallen for 5 minutes", "延迟 5 分钟未下降的副本迁移"),
@@ -120,6 +129,7 @@ pub(crate) const LABELS: Labels = Labels {
         STALLED_FOLLOWERS,
         UNRESPONSIVE_BROKERS,
         BROKERS_BEHIND_METADATA,
+        BROKERS_CHANGING_CONTROLLER,
         STALLED_MOVES,
         BROKERS_WITHOUT_SIZES,
     ],

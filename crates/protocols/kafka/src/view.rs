@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use frontend::view::{Browser, Client, Page, Problem, Resource, ResourceKind, Summary};
 use frontend::{MetricsPage, ProtocolView};
@@ -11,15 +12,16 @@ use uuid::Uuid;
 use crate::balance::{Explainer, Observed, moves_under_way};
 use crate::explain::{broker_state, broker_subject, find_partition};
 use crate::labels::{
-    BROKERS_BEHIND_METADATA, BROKERS_WITHOUT_SIZES, FAILED_LOG_DIRECTORIES, FENCED_BROKERS, OFFLINE_PARTITIONS,
-    STALLED_FOLLOWERS, STALLED_MOVES, UNDER_MIN_ISR_PARTITIONS, UNDER_REPLICATED_PARTITIONS, UNRESPONSIVE_BROKERS,
+    BROKERS_BEHIND_METADATA, BROKERS_CHANGING_CONTROLLER, BROKERS_WITHOUT_SIZES, FAILED_LOG_DIRECTORIES,
+    FENCED_BROKERS, OFFLINE_PARTITIONS, STALLED_FOLLOWERS, STALLED_MOVES, UNDER_MIN_ISR_PARTITIONS,
+    UNDER_REPLICATED_PARTITIONS, UNRESPONSIVE_BROKERS,
 };
 use crate::metrics;
 use crate::prepare::{below_min_in_sync, has_replica_directory};
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::serve::{Clients, Shared};
 use crate::settings::Rules;
-use crate::tables::{BROKERS, PARTITIONS, TOPICS, Tables};
+use crate::tables::{BROKERS, PARTITIONS, PROTOCOL, TOPICS, Tables};
 
 const KINDS: &[ResourceKind] = &[
     ResourceKind { name: "brokers", about: "registered brokers with their states and listeners" },
@@ -43,6 +45,12 @@ impl ProtocolView for KafkaView {
         let mut summary = summary(tables, &self.shared.settings.rules);
         if self.shared.is_active() {
             summary = with_health(summary, tables, &self.shared);
+        } else if self.shared.contacts().is_awaited(Instant::now()) {
+            let mut cut_off = BROKERS_CHANGING_CONTROLLER.warning().local();
+            for subject in self.shared.member.unreached().remove(&PROTOCOL).unwrap_or_default() {
+                cut_off.add(|| subject);
+            }
+            summary = summary.problem(cut_off);
         }
         with_balancing(summary, tables, &self.shared.balance.observed())
     }

@@ -14,11 +14,17 @@ const SEARCH_ROUND: Duration = Duration::from_secs(10);
 /// A broker is behind if its heartbeats show no progress for this time, while records wait for it.
 const STANDSTILL: Duration = Duration::from_secs(8);
 
+/// A broker waits 30 seconds for the answer to a forwarded request, also if it knows a newer controller.
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(35);
+
 /// The contacts of registered brokers in one epoch of the controllers.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
     epoch: i32,
     brokers: BTreeMap<i32, Contact>,
+    /// The last fetches before this member became the active controller.
+    searches: BTreeMap<i32, Instant>,
+    resigned_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +36,22 @@ struct Contact {
 }
 
 impl Contacts {
+    /// This member begins an epoch. Brokers that have asked here for the last controller need a moment to come back.
+    pub(crate) fn take_over(&mut self) {
+        let fetches = self.brokers.iter().filter_map(|(&broker, contact)| Some((broker, contact.last_fetch?)));
+        (self.searches, self.resigned_at) = (fetches.collect(), None);
+    }
+
+    /// This member is no longer the active controller.
+    pub(crate) fn resign(&mut self, now: Instant) {
+        self.resigned_at = Some(now);
+    }
+
+    /// Whether requests of brokers can still wait for this member as their former controller.
+    pub(crate) fn is_awaited(&self, now: Instant) -> bool {
+        self.resigned_at.is_some_and(|at| now.duration_since(at) < FORWARDING_TIMEOUT)
+    }
+
     /// Notes a fetch that names `epoch`. A broker that names another epoch has not tried the active controller yet.
     pub(crate) fn fetched(&mut self, tables: Tables<'_>, broker: i32, epoch: i32, now: Instant) {
         if tables.quorum().is_some_and(|quorum| quorum.epoch == epoch)
@@ -53,9 +75,10 @@ impl Contacts {
         self.get(tables, broker).is_some_and(|contact| contact.is_behind) && tables.session(broker).is_some()
     }
 
-    /// On the active controller: whether a broker follows its log.
+    /// On the active controller: whether a broker follows its log, or is about to.
     pub(crate) fn is_following(&self, tables: Tables<'_>, broker: i32, now: Instant) -> bool {
-        self.has_fetched(tables, broker, FETCH_TIMEOUT, now) && !self.is_behind(tables, broker)
+        let is_expected = self.searches.get(&broker).is_some_and(|at| now.duration_since(*at) < SEARCH_ROUND);
+        (is_expected || self.has_fetched(tables, broker, FETCH_TIMEOUT, now)) && !self.is_behind(tables, broker)
     }
 
     /// On another member: whether a broker knows the active controller, and yet asks here.
@@ -76,7 +99,7 @@ impl Contacts {
     fn entry(&mut self, tables: Tables<'_>, broker: i32) -> Option<&mut Contact> {
         let epoch = tables.quorum()?.epoch;
         if epoch != self.epoch {
-            *self = Contacts { epoch, brokers: BTreeMap::new() };
+            (self.epoch, self.brokers) = (epoch, BTreeMap::new());
         }
         if !self.brokers.contains_key(&broker) {
             tables.broker(broker)?;

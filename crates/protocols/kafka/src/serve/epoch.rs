@@ -1,7 +1,7 @@
 //! Work of the active controller: it begins its epoch, keeps the list of members, and has periodic work done.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node::{Failure, Interest, Reason};
@@ -34,6 +34,7 @@ pub(super) async fn bootstrap_log(shared: &Shared) {
 /// Leads the quorum of controllers for as long as this future lives.
 pub(super) async fn lead(shared: &Arc<Shared>) {
     wait_for_log(shared).await;
+    shared.contacts().take_over();
     let mut status = shared.member.status_changes();
     let mut told = Vec::new();
     let mut failure = String::new();
@@ -147,6 +148,7 @@ impl ActiveGuard {
 impl Drop for ActiveGuard {
     fn drop(&mut self) {
         self.0.active.send_replace(false);
+        self.0.contacts().resign(Instant::now());
     }
 }
 
