@@ -8,6 +8,7 @@ use prost::Message as _;
 
 use crate::command::{Action, Command, Limits};
 use crate::model::Address;
+use crate::presence::PRESENCE_VERSION;
 use crate::reply::{self, Outcome, Refusal};
 use crate::tables::{PROTOCOL, TABLES};
 
@@ -45,6 +46,7 @@ pub fn submit<A: Into<Action>>(
 ) -> impl Future<Output = Result<Done, Error>> + Send + use<A> {
     let action = action.into();
     let operation = operation(&action);
+    let limits = Limits { hold_milliseconds: hold_milliseconds(member, limits), ..limits };
     let request = Command { limits, action: Some(action) }.encode_to_vec();
     let pending = member.submit(PROTOCOL, stream, request.into()).named(operation);
     async move {
@@ -52,6 +54,12 @@ pub fn submit<A: Into<Action>>(
         let Outcome { affected, opened_session } = reply::decode(&decided.bytes)?;
         Ok(Done { view: decided.view, affected, opened_session })
     }
+}
+
+/// The hold time that is in force: 0 until all members know holds.
+#[must_use]
+pub fn hold_milliseconds(member: &Handle, limits: Limits) -> u64 {
+    if member.status().peer_version >= PRESENCE_VERSION { limits.hold_milliseconds } else { 0 }
 }
 
 /// The name and subject of an action for the list of slow requests.
@@ -70,6 +78,9 @@ fn operation(action: &Action) -> Operation {
         Action::DeleteService(action) => ("DeleteService", &action.service),
         Action::Confirm(action) => ("Confirm", &action.service),
         Action::EndSession(_) => return Operation::new("EndSession"),
+        Action::SetPresence(_) => return Operation::new("SetPresence"),
+        Action::EndHold(_) => return Operation::new("EndHold"),
+        Action::Renew(action) => return of_instance("Renew", &action.target.application, &action.target.id),
         Action::RegisterById(action) => {
             return of_instance("Register", &action.registration.application, &action.registration.id);
         }

@@ -2,15 +2,16 @@
 
 use prost::{Message, Oneof};
 
-use crate::eureka::{self, Cancel, MergeMetadata, SetStatus};
+use crate::eureka::{self, Cancel, MergeMetadata, Renew, SetStatus};
 use crate::model::{Address, Cluster, Instance, Metadata, ServiceName, Timeouts};
+use crate::presence::Clients;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     #[prost(message, required, tag = "1")]
     pub(crate) limits: Limits,
     /// `None` for an action that only a newer version knows.
-    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(oneof = "Action", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20")]
     pub(crate) action: Option<Action>,
 }
 
@@ -26,6 +27,9 @@ pub struct Limits {
     /// Publications of one session.
     #[prost(uint64, tag = "3")]
     pub session_instances: u64,
+    /// The longest time for which a hold keeps a silent client's instances. Here 0 turns holds off.
+    #[prost(uint64, tag = "4")]
+    pub hold_milliseconds: u64,
 }
 
 /// A change of the registry. Each of the structs converts into it.
@@ -79,6 +83,15 @@ pub enum Action {
     /// See [`MergeMetadata`].
     #[prost(message, tag = "17")]
     MergeMetadata(MergeMetadata),
+    /// See [`Renew`].
+    #[prost(message, tag = "18")]
+    Renew(Renew),
+    /// See [`SetPresence`].
+    #[prost(message, tag = "19")]
+    SetPresence(SetPresence),
+    /// See [`EndHold`].
+    #[prost(message, tag = "20")]
+    EndHold(EndHold),
 }
 
 impl From<eureka::Register> for Action {
@@ -112,7 +125,10 @@ into_action!(
     Confirm,
     Cancel,
     SetStatus,
-    MergeMetadata
+    MergeMetadata,
+    Renew,
+    SetPresence,
+    EndHold
 );
 
 /// Replaces the instances of one session in one service. It affects the addresses that the session no longer publishes.
@@ -158,6 +174,31 @@ pub struct EndSession {
     /// The cause, for `conclave why`.
     #[prost(string, tag = "2")]
     pub cause: String,
+    /// Whether the client stopped answering. A hold can keep its instances then.
+    #[prost(bool, tag = "3")]
+    pub is_silent: bool,
+}
+
+/// Tells whether the client of an open connection answers.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct SetPresence {
+    /// The number of the [`SessionId`](crate::SessionId).
+    #[prost(uint64, tag = "1")]
+    pub session: u64,
+    /// See [`Publish::ttl_milliseconds`].
+    #[prost(uint64, tag = "2")]
+    pub ttl_milliseconds: u64,
+    /// Whether the client does not answer.
+    #[prost(bool, tag = "3")]
+    pub is_silent: bool,
+}
+
+/// Ends a hold. The instances of the clients that are silent now expire.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct EndHold {
+    /// The kind of its clients.
+    #[prost(enumeration = "Clients", tag = "1")]
+    pub clients: i32,
 }
 
 /// Registers an instance that belongs to no session, or replaces it.
@@ -191,7 +232,7 @@ pub struct Deregister {
     pub client: String,
 }
 
-/// The beat of an unhealthy instance: it becomes healthy.
+/// The beat of an instance that is unhealthy or not [prompt](crate::is_prompt): it becomes both healthy and prompt.
 #[derive(Clone, PartialEq, Message)]
 pub struct Revive {
     /// The service.

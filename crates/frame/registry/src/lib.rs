@@ -1,7 +1,7 @@
 //! The service registry: services, their instances, and the leases by which instances live.
 //!
 //! It is a [`node::Protocol`] without a port. Front ends name [`SHARED`], write with [`submit`], and read the member's state with
-//! the functions of this crate. It knows no HTTP, gRPC or JSON, and checks no syntax of names.
+//! the functions of this crate. It knows no wire format of clients, and checks no syntax of names.
 //!
 //! | [`Publisher`] | an instance ends | it is unhealthy |
 //! |---|---|---|
@@ -21,6 +21,7 @@
 //! | `model`, `tables` | the values, and their rows and keys |
 //! | `command`, `reply`, `client` | requests to the leader, its answers, and the calls of a front end |
 //! | `prepare` | the leader's decisions |
+//! | `presence`, `operator` | holds, which keep instances listed while many clients are silent, and the command that ends them |
 //! | `read`, `explain` | reads of a state, and the answers of `conclave why` |
 //! | [`eureka`] | the values, requests and reads of Eureka's front end |
 
@@ -32,24 +33,28 @@ pub mod eureka;
 mod explain;
 mod model;
 mod offline;
+mod operator;
 mod prepare;
+mod presence;
 mod read;
 mod reply;
 mod tables;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Done, Error, submit, watch_again, watch_all};
+pub use client::{Done, Error, hold_milliseconds, submit, watch_again, watch_all};
 pub use command::{
-    Action, Confirm, CreateService, DeleteService, Deregister, EndSession, Limits, Publish, Register, Revive,
-    SetCluster, SetHealth, SetOverride, UpdateService,
+    Action, Confirm, CreateService, DeleteService, Deregister, EndHold, EndSession, Limits, Publish, Register, Revive,
+    SetCluster, SetHealth, SetOverride, SetPresence, UpdateService,
 };
 pub use explain::{INSTANCE_SUBJECT, SERVICE_SUBJECT, explain};
 pub use model::{
     Address, CheckKind, Cluster, Instance, Metadata, Publisher, Service, ServiceName, SessionId, Timeouts,
 };
 pub use offline::decide;
+pub use operator::Holds;
 pub use prepare::SHARED;
+pub use presence::{Clients, held_count, is_prompt};
 pub use read::{
     Beat, Counts, Listed, Selection, Version, all_superseded, beat, counts, has_session, instance, instances,
     publication_count, publications, select, service, service_page, services, session_instances, superseded_session,

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use state::{LeaseId, Row, State};
 
+use crate::eureka::Status;
 use crate::model::{Address, Instance, Publisher, Service, ServiceName, SessionId};
 use crate::tables::{
     self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, TABLES,
@@ -25,6 +26,8 @@ pub struct Listed {
     pub revision: u64,
     /// Whether a later session has published or deregistered the address. [`instances`] skips it then.
     pub is_superseded: bool,
+    /// The revision of its row, if Eureka has taken it out of the traffic.
+    withdrawn: Option<u64>,
 }
 
 impl Listed {
@@ -35,9 +38,12 @@ impl Listed {
     }
 
     pub(crate) fn of(state: &State, key: &[u8], row: &Row) -> Listed {
-        let Publication { mut instance, timeouts, client, is_superseded, registration, .. } = decode(row);
+        let Publication { mut instance, timeouts, client, is_superseded, registration, standing } = decode(row);
         let (address, session) = split_instance_key(key);
         let is_out_of_service = registration.is_some() && !instance.enabled;
+        let is_overridden =
+            standing.and_then(|standing| standing.overridden()).is_some_and(|status| status != Status::Up);
+        let withdrawn = (is_out_of_service || is_overridden).then(|| row.modified());
         if let Some(registration) = registration {
             registration.complete(&mut instance);
         }
@@ -51,7 +57,7 @@ impl Listed {
             None if is_slot(session) => Publisher::Renewals,
             None => Publisher::Session(session),
         };
-        Listed { instance, publisher, client, revision: row.created(), is_superseded }
+        Listed { instance, publisher, client, revision: row.created(), is_superseded, withdrawn }
     }
 
     /// The publication with the highest rank stands for its address.
@@ -182,7 +188,7 @@ pub fn all_superseded(state: &State) -> Vec<(SessionId, ServiceName)> {
     found
 }
 
-fn publications_below(state: &State, prefix: &[u8]) -> Vec<Listed> {
+pub(crate) fn publications_below(state: &State, prefix: &[u8]) -> Vec<Listed> {
     let mut rows = state.prefix(INSTANCES, prefix);
     std::iter::from_fn(|| rows.next().map(|(key, row)| Listed::of(state, key, row))).collect()
 }
@@ -213,6 +219,11 @@ pub(crate) fn merge(mut all: Vec<Listed>) -> Vec<Listed> {
     let is_renewed = |listed: &Listed| listed.publisher == Publisher::Renewals;
     if all.iter().any(is_renewed) {
         let endpoint = |listed: &Listed| (listed.instance.address.ip.clone(), listed.instance.address.port);
+        all.chunk_by_mut(|one, next| {
+            let (one, next) = (&one.instance.address, &next.instance.address);
+            one.port == next.port && one.ip == next.ip
+        })
+        .for_each(spread_withdrawal);
         let others: BTreeSet<_> = all.iter().filter(|listed| !is_renewed(listed)).map(endpoint).collect();
         all.retain(|listed| !is_renewed(listed) || !others.contains(&endpoint(listed)));
     }
@@ -224,6 +235,16 @@ pub(crate) fn merge(mut all: Vec<Listed>) -> Vec<Listed> {
         is_same
     });
     all
+}
+
+/// Disables the publications of one IP address and port if Eureka has withdrawn one, unless a successor has registered there since.
+fn spread_withdrawal(at_endpoint: &mut [Listed]) {
+    let Some(withdrawn) = at_endpoint.iter().filter_map(|listed| listed.withdrawn).max() else { return };
+    if !at_endpoint.iter().any(|listed| listed.publisher == Publisher::Renewals && listed.revision > withdrawn) {
+        for listed in at_endpoint.iter_mut().filter(|listed| listed.withdrawn.is_none()) {
+            listed.instance.enabled = false;
+        }
+    }
 }
 
 /// One of [`instances`].

@@ -6,6 +6,7 @@
 //! | instances | service, IP, port, cluster, session or slot or 0 | [`Publication`] | the session's, its own, or none |
 //! | overrides | service, IP, port, cluster | [`Override`] | a grace period, while its address has no instance |
 //! | ids | namespace, group, Eureka's application and ID | the key in `instances` | the instance's |
+//! | ids, further rows | see [`crate::presence`] | | |
 //! | recent | see [`crate::eureka::rows`] | | |
 //!
 //! A zero byte ends each text in a key. A zero byte within a text becomes `0xff`, which UTF-8 never has. So the key of one service is
@@ -30,7 +31,7 @@ pub const SERVICES: TableId = TableId(0xb0);
 pub const INSTANCES: TableId = TableId(0xb1);
 /// One row for each address with an operator's override.
 pub const OVERRIDES: TableId = TableId(0xb2);
-/// One row for each instance that Eureka registered.
+/// One row for each instance that Eureka registered, and the rows of [`crate::presence`].
 pub(crate) const IDS: TableId = TableId(0xb3);
 /// One row for each instance that changed in the last minutes.
 pub(crate) const RECENT: TableId = TableId(0xb4);

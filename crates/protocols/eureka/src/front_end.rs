@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use frontend::{
     BoxFuture, CLIENT_PORT, Ensemble, Explanation, FrontEnd, FrontEndError, NamedPort, OpenContext, OpenedFrontEnd,
-    SharedProtocol, SubjectForm, UnknownSubject,
+    ProtocolCommand, SharedProtocol, SubjectForm, UnknownSubject,
 };
 use node::{Context, Protocol, ProtocolId};
+use registry::{Clients, Holds};
 use settings::Section;
 use state::{LeaseId, State, TableSpec, Transaction};
 
@@ -18,6 +19,8 @@ use crate::settings::{KEYS, Settings};
 
 /// The memory of Eureka's connections counts under this number.
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(13);
+
+pub(crate) const HOLDS: Holds = Holds { protocol: "eureka", path: "/eureka/end-hold", clients: &[Clients::Renewals] };
 
 /// The protocol, for the program's list.
 pub static FRONT_END: EurekaFrontEnd = EurekaFrontEnd;
@@ -106,6 +109,14 @@ impl FrontEnd for EurekaFrontEnd {
 
     fn labels(&self) -> frontend::view::Labels {
         crate::browser::LABELS
+    }
+
+    fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        &[(HOLDS.path, "POST lets held instances expire, like `conclave eureka end-hold`")]
+    }
+
+    fn commands(&self) -> Vec<ProtocolCommand> {
+        vec![HOLDS.command("End a hold of Eureka's silent instances")]
     }
 
     fn subjects(&self) -> &'static [SubjectForm] {

@@ -19,6 +19,7 @@ pub(crate) struct Settings {
     pub(crate) group: String,
     pub(crate) user: Option<String>,
     pub(crate) password_file: Option<String>,
+    pub(crate) hold_time: Duration,
     pub(crate) applications: u64,
     pub(crate) instances_per_application: u64,
     pub(crate) metadata_bytes: usize,
@@ -40,6 +41,7 @@ impl Default for Settings {
             group: "DEFAULT_GROUP".to_owned(),
             user: None,
             password_file: None,
+            hold_time: Duration::from_secs(900),
             applications: 200_000,
             instances_per_application: 10_000,
             metadata_bytes: 8 << 10,
@@ -80,6 +82,7 @@ impl Settings {
         registry::Limits {
             services: self.applications,
             service_instances: self.instances_per_application,
+            hold_milliseconds: u64::try_from(self.hold_time.as_millis()).unwrap_or(u64::MAX),
             session_instances: 0,
         }
     }
@@ -162,6 +165,12 @@ const INSTANCE_KEYS: &[SettingKey<Settings>] = &[
         Kind::Text(|s| &mut s.group),
         Presence::Default,
         "Nacos group of these services. Use the same value on all members.",
+    ),
+    key(
+        "eureka.hold_time",
+        Kind::Time(|s| &mut s.hold_time, seconds(0), seconds(86_400)),
+        Presence::Default,
+        "Longest time for which expired instances stay listed while at least 15 % of all are silent. 0s turns this self-preservation off.",
     ),
     key(
         "eureka.applications",

@@ -10,7 +10,8 @@ use frontend::{ConnectionId, MetricsPage, ProtocolView};
 use registry::eureka::{self, Entry, Scope, Status};
 use state::State;
 
-use crate::browser::CONNECTION_LIMIT;
+use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD};
+use crate::front_end::HOLDS;
 use crate::serve::Shared;
 
 const KINDS: &[ResourceKind] = &[
@@ -55,6 +56,7 @@ impl ProtocolView for Shared {
         Summary::default()
             .figure("services", services)
             .figure("registered_instances", eureka::registered_count(&view, scope))
+            .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(full.with_count(u64::from(is_full)).local())
     }
 

@@ -7,6 +7,7 @@ use frontend::{
     ProtocolCommand, SharedProtocol, SubjectForm, UnknownSubject,
 };
 use node::Protocol;
+use registry::{Clients, Holds};
 use settings::Section;
 use state::State;
 
@@ -14,6 +15,9 @@ use crate::auth::Auth;
 use crate::prepare::Nacos;
 use crate::serve::{GRPC_PORT, OpenPorts};
 use crate::settings::{KEYS, Settings};
+
+pub(crate) const HOLDS: Holds =
+    Holds { protocol: "nacos", path: "/nacos/end-hold", clients: &[Clients::Beats, Clients::Sessions] };
 
 /// The protocol, for the program's list.
 pub static FRONT_END: NacosFrontEnd = NacosFrontEnd;
@@ -85,6 +89,10 @@ impl FrontEnd for NacosFrontEnd {
         crate::browser::LABELS
     }
 
+    fn page_index(&self) -> &'static [(&'static str, &'static str)] {
+        &[(HOLDS.path, "POST lets held instances expire, like `conclave nacos end-hold`")]
+    }
+
     fn subjects(&self) -> &'static [SubjectForm] {
         crate::explain::SUBJECTS
     }
@@ -94,6 +102,10 @@ impl FrontEnd for NacosFrontEnd {
     }
 
     fn commands(&self) -> Vec<ProtocolCommand> {
-        vec![crate::translate::command(), crate::migration::command()]
+        vec![
+            crate::translate::command(),
+            crate::migration::command(),
+            HOLDS.command("End a hold of Nacos's silent instances"),
+        ]
     }
 }

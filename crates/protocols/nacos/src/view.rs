@@ -8,7 +8,8 @@ use frontend::{MetricsPage, ProtocolView};
 use registry::{Listed, ServiceName};
 use state::{State, TableId};
 
-use crate::browser::{CONNECTION_LIMIT, held_by};
+use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD, held_by};
+use crate::front_end::HOLDS;
 use crate::serve::Shared;
 use crate::tables::configs::{self, ConfigKey};
 use crate::tables::locks::{self, LOCKS};
@@ -34,6 +35,7 @@ impl ProtocolView for Shared {
             .figure("services", counts.services)
             .figure("instances", counts.instances)
             .figure("locks", view.len(LOCKS))
+            .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(full.with_count(u64::from(limit > 0 && self.sessions.len() >= limit)).local())
     }
 

@@ -45,6 +45,14 @@ pub struct Register {
     pub only_replaces: bool,
 }
 
+/// The renewal of an instance that is not [prompt](crate::is_prompt).
+#[derive(Clone, PartialEq, Message)]
+pub struct Renew {
+    /// The instance.
+    #[prost(message, required, tag = "1")]
+    pub target: Target,
+}
+
 /// Removes an instance and its override. An instance of another protocol counts as unknown.
 #[derive(Clone, PartialEq, Message)]
 pub struct Cancel {

@@ -19,7 +19,7 @@ mod model;
 pub(crate) mod read;
 pub(crate) mod rows;
 
-pub use command::{Cancel, MergeMetadata, Register, SetStatus, Target};
+pub use command::{Cancel, MergeMetadata, Register, Renew, SetStatus, Target};
 pub use delta::{Changed, changed, changes, each_change, revision};
 pub use explain::{APPLICATION_SUBJECT, INSTANCE_SUBJECT, explain, last_scope};
 pub use model::{Change, DataCenter, Entry, Port, Registration, Scope, Standing, Status, application_name};

@@ -1,11 +1,11 @@
 //! Decisions about Eureka's instances: registration, status, metadata and removal.
 //!
-//! Invariant: each such instance has one row in `ids`, and a lease that holds only these two rows.
+//! Invariant: each such instance has one row in `ids`, and a lease that holds only these two rows and its presence.
 
 use prost::Message as _;
 use state::LeaseId;
 
-use super::{Decider, Reason, check_size};
+use super::{Decider, HELD_GRACE_MILLISECONDS, Reason, check_size};
 use crate::command::SetOverride;
 use crate::eureka::read::{find_foreign, foreign, own, own_row, services_of};
 use crate::eureka::rows::{LAST_SCOPE, OWN, id_key, recent_key};
@@ -14,13 +14,17 @@ use crate::eureka::{
     application_name, mapping,
 };
 use crate::explain::instance_subject;
-use crate::model::{Address, ServiceName, SessionId};
+use crate::model::{Address, Publisher, ServiceName, SessionId};
+use crate::presence::{Clients, kept_override_key};
 use crate::read::{self, Listed};
 use crate::reply::Refusal;
 use crate::tables::{
-    self, FIRST_SLOT, IDS, INSTANCES, OVERRIDES, Override, PROTOCOL, Publication, RECENT, address_key,
-    count_publications, decode, endpoint_key, instance_key, is_slot, service_of, split_instance_key,
+    self, FIRST_SLOT, IDS, INSTANCES, OVERRIDES, Override, Publication, RECENT, address_key, count_publications,
+    decode, endpoint_key, instance_key, is_slot, service_of, split_instance_key,
 };
+
+/// The time for which a status override stays after an expiry. Eureka evicts an instance with its override up to 150 seconds later.
+const KEPT_OVERRIDE_MILLISECONDS: u64 = 180_000;
 
 /// An instance of Eureka as its row holds it.
 struct Stored {
@@ -64,7 +68,26 @@ impl Decider<'_, '_> {
 
     /// As in Eureka, each call that changes an instance is a sign of its life.
     fn renew(&mut self, stored: &Stored) {
-        self.transaction.grant(stored.lease, u64::from(stored.registration.lease_seconds()) * 1000, PROTOCOL.0);
+        self.start_lease(stored.lease, &stored.registration);
+    }
+
+    fn start_lease(&mut self, lease: LeaseId, registration: &Registration) {
+        let (ttl, interval) = (registration.lease_seconds(), registration.renewal_interval_seconds);
+        self.hear(Clients::Renewals, lease, u64::from(ttl) * 1000, u64::from(interval) * 1000);
+    }
+
+    pub(super) fn renew_target(&mut self, target: &Target) -> Result<(), Refusal> {
+        let stored = self.stored_by_id(&key_of_target(target)).ok_or(Refusal::NoInstance)?;
+        self.renew(&stored);
+        Ok(())
+    }
+
+    /// Takes the override that an instance had when it expired.
+    fn take_kept_override(&mut self, id_key: &[u8]) -> Option<Status> {
+        let row = self.state().get(IDS, &kept_override_key(id_key))?;
+        let (status, lease) = (decode::<i32>(row), row.lease());
+        self.transaction.revoke(lease);
+        Status::try_from(status).ok()
     }
 
     fn remember_scope(&mut self, scope: &Scope) -> Result<(), Refusal> {
@@ -90,7 +113,7 @@ impl Decider<'_, '_> {
             return Ok(());
         }
         let before = old.as_ref().map(|old| old.standing);
-        let overridden = before.and_then(|before| before.overridden());
+        let overridden = before.and_then(|before| before.overridden()).or_else(|| self.take_kept_override(&by_id));
         let overridden = overridden.or(sent_override.filter(|status| *status != Status::Unknown));
         let (status, winner) = status_after(sent, overridden, before.map(|before| before.status()));
         let mut standing = Standing {
@@ -103,9 +126,8 @@ impl Decider<'_, '_> {
 
         let (service, address) = (scope.service(&registration.service_name()), registration.address());
         let in_service = count_publications(self.state(), &service.key());
-        let ttl_milliseconds = u64::from(registration.lease_seconds()) * 1000;
         let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.context.random), |old| old.lease);
-        self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+        self.start_lease(lease, &registration);
         let at = address_key(&service, &address);
         let (kept, moved) = match old {
             Some(old) if split_instance_key(&old.key).0 == at => (Some(old.key), None),
@@ -204,6 +226,16 @@ impl Decider<'_, '_> {
         self.record(&format!("{application}/{id}"), Reason { evidence: &evidence, ..reason });
     }
 
+    /// Records a decision about a client. A session's first instance stands for all of them.
+    pub(super) fn record_first_instance(&mut self, lease: LeaseId, reason: Reason<'_>) {
+        let Some((INSTANCES, key)) = self.first_row(lease) else { return };
+        if let Some(stored) = self.stored(&key) {
+            self.record_own(&stored, reason);
+        } else if let Some(address) = Address::of_key(&key) {
+            self.record(&instance_subject(&service_of(&key), &address), reason);
+        }
+    }
+
     /// Deletes the row of an instance, and begins the grace periods of its override and its service.
     fn vacate(&mut self, stored: &Stored) {
         self.transaction.delete(INSTANCES, &stored.key);
@@ -229,8 +261,14 @@ impl Decider<'_, '_> {
     }
 
     /// Removes the instance with this key in `instances`, whose lease has ended.
-    pub(super) fn evict(&mut self, key: &[u8]) {
+    pub(super) fn evict(&mut self, key: &[u8], keeps_override: bool) {
         let stored = self.stored(key).expect("the row in a slot is an instance of Eureka");
+        if let Some(status) = stored.standing.status_override.filter(|_| keeps_override) {
+            let by_id = id_key(&Scope::of(&service_of(key)), &stored.registration.application, &stored.registration.id);
+            let lease =
+                self.grant_new(if self.ends_held { HELD_GRACE_MILLISECONDS } else { KEPT_OVERRIDE_MILLISECONDS });
+            self.transaction.put(IDS, &kept_override_key(&by_id), &status.encode_to_vec(), lease);
+        }
         let cause = format!("no renewal for {} s", stored.registration.lease_seconds());
         let evidence = format!("registered by {}", stored.client);
         self.remove_own(
@@ -257,6 +295,7 @@ impl Decider<'_, '_> {
         if change.ends_override || status == Status::Up {
             self.end_disabling(&service_of(&stored.key), &stored.registration.address(), &change.client)?;
         }
+        self.override_other_spellings(&stored, change)?;
         let action = if change.ends_override {
             if stored.standing.status_override.take().is_none() {
                 return Ok(());
@@ -275,6 +314,24 @@ impl Decider<'_, '_> {
         *dirty = change.dirty_milliseconds.map_or(*dirty, |sent| sent.max(*dirty));
         self.record_own(&stored, Reason { is_routine: false, ..Reason::asked(&action, &change.client) });
         self.write(stored)
+    }
+
+    /// Readers see an override within its service. A twin in a service with another spelling needs one of its own.
+    fn override_other_spellings(&mut self, stored: &Stored, change: &SetStatus) -> Result<(), Refusal> {
+        let (own_service, endpoint) = (service_of(&stored.key), stored.registration.address());
+        let services = services_of(self.state(), &change.target.scope, &stored.registration.application);
+        for service in services.into_iter().filter(|service| *service != own_service) {
+            let twins = read::publications_below(self.state(), &endpoint_key(&service, &endpoint)).into_iter();
+            let twins = twins.filter(|listed| listed.publisher != Publisher::Renewals);
+            let addresses: Vec<Address> = twins.map(|listed| listed.instance.address).collect();
+            if change.ends_override || change.status() == Status::Up {
+                addresses.iter().try_for_each(|address| self.end_disabling(&service, address, &change.client))?;
+            } else {
+                let (enabled, client) = (Some(false), change.client.clone());
+                self.set_override(&SetOverride { service, addresses, enabled, client, ..SetOverride::default() })?;
+            }
+        }
+        Ok(())
     }
 
     fn set_foreign_status(&mut self, change: &SetStatus) -> Result<(), Refusal> {

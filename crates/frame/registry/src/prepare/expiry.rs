@@ -8,6 +8,7 @@ use super::{Decider, GRACE_MILLISECONDS, Reason};
 use crate::command::EndSession;
 use crate::explain::service_subject;
 use crate::model::{SessionId, Timeouts};
+use crate::presence::{Clients, Presence, Stage};
 use crate::read::has_session;
 use crate::tables::{
     self, INSTANCES, PROTOCOL, Publication, RECENT, SERVICES, is_slot, service_of, split_instance_key,
@@ -16,16 +17,34 @@ use crate::tables::{
 impl Decider<'_, '_> {
     pub(super) fn end_session(&mut self, end: &EndSession) {
         let session = SessionId(end.session);
-        if has_session(self.state(), session) {
-            self.end_lease(session.lease(), &end.cause, true);
+        if !has_session(self.state(), session) {
+            return;
         }
+        let lease = session.lease();
+        if end.is_silent {
+            self.note_silence(Clients::Sessions, lease);
+            let presence = Presence::of(self.state(), Clients::Sessions, lease);
+            if presence.is_some_and(|presence| presence.stage() == Stage::Held || self.hold(lease, presence)) {
+                return;
+            }
+        }
+        self.forget_presence(Clients::Sessions, lease);
+        self.end_lease(lease, &end.cause, true);
     }
 
     pub(super) fn expire(&mut self, lease: LeaseId) {
         let Some(ttl_milliseconds) = self.state().lease(lease).map(|lease| lease.ttl_milliseconds) else { return };
+        if let Some(clients) = Clients::ALL.into_iter().find(|clients| self.lease_of_hold(*clients) == Some(lease)) {
+            return self.review_hold(clients);
+        }
+        let presence = Clients::ALL.into_iter().find_map(|clients| Presence::of(self.state(), clients, lease));
+        if presence.is_some_and(|presence| self.goes_on(lease, presence, ttl_milliseconds)) {
+            return;
+        }
+        self.ends_held = presence.is_some_and(|presence| presence.was_held);
         let first = self.first_row(lease).filter(|(table, _)| *table == INSTANCES);
         if let Some((_, key)) = first.as_ref().filter(|(_, key)| is_slot(split_instance_key(key).1)) {
-            return self.evict(key);
+            return self.evict(key, presence.is_some());
         }
         let by_beats = first.and_then(|(_, key)| {
             let Publication { instance, timeouts, .. } = tables::get(self.state(), INSTANCES, &key)?;
@@ -36,7 +55,7 @@ impl Decider<'_, '_> {
                 if removal_milliseconds > unhealthy_milliseconds =>
             {
                 let rest = removal_milliseconds - unhealthy_milliseconds;
-                self.grant_own(&key, rest);
+                self.transaction.grant(lease, rest, PROTOCOL.0);
                 let cause = format!("no beat for {unhealthy_milliseconds} ms");
                 self.change_health(&key, false, &cause, &format!("it is removed after {rest} ms more"));
             }
@@ -45,13 +64,14 @@ impl Decider<'_, '_> {
             }
             None if ttl_milliseconds == 0 => self.end_lease(lease, "the session of its connection ended", false),
             None => {
+                let ttl_milliseconds = presence.map_or(ttl_milliseconds, |presence| presence.ttl_milliseconds);
                 let cause = format!("no sign of life from its connection or its member for {ttl_milliseconds} ms");
                 self.end_lease(lease, &cause, false);
             }
         }
     }
 
-    fn first_row(&self, lease: LeaseId) -> Option<(TableId, Vec<u8>)> {
+    pub(super) fn first_row(&self, lease: LeaseId) -> Option<(TableId, Vec<u8>)> {
         self.state().lease_rows(lease).next().map(|(table, key)| (table, key.to_vec()))
     }
 

@@ -9,6 +9,7 @@ use super::{Decider, Reason, check_weight, exceeds};
 use crate::command::{Confirm, Deregister, Publish, Register, Revive, SetHealth};
 use crate::explain::instance_subject;
 use crate::model::{Address, ServiceName, SessionId, Timeouts};
+use crate::presence::{Clients, Presence};
 use crate::read::has_session;
 use crate::reply::Refusal;
 use crate::tables::{
@@ -20,7 +21,7 @@ use crate::tables::{
 const MOVING_FACTOR: u64 = 4;
 
 /// A time to live between a second and a day.
-fn clamp_ttl(milliseconds: u64) -> u64 {
+pub(super) fn clamp_ttl(milliseconds: u64) -> u64 {
     milliseconds.clamp(1000, 86_400_000)
 }
 
@@ -48,7 +49,9 @@ impl Decider<'_, '_> {
             return Ok(());
         }
         let (lease, in_service) = (session.lease(), count_publications(self.state(), &prefix));
-        let (in_session, service_limit) = (self.state().lease_row_count(lease), self.limits.service_instances);
+        let other_rows = usize::from(Presence::of(self.state(), Clients::Sessions, lease).is_some());
+        let (in_session, service_limit) =
+            (self.state().lease_row_count(lease) - other_rows, self.limits.service_instances);
         if exceeds(in_service, instances.len(), service_limit) {
             return Err(Refusal::TooManyServiceInstances { limit: service_limit });
         }
@@ -95,7 +98,9 @@ impl Decider<'_, '_> {
                 newest = newest.max(Some((row.created(), session)));
             }
         }
-        newest.is_some_and(|(_, session)| self.set_superseded(&[address, &session.0.to_be_bytes()].concat(), true))
+        let Some((_, session)) = newest else { return false };
+        self.note_move(session.lease());
+        self.set_superseded(&[address, &session.0.to_be_bytes()].concat(), true)
     }
 
     pub(super) fn confirm(&mut self, confirm: &Confirm) {
@@ -136,7 +141,7 @@ impl Decider<'_, '_> {
             return Err(Refusal::Unavailable(format!("session {session} has ended: connect again")));
         }
         if !exists {
-            self.transaction.grant(session.lease(), ttl_milliseconds, PROTOCOL.0);
+            self.hear(Clients::Sessions, session.lease(), ttl_milliseconds, 0);
             self.outcome.opened_session = true;
         }
         Ok(())
@@ -164,20 +169,21 @@ impl Decider<'_, '_> {
         self.admit(&service, timeouts.is_none())?;
         let (prefix, key) = (service.key(), instance_key(&service, &instance.address, NO_SESSION));
         let (in_service, timeouts) = (count_publications(self.state(), &prefix), timeouts.map(Timeouts::clamped));
-        let lease = match timeouts {
-            None => LeaseId::NONE,
-            Some(timeouts) if instance.healthy => self.grant_own(&key, timeouts.unhealthy_milliseconds),
-            Some(timeouts) => self.grant_own(&key, timeouts.removal_milliseconds),
-        };
+        let lease = timeouts.map_or(LeaseId::NONE, |timeouts| self.grant_own(&key, timeouts, instance.healthy));
         self.store(&service, &key, &Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
         self.check_service_size(&prefix, in_service, 1)
     }
 
     /// Starts the time of an instance that lives by beats. It keeps its lease.
-    pub(super) fn grant_own(&mut self, key: &[u8], ttl_milliseconds: u64) -> LeaseId {
+    fn grant_own(&mut self, key: &[u8], timeouts: Timeouts, is_healthy: bool) -> LeaseId {
         let own = self.state().get(INSTANCES, key).map(Row::lease).filter(|lease| *lease != LeaseId::NONE);
-        let Some(lease) = own else { return self.grant_new(ttl_milliseconds) };
-        self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+        let lease = own.unwrap_or_else(|| self.state().unused_lease(self.context.random));
+        if is_healthy {
+            self.hear(Clients::Beats, lease, timeouts.unhealthy_milliseconds, timeouts.beat_milliseconds);
+        } else {
+            self.forget_presence(Clients::Beats, lease);
+            self.transaction.grant(lease, timeouts.removal_milliseconds, PROTOCOL.0);
+        }
         lease
     }
 
@@ -195,7 +201,7 @@ impl Decider<'_, '_> {
         let key = instance_key(&revive.service, &revive.address, NO_SESSION);
         let publication: Publication = tables::get(self.state(), INSTANCES, &key).ok_or(Refusal::NoInstance)?;
         if let Some(timeouts) = publication.timeouts {
-            self.grant_own(&key, timeouts.unhealthy_milliseconds);
+            self.grant_own(&key, timeouts, true);
             self.change_health(&key, true, "a beat arrived", "");
         }
         Ok(())

@@ -9,6 +9,7 @@
 
 mod eureka;
 mod expiry;
+mod holds;
 mod instances;
 mod recent;
 mod services;
@@ -25,7 +26,7 @@ use state::{LeaseId, State, TableId, TableSpec, Transaction};
 use crate::command::{Action, Command, Limits};
 use crate::eureka::rows::{LOADED, REVISION};
 use crate::reply::{self, Outcome, Refusal};
-use crate::tables::{DECISIONS, INSTANCES, PROTOCOL, RECENT, SPECS, TABLES};
+use crate::tables::{DECISIONS, INSTANCES, OVERRIDES, PROTOCOL, RECENT, SPECS, TABLES};
 pub(crate) use recent::RECENT_MILLISECONDS;
 
 /// The registry, for `FrontEnd::shared`.
@@ -38,6 +39,9 @@ pub static SHARED: SharedProtocol = SharedProtocol {
 
 /// The time for which an empty service and the override of a removed instance stay.
 pub(crate) const GRACE_MILLISECONDS: u64 = 60_000;
+
+/// The time for which overrides stay after a hold. The instances may still live behind their failed path.
+const HELD_GRACE_MILLISECONDS: u64 = 3_600_000;
 
 /// The bounds of the format. The limits of front ends are far lower, but repeated changes can add up in one row.
 pub(crate) const KEY_BYTES: usize = 4 << 10;
@@ -107,6 +111,9 @@ impl Protocol for Registry {
                 | Action::Revive(_)
                 | Action::SetHealth(_)
                 | Action::Cancel(_)
+                | Action::Renew(_)
+                | Action::SetPresence(_)
+                | Action::EndHold(_)
                 | Action::SetStatus(_),
             ) => true,
             _ => false,
@@ -143,6 +150,8 @@ struct Decider<'a, 'state> {
     limits: Limits,
     /// The lease of all grace periods that begin with this decision.
     grace: Option<LeaseId>,
+    /// Whether it ends the lease of a client that was held.
+    ends_held: bool,
     records: usize,
     /// Whether it writes the table `recent`.
     marks_changes: bool,
@@ -175,7 +184,17 @@ impl<'a, 'state> Decider<'a, 'state> {
         marks_changes: bool,
     ) -> Decider<'a, 'state> {
         let outcome = Outcome::default();
-        Decider { context, transaction, limits, grace: None, records: 0, marks_changes, revision: None, outcome }
+        Decider {
+            context,
+            transaction,
+            limits,
+            grace: None,
+            ends_held: false,
+            records: 0,
+            marks_changes,
+            revision: None,
+            outcome,
+        }
     }
 
     fn decide(mut self, action: Action) -> Result<Outcome, Refusal> {
@@ -193,6 +212,9 @@ impl<'a, 'state> Decider<'a, 'state> {
             Action::SetCluster(change) => self.set_cluster(change)?,
             Action::DeleteService(delete) => self.delete_service(&delete)?,
             Action::RegisterById(register) => self.register_own(*register)?,
+            Action::Renew(renew) => self.renew_target(&renew.target)?,
+            Action::SetPresence(change) => self.set_presence(change),
+            Action::EndHold(end) => self.end_hold(end),
             Action::Cancel(cancel) => self.cancel(&cancel)?,
             Action::SetStatus(change) => self.set_status(&change)?,
             Action::MergeMetadata(change) => self.merge_metadata(change)?,
@@ -231,6 +253,9 @@ impl<'a, 'state> Decider<'a, 'state> {
             return LeaseId::NONE;
         }
         let running = self.state().get(table, key).map(state::Row::lease).filter(|lease| *lease != LeaseId::NONE);
+        if running.is_none() && self.ends_held && table == OVERRIDES {
+            return self.grant_new(HELD_GRACE_MILLISECONDS);
+        }
         running.or(self.grace).unwrap_or_else(|| {
             let lease = self.grant_new(GRACE_MILLISECONDS);
             *self.grace.insert(lease)

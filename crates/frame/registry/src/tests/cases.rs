@@ -15,7 +15,7 @@ use crate::{
 const FIRST: &str = "instance/public/group/a/10.0.0.1:1";
 
 fn end(session: u64) -> EndSession {
-    EndSession { session, cause: "the client closed its connection".to_owned() }
+    EndSession { session, cause: "the client closed its connection".to_owned(), is_silent: false }
 }
 
 fn health(port: u32, healthy: bool) -> SetHealth {
@@ -243,7 +243,7 @@ fn a_large_session_ends_in_steps_and_takes_no_instance_meanwhile() {
 fn limits_refuse_only_growth() {
     let mut ensemble = Ensemble::new();
     ensemble.ask(publish("a", 1, &[1, 2, 3])).unwrap();
-    ensemble.limits = Limits { services: 1, service_instances: 2, session_instances: 2 };
+    ensemble.limits = Limits { services: 1, service_instances: 2, session_instances: 2, hold_milliseconds: 1 };
     assert_eq!(ensemble.ask(register("b", 1, None)), Err(Refusal::TooManyServices { limit: 1 }));
     assert_eq!(ensemble.ask(publish("a", 2, &[4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));
     assert_eq!(ensemble.ask(publish("a", 1, &[1, 2, 3, 4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));

@@ -205,7 +205,7 @@ fn two_ids_at_one_address_stay_two_and_an_id_can_move() {
     ensemble.ask(own("a", "y", 1, Down)).unwrap();
     assert_eq!((ensemble.ids().len(), ensemble.ports("a")), (2, vec![1]));
     assert!(instance(&ensemble.state, &name("a"), &address(1)).unwrap().instance.healthy);
-    ensemble.limits = Limits { services: 1, service_instances: 2, session_instances: 0 };
+    ensemble.limits = Limits { services: 1, service_instances: 2, ..Limits::default() };
     ensemble.ask(own("a", "y", 2, Up)).unwrap();
     assert_eq!((ensemble.ports("a"), eureka::registered_count(&ensemble.state, &scope())), (vec![1, 2], 2));
     assert_eq!(ensemble.ask(own("a", "z", 3, Up)), Err(Refusal::TooManyServiceInstances { limit: 2 }));
@@ -401,5 +401,29 @@ fn the_delta_after_a_load_is_incomplete_for_a_while_and_its_version_does_not_fal
     let number = |number: u64| number.encode_to_vec();
     for (loaded, expected) in [(None, 6), (Some(number(3)), 6), (Some(number(9)), 10)] {
         assert_eq!(rules.merge(RECENT, REVISION, &number(5), loaded.as_deref()), Some(number(expected)));
+    }
+}
+
+#[test]
+fn an_override_through_eureka_holds_for_all_registrations_of_its_address() {
+    let mut west = publish("a", 1, &[1]);
+    west.instances[0].address.cluster = "west".to_owned();
+    let others: [crate::Action; 4] =
+        [register("a", 1, BEATS).into(), west.into(), publish("A", 1, &[1]).into(), own("a", "dead", 1, Up).into()];
+    for other in others {
+        let mut ensemble = Ensemble::new();
+        ensemble.ask(other).unwrap();
+        ensemble.ask(own("a", "x", 1, Up)).unwrap();
+        let offered = |state: &State| ["a", "A"].map(|one| crate::select(state, &name(one), &[], true).instances.len());
+        let before = offered(&ensemble.state);
+        for (status, ends_override) in [(OutOfService, true), (Down, false)] {
+            ensemble.ask(set("a", "x", status, false)).unwrap();
+            assert_eq!(offered(&ensemble.state), [0, 0]);
+            ensemble.ask(set("a", "x", Up, ends_override)).unwrap();
+            assert_eq!(offered(&ensemble.state), before);
+        }
+        ensemble.ask(set("a", "x", OutOfService, false)).unwrap();
+        ensemble.ask(own("a", "successor", 1, Up)).unwrap();
+        assert_eq!(offered(&ensemble.state)[0], 1);
     }
 }

@@ -11,7 +11,6 @@ use super::eureka::{all, cancel, delta, own, scope, set};
 use super::properties::{SERVICE_NAMES, action, check_invariants};
 use crate::eureka::{self, Change, Entry, Status};
 use crate::prepare::RECENT_MILLISECONDS;
-use crate::tables::IDS;
 use crate::{Action, Version};
 
 /// Two of them are the IDs of foreign instances.
@@ -79,7 +78,7 @@ fn check_lookups(state: &State) {
         assert_eq!(eureka::application(state, &scope(), &application.name), Some(application));
     }
     let all = all(state);
-    assert_eq!(all.iter().filter(|entry| !entry.is_foreign).count(), state.len(IDS));
+    assert_eq!(all.iter().filter(|entry| !entry.is_foreign).count(), eureka::registered_count(state, &scope()));
     for entry in &all {
         let (application, id) = (&entry.registration.application, &entry.registration.id);
         assert_eq!(eureka::entry(state, &scope(), application, id).as_ref(), Some(entry));
@@ -93,6 +92,7 @@ proptest! {
         events in vec((prop_oneof![action(), own_action()], 0..24_usize, any::<bool>()), 0..40),
     ) {
         let (mut ensemble, mut replica, mut cache) = (Ensemble::new(), Replica::default(), Cache::default());
+        ensemble.limits.hold_milliseconds = 1;
         for (action, place, is_fetched) in events {
             drop(ensemble.ask(action));
             cache.check(&ensemble.follower);

@@ -3,11 +3,14 @@
 mod cases;
 mod eureka;
 mod eureka_properties;
+mod holds;
 mod properties;
+
+use std::collections::BTreeMap;
 
 use node::{Context, NodeId, Protocol as _};
 use prost::Message as _;
-use state::{Formats, LeaseId, State, Transaction};
+use state::{Delta, Edit, Formats, LeaseId, State, Transaction};
 
 use crate::command::Command;
 use crate::prepare::Registry;
@@ -29,13 +32,22 @@ struct Ensemble {
     budget: u64,
     /// The leader's time, in milliseconds.
     now: u64,
+    /// The time of the last grant of each lease.
+    granted: BTreeMap<LeaseId, u64>,
 }
 
 impl Ensemble {
     fn new() -> Ensemble {
         let mut state = State::new(&SPECS);
         state.write_as(Formats::Fifth);
-        Ensemble { follower: state.clone(), state, limits: Limits::default(), budget: u64::MAX, now: 0 }
+        Ensemble {
+            follower: state.clone(),
+            state,
+            limits: Limits::default(),
+            budget: u64::MAX,
+            now: 0,
+            granted: BTreeMap::new(),
+        }
     }
 
     fn run<T>(&mut self, decide: impl FnOnce(&Context, &mut Transaction<'_>) -> T) -> T {
@@ -46,6 +58,11 @@ impl Ensemble {
         let result = decide(&context, &mut transaction);
         if let Some(delta) = transaction.finish() {
             self.follower.apply(&delta).unwrap();
+            for edit in Delta::decode(&delta).unwrap().edits() {
+                if let Edit::Grant { lease, .. } = edit.unwrap() {
+                    self.granted.insert(lease, self.now);
+                }
+            }
         }
         assert_eq!(self.follower.hash(), self.state.hash());
         result

@@ -7,8 +7,8 @@ use state::{LeaseId, State};
 use super::{BEATS, Ensemble, address, disable, name, publish, register};
 use crate::tables::{count_publications, key_of};
 use crate::{
-    Action, Confirm, DeleteService, Deregister, EndSession, INSTANCES, Limits, OVERRIDES, Publisher, Revive, SERVICES,
-    ServiceName, UpdateService, instance, instances, publications, services, version,
+    Action, Confirm, DeleteService, Deregister, EndHold, EndSession, INSTANCES, Limits, OVERRIDES, Publisher, Revive,
+    SERVICES, ServiceName, SetPresence, UpdateService, instance, instances, publications, services, version,
 };
 
 pub(super) const SERVICE_NAMES: [&str; 4] = ["a", "A", "ab", "a\0"];
@@ -21,12 +21,12 @@ enum Event {
 }
 
 pub(super) fn action() -> impl Strategy<Value = Action> {
-    (0..10, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
+    (0..12, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
         |(kind, place, session, port, ports)| -> Action {
             let (service, client) = (SERVICE_NAMES[place], String::new());
             match kind {
                 0 => publish(service, session, &ports).into(),
-                1 => EndSession { session, cause: client }.into(),
+                1 => EndSession { session, cause: client, is_silent: port > 1 }.into(),
                 2 => register(service, port, BEATS).into(),
                 3 => register(service, port, None).into(),
                 4 => Deregister { service: name(service), address: address(port), client }.into(),
@@ -34,6 +34,8 @@ pub(super) fn action() -> impl Strategy<Value = Action> {
                 6 => disable(service, port).into(),
                 7 => UpdateService { service: name(service), ..UpdateService::default() }.into(),
                 8 => Confirm { service: name(service), session }.into(),
+                9 => SetPresence { session, ttl_milliseconds: 20_000, is_silent: port > 1 }.into(),
+                10 => EndHold { clients: port.cast_signed() - 1 }.into(),
                 _ => DeleteService { service: name(service), client }.into(),
             }
         },
@@ -77,9 +79,10 @@ proptest! {
     fn any_sequence_keeps_the_invariants_and_leaves_nothing_ephemeral(
         events in vec(event(), 0..60),
         in_steps in any::<bool>(),
+        hold_milliseconds in 0..2_u64,
     ) {
         let mut ensemble = Ensemble::new();
-        ensemble.limits = Limits { services: 2, service_instances: 4, session_instances: 3 };
+        ensemble.limits = Limits { services: 2, service_instances: 4, session_instances: 3, hold_milliseconds };
         ensemble.budget = if in_steps { 1 } else { u64::MAX };
         let lease_at = |state: &State, place: usize| state.leases().nth(place).map(|(id, _)| id);
         let read = |state: &State| (version(state, &name("a")), publications(state, &name("a")));
@@ -99,8 +102,8 @@ proptest! {
             assert!(seen.iter().all(|earlier| earlier.0 != now.0 || earlier.1 == now.1), "a version has one list");
             seen.push(now);
         }
-        for _ in 0..1000 {
-            let Some(lease) = lease_at(&ensemble.state, 0) else { break };
+        for turn in 0..1000 {
+            let Some(lease) = lease_at(&ensemble.state, turn % ensemble.state.leases().count().max(1)) else { break };
             ensemble.expire(lease);
         }
         check_invariants(&ensemble.state);

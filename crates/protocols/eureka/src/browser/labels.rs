@@ -8,6 +8,18 @@ pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
     advice: Text::new("Raise eureka.connections.", "请调大 eureka.connections。"),
 };
 
+pub(crate) const INSTANCES_HELD: ProblemLabel = ProblemLabel {
+    kind: "instances_held",
+    text: Text::new(
+        "clients that fell silent together, and whose instances stay listed",
+        "同时失联但实例仍被保留的客户端",
+    ),
+    advice: Text::new(
+        "Check their network, load balancer, DNS and password. If they are dead, run `conclave eureka end-hold`.",
+        "请检查其网络、负载均衡器、DNS 和密码。若实例确已停止，请运行 `conclave eureka end-hold`。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("connected_seconds", Text::new("Connected for", "连接时长")),
@@ -31,5 +43,5 @@ pub(crate) const LABELS: Labels = Labels {
         ("updated_unix_milliseconds", Text::new("Changed", "修改时间")),
         ("vip_address", Text::new("Virtual address", "虚拟地址")),
     ],
-    problems: &[CONNECTION_LIMIT],
+    problems: &[CONNECTION_LIMIT, INSTANCES_HELD],
 };

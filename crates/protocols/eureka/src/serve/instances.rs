@@ -6,9 +6,9 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use node::{Handle, Reason, StreamId};
-use registry::eureka::{self, Cancel, MergeMetadata, Register, Renewal, SetStatus, Status};
-use registry::{Action, Metadata, Refusal};
-use state::State;
+use registry::eureka::{self, Cancel, MergeMetadata, Register, Renew, Renewal, SetStatus, Status};
+use registry::{Action, Clients, Metadata, Refusal};
+use state::{LeaseId, State};
 use tokio::time::timeout;
 
 use super::barrier::commit_wait;
@@ -40,7 +40,7 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
     Ok(empty(StatusCode::NO_CONTENT))
 }
 
-/// `PUT apps/APP/ID`. A known instance costs a look-up: no log entry, and no message of its own to the leader.
+/// `PUT apps/APP/ID`. A prompt instance costs a look-up: no log entry, and no message of its own to the leader.
 pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
     let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
     if !has_leader(member) {
@@ -54,16 +54,27 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
         renewal = look_up(&newest, dirty_milliseconds);
         // A client with a newer timestamp lives. Its instance stays, also if a limit refuses its next registration.
         if let (Renewal::Outdated, Renewal::Touch(lease)) = (renewal, look_up(&newest, None)) {
-            member.touch(lease);
+            keep_alive(caller, target, lease).await?;
         }
     }
     match renewal {
-        Renewal::Touch(lease) => {
-            member.touch(lease);
-            Ok(empty(StatusCode::OK))
-        }
+        Renewal::Touch(lease) => keep_alive(caller, target, lease).await.map(empty),
         // Java's clients read each body of this answer as an instance. After a text, they would fail and never register again.
         Renewal::Outdated | Renewal::Unknown => Ok(empty(StatusCode::NOT_FOUND)),
+    }
+}
+
+/// Touches the lease. The end of a silence also goes into the log.
+async fn keep_alive(caller: &Caller, target: &Target<'_>, lease: LeaseId) -> Result<StatusCode, Error> {
+    let member = &caller.member;
+    member.touch(lease);
+    let hold_milliseconds = registry::hold_milliseconds(member, caller.shared.settings.limits());
+    if registry::is_prompt(&member.view(), Clients::Renewals, lease, hold_milliseconds) {
+        return Ok(StatusCode::OK);
+    }
+    match Box::pin(submit(caller, Renew { target: in_scope(caller, target) }.into())).await {
+        Err(Error::NotFound(_)) => Ok(StatusCode::NOT_FOUND),
+        other => other.map(|()| StatusCode::OK),
     }
 }
 
@@ -164,9 +175,9 @@ fn unknown_instance() -> Error {
     Error::NotFound("instance not found".to_owned())
 }
 
-/// Whether this member has a leader, and a state that is not older than before its start.
+/// Whether this member keeps up with a leader, and has a state that is not older than before its start.
 fn has_leader(member: &Handle) -> bool {
-    member.has_caught_up() && member.status().leader.is_some()
+    member.has_caught_up() && member.status().can_read
 }
 
 /// A member that is cut off cannot pass a renewal on, while the others count the time. After a 503 the client tries its next URL.
@@ -174,8 +185,8 @@ async fn wait_for_leader(member: &Handle, settings: &Settings) -> Result<(), Err
     if has_leader(member) {
         return Ok(());
     }
-    let (mut changes, time_limit) = (member.leadership_changes(), settings.leader_timeout);
-    let elected = async { changes.wait_for(|status| status.leader.is_some()).await.is_ok() };
+    let (mut changes, time_limit) = (member.status_changes(), settings.leader_timeout);
+    let elected = async { changes.wait_for(|status| status.can_read).await.is_ok() };
     if timeout(time_limit, elected).await != Ok(true) {
         return Err(Error::Unavailable(format!(
             "this member has no leader after eureka.leader_timeout = {time_limit:?}: try another member"

@@ -70,7 +70,8 @@ impl OpenedFrontEnd for OpenPorts {
             counters: Counters::default(),
             lists: lists::Lists::default(),
         });
-        Ok(Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared))
+        let pages = crate::front_end::HOLDS.pages(shared.member.clone());
+        Ok(Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared) })
     }
 }
 

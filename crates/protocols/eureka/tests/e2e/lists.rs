@@ -53,7 +53,12 @@ async fn publish(member: &Member, name: &str, count: u32) {
             .collect(),
         ..Publish::default()
     };
-    let limits = registry::Limits { services: 1000, service_instances: 100_000, session_instances: 100_000 };
+    let limits = registry::Limits {
+        services: 1000,
+        service_instances: 100_000,
+        session_instances: 100_000,
+        hold_milliseconds: 0,
+    };
     within(registry::submit(&member.handle(), StreamId::NONE, limits, publish)).await.unwrap();
 }
 

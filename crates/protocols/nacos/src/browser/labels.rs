@@ -8,6 +8,18 @@ pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
     advice: Text::new("Raise nacos.connections.", "请调大 nacos.connections。"),
 };
 
+pub(crate) const INSTANCES_HELD: ProblemLabel = ProblemLabel {
+    kind: "instances_held",
+    text: Text::new(
+        "clients that fell silent together, and whose instances stay listed",
+        "同时失联但实例仍被保留的客户端",
+    ),
+    advice: Text::new(
+        "Check their network, load balancer, DNS and password. If they are dead, run `conclave nacos end-hold`.",
+        "请检查其网络、负载均衡器、DNS 和密码。若实例确已停止，请运行 `conclave nacos end-hold`。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("address", Text::new("Address", "地址")),
@@ -57,5 +69,5 @@ pub(crate) const LABELS: Labels = Labels {
         ("waiting_pushes", Text::new("Waiting pushes", "等待中的推送")),
         ("weight", Text::new("Weight", "权重")),
     ],
-    problems: &[CONNECTION_LIMIT],
+    problems: &[CONNECTION_LIMIT, INSTANCES_HELD],
 };

@@ -17,7 +17,7 @@ use frontend::view::browser::{
 };
 use frontend::view::{Browser, Text};
 
-pub(crate) use self::labels::{CONNECTION_LIMIT, LABELS};
+pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS};
 pub(crate) use self::naming::held_by;
 use crate::auth;
 use crate::error::Error;

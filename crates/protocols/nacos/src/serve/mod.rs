@@ -121,7 +121,8 @@ impl OpenedFrontEnd for OpenPorts {
             advice,
             passes: http::blocking::Passes::default(),
         });
-        Ok(Serving::new(run(Arc::clone(&shared), incoming), shared))
+        let pages = crate::front_end::HOLDS.pages(shared.member.clone());
+        Ok(Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming), shared) })
     }
 }
 

@@ -171,7 +171,7 @@ async fn a_client_that_has_lost_its_lease_is_told_to_connect_again() {
     let client = Client::connect(&member, "naming").await;
     client.ok("InstanceRequest", registration("orders", 80)).await;
     let Publisher::Session(session) = publications(&member).await[0].publisher else { panic!("no session") };
-    let end = EndSession { session: session.0, cause: "expired".to_owned() };
+    let end = EndSession { session: session.0, cause: "expired".to_owned(), is_silent: false };
     assert!(registry::submit(&member.handle(), StreamId::NONE, Limits::default(), end).await.is_ok());
     assert_eq!(client.call("InstanceRequest", registration("stock", 80)).await.body["errorCode"], 301);
 }

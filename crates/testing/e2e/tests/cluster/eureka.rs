@@ -150,3 +150,31 @@ fn why_names_an_override_and_an_expiry_in_the_configured_namespace() {
     wait_for_words("status", || conclave(&["status", "--admin", admin]).output, &["\neureka ", "instances 1"]);
     wait_for_list(&mut Client::new(&ensemble.member("m3").eureka), &["a OUT_OF_SERVICE"]);
 }
+
+#[test]
+fn a_hold_shows_in_the_status_outlasts_the_leader_and_ends_by_command() {
+    let mut ensemble = Ensemble::start(3).unwrap();
+    ensemble.make_leader("m1").unwrap();
+    let [_, mut client, _] = clients(&ensemble);
+    let admin = ensemble.member("m2").admin.clone();
+    let run = |words: &[&str]| conclave(&[words, &["--admin", &admin]].concat()).output;
+    // After a stall between the registrations, the first instance has expired alone. It registers again then.
+    wait_until("two held instances", || {
+        for (id, port) in [("a", 81), ("b", 82)] {
+            if client.status("GET", &format!("/apps/ORDERS/{id}"))? == 404 {
+                let mut brief = registration("orders", id, port);
+                brief["instance"]["leaseInfo"] = json!({"renewalIntervalInSecs": 1, "durationInSecs": 2});
+                client.register(&brief)?;
+            }
+        }
+        let why = run(&["why", "eureka/ORDERS"]);
+        anyhow::ensure!(why.matches("stays listed without a sign of life").count() >= 2, "{why}");
+        Ok(())
+    });
+    ensemble.kill("m1").unwrap();
+    assert_eq!(current(&mut client), ["a UP", "b UP"]);
+    wait_for_words("status", || run(&["status"]), &["fell silent together", "conclave eureka end-hold"]);
+    wait_for_words("the command", || run(&["eureka", "end-hold"]), &["No instance is held"]);
+    wait_for_list(&mut client, &[]);
+    wait_for_words("why", || run(&["why", "eureka/ORDERS/a"]), &["an operator ended the hold"]);
+}

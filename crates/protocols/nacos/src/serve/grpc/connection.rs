@@ -24,14 +24,14 @@ use super::reader::{Reader, incomplete};
 use super::{Push, Session, Stage};
 use crate::serve::transport::Transport;
 use crate::serve::{config, naming, ports};
-use crate::wire::connection::{Acknowledgement, MODULE, SETUP_ACKNOWLEDGEMENT, Setup};
-use crate::wire::{self, NoFields, Payload};
+use crate::wire::connection::{Acknowledgement, SETUP_ACKNOWLEDGEMENT, Setup};
+use crate::wire::{self, Payload};
 
 /// Causes for which a session ends.
 pub(in crate::serve) const CLOSED_BY_CLIENT: &str = "the client closed its connection";
 const STOPPING: &str = "the member stops";
-const SILENT: &str = "the client did not answer within nacos.keepalive_timeout";
-const UNACKNOWLEDGED: &str = "the client did not acknowledge a push in nacos.push_attempts";
+pub(in crate::serve) const SILENT: &str = "the client did not answer within nacos.keepalive_timeout";
+pub(in crate::serve) const UNACKNOWLEDGED: &str = "the client did not acknowledge a push in nacos.push_attempts";
 const INVALID: &str = "the client sent an invalid, incomplete or oversized message";
 const FAILED: &str = "the task of the connection failed";
 
@@ -284,8 +284,7 @@ impl Stream<'_> {
             if self.session.last_activity() > seen {
                 continue;
             }
-            let detection = || Some(Push::new("ClientDetectionRequest", MODULE, &NoFields {}));
-            self.session.push("\0detection".to_owned(), detection);
+            self.session.detect();
             // The request may wait behind a push that waits for memory. That time is no silence of the client.
             let sent = self.sent.notified();
             let awaits_answer = self.session.queue().awaits_answer();

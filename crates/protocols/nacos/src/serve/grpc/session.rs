@@ -14,6 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use super::push::{Push, Queue};
 use crate::serve::Labels;
 use crate::serve::transport::Transport;
+use crate::wire::NoFields;
 use crate::wire::connection::{MODULE, Reset, Setup};
 
 const TOO_MANY_PUSHES: &str = "its waiting pushes exceed nacos.waiting_pushes";
@@ -134,6 +135,11 @@ impl Session {
         response.await.ok()
     }
 
+    /// Asks the client whether it lives.
+    pub(crate) fn detect(&self) {
+        self.push("\0detection".to_owned(), || Some(Push::new("ClientDetectionRequest", MODULE, &NoFields {})));
+    }
+
     /// Asks the client to move to this host and main port, or to any other server of its list.
     pub(crate) fn reset(&self, to: Option<(&str, u16)>) {
         self.was_reset.store(true, Ordering::Release);
@@ -164,7 +170,7 @@ impl Session {
         self.active_milliseconds.fetch_max(u64::try_from(elapsed).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(super) fn last_activity(&self) -> Instant {
+    pub(crate) fn last_activity(&self) -> Instant {
         self.began + Duration::from_millis(self.active_milliseconds.load(Ordering::Relaxed))
     }
 }

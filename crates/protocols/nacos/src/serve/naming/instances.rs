@@ -1,7 +1,7 @@
 //! Operations on instances that belong to no connection, and an operator's overrides. Knows no transport.
 
 use registry::{
-    Address, Beat, CheckKind, Deregister, Instance, Listed, Metadata, Refusal, Register, Revive, ServiceName,
+    Address, Beat, CheckKind, Clients, Deregister, Instance, Listed, Metadata, Refusal, Register, Revive, ServiceName,
     SetHealth, SetOverride, Timeouts,
 };
 
@@ -49,7 +49,7 @@ pub(crate) async fn deregister(
     submit(shared, caller, service, deregister).await.map(drop)
 }
 
-/// Takes a beat, and returns the milliseconds until the next one. The beat of a healthy instance writes no log entry.
+/// Takes a beat, and returns the milliseconds until the next one. A beat that is on time writes no log entry.
 ///
 /// An unknown instance is registered if the beat describes it in `instance`. Otherwise the result is `None`.
 pub(crate) async fn beat(
@@ -67,12 +67,15 @@ pub(crate) async fn beat(
         let view = newest_view(caller).await;
         beat = registry::beat(&view, service, address);
     }
-    match beat {
-        Beat::Touch(lease, interval) => {
-            caller.member.touch(lease);
+    if let Beat::Touch(lease, interval) = beat {
+        caller.member.touch(lease);
+        let hold_milliseconds = registry::hold_milliseconds(&caller.member, shared.settings.naming.limits());
+        if registry::is_prompt(&caller.member.view(), Clients::Beats, lease, hold_milliseconds) {
             return Ok(Some(interval));
         }
-        Beat::Revive(interval) => {
+    }
+    match beat {
+        Beat::Touch(_, interval) | Beat::Revive(interval) => {
             let revive = Revive { service: service.clone(), address: address.clone() };
             match submit(shared, caller, service, revive).await {
                 Ok(_) => return Ok(Some(interval)),
@@ -91,11 +94,11 @@ pub(crate) async fn beat(
 
 /// A member that is cut off cannot pass a beat on, while the others count the time. After a refusal the client tries its next server.
 async fn require_leader(caller: &Caller) -> Result<(), Error> {
-    if caller.member.status().leader.is_some() {
+    if caller.member.status().can_read {
         return Ok(());
     }
-    let mut changes = caller.member.leadership_changes();
-    let elected = async { changes.wait_for(|status| status.leader.is_some()).await.is_ok() };
+    let mut changes = caller.member.status_changes();
+    let elected = async { changes.wait_for(|status| status.can_read).await.is_ok() };
     if tokio::time::timeout(BARRIER_TIMEOUT, elected).await == Ok(true) {
         return Ok(());
     }

@@ -11,6 +11,7 @@ mod publishers;
 mod pushes;
 mod services;
 mod settings;
+mod silence;
 mod standing;
 mod subscriptions;
 
@@ -59,7 +60,12 @@ pub(crate) struct Naming {
 
 /// Pushes changes, renews the leases of connections, and checks persistent instances, until the future is dropped.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    tokio::join!(pushes::run(&shared), publishers::renew_leases(&shared), checks::run(&shared));
+    tokio::join!(
+        pushes::run(&shared),
+        publishers::renew_leases(&shared),
+        publishers::report_silence(&shared),
+        checks::run(&shared)
+    );
 }
 
 /// Ends the subscriptions, the watches and the instances of a connection that has closed.

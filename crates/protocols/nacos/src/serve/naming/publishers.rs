@@ -11,13 +11,15 @@ use std::time::{Duration, Instant};
 use axum::http::StatusCode;
 use frontend::{ConnectionId, is_stopping};
 use node::{LogThrottle, StreamId};
-use registry::{Address, Confirm, EndSession, Instance, Publish, ServiceName, SessionId};
+use registry::{Address, Clients, Confirm, EndSession, Instance, Publish, ServiceName, SessionId, SetPresence};
 use tokio::sync::RwLock;
 
+use super::silence::{Finding, ROUNDS, Silence};
 use super::standing::{Standing, Step};
 use super::{Naming, authorize, describe, lock, names, scan, submit};
 use crate::auth::Action;
 use crate::error::Error;
+use crate::serve::grpc::connection::{SILENT, UNACKNOWLEDGED};
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared};
 use crate::wire::NoFields;
@@ -52,6 +54,7 @@ struct Publisher {
     /// Each publication holds it for reading. The end of the lease waits for them, because a later one would grant it anew.
     publishing: RwLock<()>,
     standing: Mutex<Standing>,
+    silence: Mutex<Silence>,
     /// The services in which a later session has superseded it. `Some` while a task confirms them.
     superseded: Mutex<Option<BTreeSet<ServiceName>>>,
 }
@@ -69,6 +72,7 @@ impl Publishers {
                 is_granted: AtomicBool::new(false),
                 publishing: RwLock::new(()),
                 standing: Mutex::default(),
+                silence: Mutex::default(),
                 superseded: Mutex::default(),
             });
             lock(&self.leases).insert(publisher.id, Arc::clone(&publisher));
@@ -197,6 +201,38 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
     }
 }
 
+/// Tells the leader which clients have fallen silent, and which answer again.
+pub(super) async fn report_silence(shared: &Shared) {
+    let (member, settings) = (&shared.member, &shared.settings.naming);
+    let ttl_milliseconds = u64::try_from(settings.session_timeout.as_millis()).unwrap_or(u64::MAX);
+    loop {
+        tokio::time::sleep(shared.settings.connection.keepalive_interval / ROUNDS).await;
+        let publishers: Vec<Arc<Publisher>> = lock(&shared.naming.publishers.connections).values().cloned().collect();
+        let (view, hold_milliseconds) = (member.view(), registry::hold_milliseconds(member, settings.limits()));
+        let (can_commit, mut reports) = (member.status().can_commit, Vec::new());
+        for publisher in publishers {
+            let finding = match hold_milliseconds {
+                0 => Finding::Present,
+                _ => lock(&publisher.silence).round(publisher.session.last_activity()),
+            };
+            if finding == Finding::Quiet {
+                publisher.session.detect();
+            }
+            let (id, is_silent) = (publisher.id, finding == Finding::Silent);
+            let is_news = is_silent == registry::is_prompt(&view, Clients::Sessions, id.lease(), hold_milliseconds);
+            if is_news && can_commit && registry::has_session(&view, id) {
+                let report = SetPresence { session: id.0, ttl_milliseconds, is_silent };
+                reports.push(registry::submit(member, StreamId::NONE, settings.limits(), report));
+            }
+        }
+        drop(view);
+        for report in reports {
+            // The next round repeats a report that failed.
+            let _ = report.await;
+        }
+    }
+}
+
 async fn find_superseded(shared: Arc<Shared>) {
     let member = shared.member.clone();
     for (session, service) in scan(move || registry::all_superseded(&member.view())).await.unwrap_or_default() {
@@ -251,8 +287,9 @@ async fn end_lease(shared: Arc<Shared>, publisher: Arc<Publisher>) {
     let _no_publication = publisher.publishing.write().await;
     let (session, settings, started) = (&publisher.session, &shared.settings.naming, Instant::now());
     let cause = format!("connection {} closed: {}", session.name, session.close_cause().unwrap_or("the client left"));
+    let is_silent = matches!(session.close_cause(), Some(SILENT | UNACKNOWLEDGED));
     while started.elapsed() < settings.session_timeout && !is_stopping(&shared.shutdown) {
-        let end = EndSession { session: publisher.id.0, cause: cause.clone() };
+        let end = EndSession { session: publisher.id.0, cause: cause.clone(), is_silent };
         if registry::submit(&session.member, StreamId::NONE, settings.limits(), end).await.is_ok() {
             return;
         }

@@ -15,6 +15,7 @@ pub(crate) struct NamingSettings {
     pub(crate) instances_per_connection: u64,
     pub(crate) metadata_bytes: usize,
     pub(crate) session_timeout: Duration,
+    pub(crate) hold_time: Duration,
     pub(crate) subscriptions: usize,
     pub(crate) cluster_filters: usize,
     pub(crate) push_delay: Duration,
@@ -36,6 +37,7 @@ impl Default for NamingSettings {
             instances_per_connection: 100_000,
             metadata_bytes: 8 << 10,
             session_timeout: Duration::from_secs(40),
+            hold_time: Duration::from_secs(300),
             subscriptions: 10_000,
             cluster_filters: 16,
             push_delay: Duration::from_millis(100),
@@ -57,6 +59,7 @@ impl NamingSettings {
         Limits {
             services: self.services,
             service_instances: self.instances_per_service,
+            hold_milliseconds: u64::try_from(self.hold_time.as_millis()).unwrap_or(u64::MAX),
             session_instances: self.instances_per_connection,
         }
     }
@@ -92,6 +95,12 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         Kind::Time(|s| &mut s.naming.session_timeout, seconds(1), seconds(3600)),
         Presence::Default,
         "Time for which the instances of a gRPC client stay after its member stops. The client registers at another member meanwhile.",
+    ),
+    key(
+        "nacos.hold_time",
+        Kind::Time(|s| &mut s.naming.hold_time, seconds(0), seconds(86_400)),
+        Presence::Default,
+        "Longest time for which the instances of silent clients stay listed while most clients are silent. 0s turns this off.",
     ),
     key(
         "nacos.subscriptions_per_connection",
