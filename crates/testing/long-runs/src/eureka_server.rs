@@ -1,6 +1,7 @@
 //! The real Eureka server of Spring Cloud Netflix, from the class path `CONCLAVE_EUREKA_SERVER`, on a port of its own.
 
 use std::fs::File;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
@@ -27,6 +28,18 @@ const PROMPT: [&str; 3] = [
     "--eureka.server.eviction-interval-timer-in-ms=1000",
 ];
 
+/// Compiles the class `trial.Server` into a folder, and returns its class path.
+pub(crate) fn compile(folder: &Path) -> anyhow::Result<String> {
+    let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
+    let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
+    // Java can also start from the source, but the compiler would then count as the server's memory.
+    let mut javac = compiler();
+    javac.args(["-cp", &jars, "-d"]).arg(folder).arg(conclave_e2e::eureka::source("Server.java"));
+    let compiled = process::run(&mut javac, "")?;
+    ensure!(compiled.success, "Server.java does not compile: {}", compiled.errors);
+    Ok(format!("{}:{jars}", folder.display()))
+}
+
 /// A real server. Stopped when dropped.
 pub(crate) struct RealServer {
     process: Process,
@@ -49,14 +62,8 @@ impl RealServer {
     /// # Errors
     /// Fails if the server is not installed, or does not serve in time.
     pub(crate) fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
-        let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
-        let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
         let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
-        // Java can also start from the source, but the compiler would then count as the server's memory.
-        let mut javac = compiler();
-        javac.args(["-cp", &jars, "-d"]).arg(folder.path()).arg(conclave_e2e::eureka::source("Server.java"));
-        let compiled = process::run(&mut javac, "")?;
-        ensure!(compiled.success, "Server.java does not compile: {}", compiled.errors);
+        let class_path = compile(folder.path())?;
 
         let (options, properties): (&[&str], &[&str]) = match purpose {
             Purpose::Test => (&["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"], &PROMPT),
@@ -65,7 +72,7 @@ impl RealServer {
         let (log, port) = (folder.path().join("log"), address.rsplit(':').next().context("an address has a port")?);
         let mut java = Command::new("java");
         java.args(options).args(further).arg(format!("-Djava.io.tmpdir={}", folder.path().display()));
-        java.arg("-cp").arg(format!("{}:{jars}", folder.path().display())).arg("trial.Server");
+        java.arg("-cp").arg(class_path).arg("trial.Server");
         java.args(STANDALONE).args(properties).arg(format!("--server.port={port}"));
         // The server replicates to each URL of this list but its own. The default is port 8761.
         java.arg(format!("--eureka.client.service-url.defaultZone=http://{address}/eureka/"));

@@ -1,7 +1,10 @@
 //! The protocols in the lab. The name of each service starts with the name of its protocol.
 
 mod etcd;
+mod eureka;
+mod fleet;
 mod kafka;
+mod nacos;
 mod redis;
 mod sentinel;
 mod store;
@@ -9,5 +12,12 @@ mod zookeeper;
 
 use super::system::System;
 
-pub(super) const ALL: &[&System] =
-    &[&etcd::SYSTEM, &zookeeper::SYSTEM, &kafka::SYSTEM, &redis::SYSTEM, &sentinel::SYSTEM];
+pub(super) const ALL: &[&System] = &[
+    &etcd::SYSTEM,
+    &zookeeper::SYSTEM,
+    &kafka::SYSTEM,
+    &nacos::SYSTEM,
+    &eureka::SYSTEM,
+    &redis::SYSTEM,
+    &sentinel::SYSTEM,
+];
