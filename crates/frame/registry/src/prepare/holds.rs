@@ -16,6 +16,9 @@ use crate::presence::{Census, Clients, Hold, Presence, Stage};
 use crate::read::has_session;
 use crate::tables::{self, IDS, INSTANCES, PROTOCOL, decode, is_superseded};
 
+/// The delay after which a sign of life is late. With it, a cut of all clients starts a hold within 15 seconds.
+const TOLERANCE_MILLISECONDS: u64 = 5000;
+
 impl Decider<'_, '_> {
     /// Starts the time of a client that sends a sign of life in each interval.
     pub(super) fn hear(&mut self, clients: Clients, lease: LeaseId, ttl_milliseconds: u64, interval_milliseconds: u64) {
@@ -24,7 +27,8 @@ impl Decider<'_, '_> {
             self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
             return self.forget_presence(clients, lease);
         }
-        let first = (interval_milliseconds.saturating_mul(3) / 2).clamp(ttl_milliseconds / 2, ttl_milliseconds * 3 / 4);
+        let due = interval_milliseconds.saturating_add(TOLERANCE_MILLISECONDS.min(interval_milliseconds / 2));
+        let first = due.clamp(ttl_milliseconds / 3, ttl_milliseconds * 3 / 4);
         self.transaction.grant(lease, first, PROTOCOL.0);
         let presence = Presence { clients: clients.into(), ttl_milliseconds, hold_milliseconds, ..Presence::default() };
         self.enter(lease, presence, Stage::Prompt);

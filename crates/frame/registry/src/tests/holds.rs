@@ -125,6 +125,14 @@ fn a_failed_path_drops_neither_the_first_instance_to_expire_nor_the_last_to_retu
 }
 
 #[test]
+fn a_failed_path_is_reported_within_12_seconds() {
+    for mut fleet in Clients::ALL.map(Fleet::new) {
+        fleet.pass(12, NONE);
+        assert!(fleet.held() > 0);
+    }
+}
+
+#[test]
 fn a_third_of_the_clients_is_held_only_for_eureka() {
     assert_eq!(Clients::ALL.map(|clients| Fleet::new(clients).pass(100, 8..21)), [20, 13, 13]);
 }

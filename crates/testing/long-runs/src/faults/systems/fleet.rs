@@ -131,7 +131,7 @@ impl Fleet {
         while provider(&|| ()).is_err() || (port == WITHDRAWN && withdraw().is_err()) {
             sleep(PACE);
         }
-        locked(&self.record).heard.insert(port);
+        // It counts as heard only after its next sign of life, so the first fault finds them spread too.
         let mut next = Instant::now() + interval * u32::from(port) / u32::from(self.registry.providers);
         loop {
             sleep(next.saturating_duration_since(Instant::now()));
