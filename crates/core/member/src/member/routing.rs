@@ -95,7 +95,7 @@ impl Member {
             }
             LeaderRequest::Barrier => leading.ask_read(asker),
             LeaderRequest::Lease { lease, renew } => {
-                leading.ask_lease(asker, lease, renew, &self.lease_ages, self.clock.awake())
+                leading.ask_lease(asker, lease, renew, &self.lease_ages, self.clock.awake());
             }
             LeaderRequest::Change(change) => self.change_members(now, asker, change),
             LeaderRequest::FinishUpgrade => self.finish_upgrade(now, asker),
