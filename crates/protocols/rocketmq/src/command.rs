@@ -63,6 +63,7 @@ impl Kind {
             | Kind::CleanMetadata(CleanMetadata { set, .. })
             | Kind::ReplicaUp(ReplicaUp { set, .. })
             | Kind::Import(Import { set, .. })
+            | Kind::RegisterReplica(RegisterReplica { set, .. })
             | Kind::AdoptReplica(AdoptReplica { join: RegisterReplica { set, .. }, .. })
             | Kind::ReportPosition(ReportPosition { heard: Candidate { set, .. }, .. }) => Some(set),
             _ => None,
@@ -217,6 +218,8 @@ pub(crate) struct BrokerDown {
     /// The results of its probes, for people. Older members send none.
     #[prost(string, tag = "4")]
     pub(crate) evidence: String,
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) objections: Vec<Objection>,
 }
 
 /// What a replica says of itself in its heartbeats. Deadlines and offsets are in no log: the asking member tells what it heard.
@@ -235,6 +238,18 @@ pub(crate) struct Candidate {
     /// Lower is better.
     #[prost(sint64, tag = "5")]
     pub(crate) priority: i64,
+}
+
+/// A replica in sync that is no safe master now, by its heartbeats to the asking member. Older members send none.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Objection {
+    #[prost(string, tag = "1")]
+    pub(crate) set: String,
+    #[prost(uint64, tag = "2")]
+    pub(crate) id: u64,
+    /// For people. It continues a sentence that begins with the replica.
+    #[prost(string, tag = "3")]
+    pub(crate) reason: String,
 }
 
 /// A broker takes an ID for life: code 1013.
@@ -281,6 +296,8 @@ pub(crate) struct ElectMaster {
     /// The observations of the asking member, for people. It may be empty.
     #[prost(string, tag = "6")]
     pub(crate) evidence: String,
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) objections: Vec<Objection>,
 }
 
 /// The master tells which replicas have all its messages: code 1001.
@@ -326,6 +343,8 @@ pub(crate) struct ReplicaUp {
     pub(crate) timeout_milliseconds: u64,
     #[prost(message, repeated, tag = "5")]
     pub(crate) candidates: Vec<Candidate>,
+    #[prost(message, repeated, tag = "6")]
+    pub(crate) objections: Vec<Objection>,
 }
 
 /// A set as the previous controllers know it.

@@ -14,7 +14,7 @@ pub(crate) const SUBJECTS: &[SubjectForm] = &[
     SubjectForm { form: "broker/HOST:PORT", meaning: "a broker, by its address" },
 ];
 
-const BROKER_PREFIX: &str = "broker/";
+pub(crate) const BROKER_PREFIX: &str = "broker/";
 
 /// The most items of a list in a sentence.
 const LISTED_MAX: usize = 8;
@@ -87,13 +87,18 @@ fn master(state: &State, name: &str, set: &ReplicaSet) -> String {
     if let Some(master) = set.master.as_ref().and_then(described) {
         return format!("Broker set {name} has the master {master} in epoch {}.", set.master_epoch);
     }
+    let is_alive = |id: &u64| tables::replica_lease(state, name, *id).is_some();
+    let elect = format!("`mqadmin electMaster -a MEMBER -c {} -bn {name} -b ID`", set.cluster);
     let reason = match &set.takeover {
         Some(_) => match migration::choose_master(state, name, set, None) {
             Ok(id) => format!("replica {id} is about to be elected"),
             Err(reason) => reason,
         },
         None if set.master_epoch == 0 => "no replica has asked for one after its first heartbeat".to_owned(),
-        None if set.in_sync.is_empty() => "no replica is in sync".to_owned(),
+        None if set.in_sync.is_empty() => format!("no replica is in sync. Choose one with {elect}"),
+        None if set.in_sync.iter().any(is_alive) => {
+            format!("it waits for the replica with the newest messages. To end the wait, run {elect}")
+        }
         None => {
             format!("it waits for a replica in sync. Start one of {}", list(set.in_sync.iter().filter_map(described)))
         }

@@ -35,6 +35,72 @@ pub(crate) const ROUTE_LIMITS: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const SUSPECTED_BROKERS: ProblemLabel = ProblemLabel {
+    kind: "suspected_brokers",
+    text: Text::new(
+        "brokers in the routes that lost their connections and do not answer",
+        "仍在路由中但已断开连接且无响应的 Broker",
+    ),
+    advice: Text::new(
+        "Check these brokers, and the network between them and the members.",
+        "请检查这些 Broker，以及它们与成员之间的网络。",
+    ),
+};
+
+pub(crate) const MASTERS_WITHOUT_ROUTE: ProblemLabel = ProblemLabel {
+    kind: "masters_without_route",
+    text: Text::new(
+        "broker sets whose master sends heartbeats but is not in the routes",
+        "Master 有心跳但不在路由中的 Broker 组",
+    ),
+    advice: Text::new(
+        "Check the master's log and namesrvAddr, and whether the network drops large packets.",
+        "请检查 Master 的日志和 namesrvAddr，以及网络是否丢弃大包。",
+    ),
+};
+
+pub(crate) const STALLED_SLAVES: ProblemLabel = ProblemLabel {
+    kind: "sets_with_stalled_slave",
+    text: Text::new(
+        "broker sets with a slave in sync that does not get the master's messages",
+        "同步副本收不到 Master 消息的 Broker 组",
+    ),
+    advice: Text::new(
+        "Check the slave's disk, and its network to the master's haListenPort.",
+        "请检查 Slave 的磁盘，以及它到 Master 的 haListenPort 的网络。",
+    ),
+};
+
+pub(crate) const FULL_DISKS: ProblemLabel = ProblemLabel {
+    kind: "masters_with_full_disk",
+    text: Text::new("broker sets whose master has a full disk", "Master 磁盘已满的 Broker 组"),
+    advice: Text::new(
+        "Free space on the master, or choose another one with mqadmin electMaster.",
+        "请释放 Master 的磁盘空间，或用 mqadmin electMaster 另选 Master。",
+    ),
+};
+
+pub(crate) const STALLED_DISKS: ProblemLabel = ProblemLabel {
+    kind: "masters_with_stalled_disk",
+    text: Text::new("broker sets whose master does not get its messages to disk", "Master 刷盘停滞的 Broker 组"),
+    advice: Text::new(
+        "Check the master's disk, or choose another master with mqadmin electMaster.",
+        "请检查 Master 的磁盘，或用 mqadmin electMaster 另选 Master。",
+    ),
+};
+
+pub(crate) const UNRESPONSIVE_MASTERS: ProblemLabel = ProblemLabel {
+    kind: "unresponsive_masters",
+    text: Text::new(
+        "broker sets whose master sends heartbeats but does not answer",
+        "Master 有心跳但不响应请求的 Broker 组",
+    ),
+    advice: Text::new(
+        "Check the master, and the network to its listenPort.",
+        "请检查 Master，以及到其 listenPort 的网络。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("address", Text::new("Address", "地址")),
@@ -64,5 +130,16 @@ pub(crate) const LABELS: Labels = Labels {
         ("write_queues", Text::new("Write queues", "写队列数")),
         ("zone", Text::new("Zone", "可用区")),
     ],
-    problems: &[SETS_WITHOUT_MASTER, WAITING_SETS, UNDER_REPLICATED_SETS, ROUTE_LIMITS],
+    problems: &[
+        SETS_WITHOUT_MASTER,
+        WAITING_SETS,
+        UNDER_REPLICATED_SETS,
+        ROUTE_LIMITS,
+        SUSPECTED_BROKERS,
+        MASTERS_WITHOUT_ROUTE,
+        STALLED_SLAVES,
+        FULL_DISKS,
+        STALLED_DISKS,
+        UNRESPONSIVE_MASTERS,
+    ],
 };

@@ -8,6 +8,7 @@
 //! | `command` | requests to the leader |
 //! | `tables`, `query` | the rows, and the responses that are read from them |
 //! | `prepare` | the decisions, as functions of state and request |
+//! | `progress` | lagging replicas and failing disks, from heartbeats and figures of brokers |
 //! | `serve` | connections, liveness of brokers, and requests to them |
 //! | `view`, `metrics`, `explain` | data for the admin address, `conclave status` and `conclave why` |
 //! | `browser`, `labels` | broker sets, brokers and topics in the console |
@@ -25,6 +26,7 @@ mod labels;
 mod metrics;
 mod migration;
 mod prepare;
+mod progress;
 mod query;
 mod registration;
 mod sample;

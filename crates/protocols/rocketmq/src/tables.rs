@@ -137,6 +137,9 @@ pub(crate) struct ReplicaSet {
     /// The set waits for its replicas. Meanwhile it has no master and no replicas in sync.
     #[prost(message, optional, tag = "9")]
     pub(crate) takeover: Option<crate::migration::Takeover>,
+    /// The lost master, until it restarts or has a successor. It may only be cut off, and still take messages.
+    #[prost(uint64, optional, tag = "10")]
+    pub(crate) former_master: Option<u64>,
 }
 
 /// A replica of a set.
@@ -160,9 +163,20 @@ impl ReplicaSet {
         self.takeover.is_some() || self.master_epoch == 0
     }
 
-    /// Whether it has a master, and a replica that is not in sync.
-    pub(crate) fn is_under_replicated(&self) -> bool {
-        self.master.is_some() && self.in_sync.len() < self.replicas.len()
+    /// Whether it has lost its master, and has no successor yet.
+    pub(crate) fn is_vacant(&self) -> bool {
+        self.master.is_none() && !self.is_open()
+    }
+
+    /// The last epoch with a master. A broker with a higher one knows more than the state.
+    pub(crate) fn last_master_epoch(&self) -> i32 {
+        self.master_epoch.saturating_sub(self.is_vacant().into())
+    }
+
+    /// Whether it has a master, and a replica that is dead or not in sync.
+    pub(crate) fn is_under_replicated(&self, state: &State, name: &str) -> bool {
+        let working = self.in_sync.iter().filter(|id| replica_lease(state, name, **id).is_some());
+        self.master.is_some() && working.count() < self.replicas.len()
     }
 
     /// The master's ID and address.

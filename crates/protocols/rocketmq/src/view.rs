@@ -9,7 +9,7 @@ use state::{State, TableId};
 
 use crate::browser::RocketMqBrowser;
 use crate::explain::broker_subject;
-use crate::labels::{ROUTE_LIMITS, SETS_WITHOUT_MASTER, UNDER_REPLICATED_SETS, WAITING_SETS};
+use crate::labels::{ROUTE_LIMITS, SETS_WITHOUT_MASTER, SUSPECTED_BROKERS, UNDER_REPLICATED_SETS, WAITING_SETS};
 use crate::prepare::Limits;
 use crate::serve::Shared;
 use crate::tables::{self, BROKERS, Broker, MASTER, Queues, READ, ReplicaSet, TOPICS, WRITE};
@@ -22,7 +22,8 @@ const KINDS: &[ResourceKind] = &[
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
-        summary(&self.member.view(), self.settings.limits)
+        let view = self.member.view();
+        self.observed_problems(&view).into_iter().fold(summary(&view, self.settings.limits), Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -60,9 +61,13 @@ pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
         }
         match set {
             Some(set) if set.takeover.is_some() => waiting.add(|| name),
-            Some(set) if set.is_under_replicated() => under_replicated.add(|| name),
+            Some(set) if set.is_under_replicated(state, &name) => under_replicated.add(|| name),
             _ => {}
         }
+    }
+    let mut suspected = SUSPECTED_BROKERS.warning();
+    for (_, _, broker) in tables::all_brokers(state).iter().filter(|(_, _, broker)| broker.is_suspected) {
+        suspected.add(|| broker_subject(&broker.address));
     }
     Summary::default()
         .figure("broker_sets", sets)
@@ -71,6 +76,7 @@ pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
         .problem(without_master)
         .problem(waiting)
         .problem(under_replicated)
+        .problem(suspected)
         .problem(ROUTE_LIMITS.warning().with_count(limits.reached(state)))
 }
 

@@ -74,7 +74,7 @@ pub(super) fn severity(state: &State, name: &str) -> Option<Severity> {
     if view::master_address(state, name, set.as_ref()).is_none() {
         return Some(Severity::Critical);
     }
-    set.filter(|set| set.takeover.is_some() || set.is_under_replicated()).map(|_| Severity::Warning)
+    set.filter(|set| set.takeover.is_some() || set.is_under_replicated(state, name)).map(|_| Severity::Warning)
 }
 
 fn set_row(state: &State, name: &str) -> Row {

@@ -3,6 +3,7 @@
 //! A new master has every message that the old one acknowledged: it is one of the replicas in sync, and a set whose replicas in sync
 //! are all dead waits for one of them. Epochs only rise, also above those that brokers know and the state does not, as after a
 //! restored backup. A set whose brokers know more than the state waits for all of them: see [`crate::migration`].
+//! The asking member may object to a replica in sync: see [`crate::progress`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ use state::{LeaseId, State, Transaction};
 use super::takeover::{begin, forget_former_id, note_position};
 use super::{PROTOCOL, decisions};
 use crate::command::{
-    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, RegisterReplica, ReplicaUp,
+    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, Objection, RegisterReplica, ReplicaUp,
 };
 use crate::error::code;
 use crate::migration::{self, EPOCH_GAP};
@@ -77,11 +78,17 @@ pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: R
         );
         return Response::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
     }
+    let before = set.clone();
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     let is_new = replica.is_new;
-    if replica.address != address || replica.reported.is_some() {
-        replica.address.clone_from(&address);
-        replica.reported = None;
+    replica.address.clone_from(&address);
+    replica.reported = None;
+    // A restart may have cost it messages, which its slaves would drop as well. So an election compares the logs.
+    if set.master == Some(id) {
+        vacate(&mut set, format!("master {id} restarted"));
+    }
+    set.former_master.take_if(|former| *former == id);
+    if set != before {
         put(transaction, &name, &set);
     }
     let mut answer = Response::body(&in_sync(&set)).with("clusterName", &set.cluster).with("brokerName", &name);
@@ -115,14 +122,14 @@ pub(super) fn mark_alive(
 
 /// A replica is heard that was not alive. A set that waits for it gets its master back.
 pub(super) fn replica_up(context: &Context, transaction: &mut Transaction<'_>, replica_up: &ReplicaUp) -> Response {
-    let ReplicaUp { set: name, id, address, timeout_milliseconds, candidates } = replica_up;
+    let ReplicaUp { set: name, id, address, timeout_milliseconds, candidates, objections } = replica_up;
     let Some(set) = tables::replica_set(transaction.state(), name).filter(|set| set.replicas.contains_key(id)) else {
         return Response::default();
     };
     mark_alive(context, transaction, name, *id, address, *timeout_milliseconds);
     if set.master.is_none() && set.in_sync.contains(id) {
         let cause = format!("replica {id} is back");
-        choose(transaction, name, set, Requester::Member, candidates, &cause);
+        choose(transaction, name, set, Requester::Member, (candidates, objections), &cause);
     }
     Response::default()
 }
@@ -134,7 +141,7 @@ pub(super) fn broker_down(context: &Context, transaction: &mut Transaction<'_>, 
         transaction.revoke(lease);
         if let Some(set) = tables::replica_set(transaction.state(), &name).filter(|set| set.master == Some(id)) {
             decisions::watch_master(context, transaction, &name, (&down.evidence, &down.candidates), |transaction| {
-                choose(transaction, &name, set, Requester::Member, &down.candidates, &down.cause)
+                choose(transaction, &name, set, Requester::Member, (&down.candidates, &down.objections), &down.cause)
             });
         }
     }
@@ -166,7 +173,7 @@ fn choose(
     name: &str,
     mut set: ReplicaSet,
     requester: Requester,
-    candidates: &[Candidate],
+    (candidates, objections): (&[Candidate], &[Objection]),
     cause: &str,
 ) -> Elected {
     let candidates: Vec<&Candidate> = candidates.iter().filter(|candidate| candidate.set == name).collect();
@@ -174,10 +181,10 @@ fn choose(
     if matches!(requester, Requester::Designated(id) if !set.replicas.contains_key(&id)) {
         return Elected::NoCandidate;
     }
-    if set.takeover.is_none() && newest > set.master_epoch {
+    if set.takeover.is_none() && newest > set.last_master_epoch() {
         let is_heard = |id: &u64| candidates.iter().any(|heard| heard.id == *id);
         let is_foreign = |heard: &&Candidate| {
-            heard.epoch > set.master_epoch && set.replicas.get(&heard.id).is_none_or(|replica| replica.is_new)
+            heard.epoch > set.last_master_epoch() && set.replicas.get(&heard.id).is_none_or(|replica| replica.is_new)
         };
         let is_complete = set.master_epoch > 0 && !candidates.iter().any(is_foreign);
         if !is_complete || !set.replicas.keys().all(is_heard) {
@@ -188,7 +195,11 @@ fn choose(
     if set.takeover.is_some() {
         return take_over(transaction, name, set, requester);
     }
-    match preferred(transaction.state(), name, &set, requester, &candidates) {
+    let is_relevant = |objection: &&Objection| {
+        objection.set == name && replica_lease(transaction.state(), name, objection.id).is_some()
+    };
+    let objections: Vec<&Objection> = objections.iter().filter(is_relevant).collect();
+    match preferred(transaction.state(), name, &set, requester, &candidates, &objections) {
         Some(master) if set.master == Some(master) && newest <= set.master_epoch => Elected::Same(set),
         Some(master) => {
             set.master_epoch = set.master_epoch.max(newest);
@@ -196,14 +207,23 @@ fn choose(
         }
         None => {
             if set.master.is_some_and(|master| replica_lease(transaction.state(), name, master).is_none()) {
-                set.master = None;
-                set.master_epoch = set.master_epoch.saturating_add(1);
-                set.cause = format!("{cause}; no replica in sync is alive");
+                let cause = match objections.first() {
+                    Some(Objection { id, reason, .. }) => format!("{cause}; replica {id} {reason}"),
+                    None => format!("{cause}; no replica in sync is alive"),
+                };
+                vacate(&mut set, cause);
                 put(transaction, name, &set);
             }
             Elected::NoCandidate
         }
     }
+}
+
+/// Leaves a set without a master, in a new epoch.
+fn vacate(set: &mut ReplicaSet, cause: String) {
+    set.former_master = set.master.take();
+    set.master_epoch = set.master_epoch.saturating_add(1);
+    set.cause = cause;
 }
 
 /// Ends the wait of a set, if a replica may be its master.
@@ -231,7 +251,7 @@ fn appoint(
     step: i32,
     cause: &str,
 ) -> Elected {
-    set.master = Some(master);
+    (set.master, set.former_master) = (Some(master), None);
     set.master_epoch = set.master_epoch.saturating_add(step);
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(step);
     set_in_sync(&mut set, vec![master]);
@@ -255,6 +275,7 @@ fn preferred(
     set: &ReplicaSet,
     requester: Requester,
     candidates: &[&Candidate],
+    objections: &[&Objection],
 ) -> Option<u64> {
     let rank = |id: u64| {
         let heard = candidates.iter().find(|candidate| candidate.id == id);
@@ -263,7 +284,7 @@ fn preferred(
     };
     let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
     // The state is older than the brokers, or has no master yet: the replicas in sync are unknown. The newest one is chosen.
-    let is_unknown = set.master_epoch == 0 || candidates.iter().any(|heard| heard.epoch > set.master_epoch);
+    let is_unknown = set.master_epoch == 0 || candidates.iter().any(|heard| heard.epoch > set.last_master_epoch());
     if is_unknown {
         let requester = match requester {
             Requester::Member if set.master_epoch == 0 => return None,
@@ -277,16 +298,21 @@ fn preferred(
         return set.replicas.keys().copied().filter(|id| Some(*id) == requester || is_alive(id)).max_by_key(messages);
     }
     let living: Vec<u64> = set.in_sync.iter().copied().filter(is_alive).collect();
-    let master = set.master.filter(|master| living.contains(master));
+    let master = set.master.or(set.former_master).filter(|master| living.contains(master));
+    let is_safe = |id: &u64| objections.iter().all(|objection| objection.id != *id);
     match requester {
+        // A tool has deleted all replicas in sync, so no other one can come.
+        Requester::Designated(id) if set.in_sync.is_empty() => Some(id).filter(is_alive),
         Requester::Designated(id) => Some(id).filter(|id| living.contains(id)),
-        Requester::Member | Requester::Replica(_) => master.or_else(|| living.into_iter().max_by_key(|id| rank(*id))),
+        Requester::Member | Requester::Replica(_) => {
+            master.or_else(|| living.into_iter().filter(is_safe).max_by_key(|id| rank(*id)))
+        }
     }
 }
 
 /// A broker, a tool or a member asks for a master.
 pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> Response {
-    let ElectMaster { set: name, id, is_designated, candidates, cause, .. } = elect;
+    let ElectMaster { set: name, id, is_designated, candidates, objections, cause, .. } = elect;
     let known = tables::replica_set(transaction.state(), name);
     let Some(mut set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
         return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
@@ -317,7 +343,7 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
         Some(master) => format!("the heartbeats of master {master} ended, and {cause}"),
         None => cause.clone(),
     };
-    match (choose(transaction, name, set, requester, candidates, &cause), id) {
+    match (choose(transaction, name, set, requester, (candidates, objections), &cause), id) {
         (Elected::New(set), _) => described(&set),
         (Elected::Same(set), _) => {
             let master = set.master.unwrap_or_default();
@@ -430,9 +456,7 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &CleanMetadata) ->
         return Response::default();
     }
     if set.master.is_some_and(|master| !set.replicas.contains_key(&master)) {
-        set.master = None;
-        set.master_epoch = set.master_epoch.saturating_add(1);
-        "a tool deleted the master".clone_into(&mut set.cause);
+        vacate(&mut set, "a tool deleted the master".to_owned());
     }
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
     put(transaction, name, &set);

@@ -37,7 +37,13 @@ fn each_change_of_the_master_is_recorded_once_with_its_evidence() {
     let mut ensemble = recording(Ensemble::with_replicas());
     assert_eq!(ensemble.problems(), [0; 4]);
     let (cause, evidence) = ("its port refused".to_owned(), "3 probes".to_owned());
-    let down = BrokerDown { address: "one".to_owned(), cause, candidates: vec![heard(2, 1, 500)], evidence };
+    let down = BrokerDown {
+        address: "one".to_owned(),
+        cause,
+        candidates: vec![heard(2, 1, 500)],
+        evidence,
+        objections: Vec::new(),
+    };
     // Every member reports it.
     for is_first in [true, false] {
         assert_eq!(ensemble.decide(Kind::BrokerDown(down.clone())).1, is_first);

@@ -103,6 +103,7 @@ impl Ensemble {
             candidates,
             cause: "a test".to_owned(),
             evidence: String::new(),
+            objections: Vec::new(),
         }))
     }
 

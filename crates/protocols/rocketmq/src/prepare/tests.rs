@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::RocketMq;
 use super::harness::Ensemble;
 use crate::command::{
-    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, DeleteTopic, ElectMaster, Kind, Refute, Register,
-    RegisterReplica, ReplicaUp, SetWritePermission, Suspect, Unregister, UpdateKvConfig,
+    AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, DeleteTopic, ElectMaster, Kind, Objection, Refute,
+    Register, RegisterReplica, ReplicaUp, SetWritePermission, Suspect, Unregister, UpdateKvConfig,
 };
 use crate::error::code;
 use crate::query::routes::{self, Routes};
@@ -77,6 +77,7 @@ pub(super) fn elect(id: Option<u64>, is_designated: bool, candidates: Vec<Candid
         candidates,
         cause: "a test".to_owned(),
         evidence: String::new(),
+        objections: Vec::new(),
     })
 }
 
@@ -95,12 +96,13 @@ pub(super) fn broker_down(address: &str, candidates: Vec<Candidate>) -> Kind {
         cause: "a test".to_owned(),
         candidates,
         evidence: String::new(),
+        objections: Vec::new(),
     })
 }
 
 pub(super) fn replica_up(id: u64, address: &str) -> Kind {
     let (set, address) = ("b".to_owned(), address.to_owned());
-    Kind::ReplicaUp(ReplicaUp { set, id, address, timeout_milliseconds: 10_000, candidates: Vec::new() })
+    Kind::ReplicaUp(ReplicaUp { set, id, address, timeout_milliseconds: 10_000, ..ReplicaUp::default() })
 }
 
 #[test]
@@ -247,6 +249,64 @@ fn a_set_waits_for_a_replica_in_sync() {
     assert_eq!(ensemble.master().1, 2, "a set without master loses none");
     ensemble.decide(replica_up(1, "one"));
     assert_eq!(ensemble.master(), (Some(1), 3, vec![1]));
+}
+
+/// The set after the loss of its master, with an objection to the slave.
+fn with_lagging_slave() -> Ensemble {
+    let mut ensemble = Ensemble::with_replicas();
+    let objections = vec![Objection { set: "b".to_owned(), id: 2, reason: "lags".to_owned() }];
+    ensemble.decide(Kind::BrokerDown(BrokerDown { address: "one".to_owned(), objections, ..BrokerDown::default() }));
+    assert_eq!(ensemble.master(), (None, 2, vec![1, 2]));
+    ensemble
+}
+
+#[test]
+fn a_lost_master_gets_its_role_back_unless_it_has_restarted_with_fewer_messages() {
+    for (has_restarted, expected) in [(false, 1), (true, 2)] {
+        let mut ensemble = with_lagging_slave();
+        if has_restarted {
+            ensemble.decide(join(1, "one"));
+        }
+        let Kind::ReplicaUp(back) = replica_up(1, "one") else { unreachable!() };
+        ensemble.decide(Kind::ReplicaUp(ReplicaUp { candidates: vec![heard(1, 1, 40), heard(2, 1, 50)], ..back }));
+        assert_eq!(ensemble.master(), (Some(expected), 3, vec![expected]));
+    }
+}
+
+#[test]
+fn a_master_that_restarts_within_its_timeout_is_compared_with_its_slave() {
+    let mut ensemble = Ensemble::with_replicas();
+    assert_eq!(ensemble.decide(join(1, "one")).0.fields.get("masterBrokerId"), None);
+    ensemble.decide(elect(Some(1), false, vec![heard(1, 1, 10), heard(2, 1, 50)]));
+    assert_eq!(ensemble.master(), (Some(2), 3, vec![2]));
+}
+
+/// The brokers have had one failover since the restored backup.
+#[test]
+fn an_epoch_without_a_master_hides_no_newer_master() {
+    let mut ensemble = Ensemble::with_replicas();
+    ensemble.decide(alter(1, 1, &[1], 2));
+    ensemble.decide(broker_down("one", vec![]));
+    ensemble.decide(join(1, "one"));
+    ensemble.decide(elect(Some(1), false, vec![heard(1, 1, 10), heard(2, 2, 50)]));
+    assert_eq!(ensemble.master(), (Some(2), 3, vec![2]));
+}
+
+#[test]
+fn a_tool_ends_the_wait_for_a_replica_whose_disk_is_lost() {
+    let mut ensemble = Ensemble::with_replicas();
+    ensemble.decide(alter(1, 1, &[1], 2));
+    ensemble.decide(broker_down("one", vec![]));
+    ensemble.decide(Kind::CleanMetadata(CleanMetadata { set: "b".to_owned(), ids: vec![1], with_living: false }));
+    assert_eq!(ensemble.code(elect(Some(2), false, vec![])), code::CONTROLLER_ELECT_MASTER_FAILED);
+    assert_eq!(ensemble.code(elect(Some(2), true, vec![])), code::SUCCESS);
+}
+
+#[test]
+fn a_dead_slave_is_a_problem_before_its_master_drops_it() {
+    let mut ensemble = Ensemble::with_replicas();
+    ensemble.decide(broker_down("two", vec![]));
+    assert_eq!(crate::view::summary(&ensemble.state, ensemble.limits).count("under_replicated_sets"), 1);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::tables::{self, ReplicaSet, SETS};
 use crate::wire::{Frame, json};
 
 /// The codes of requests to brokers.
-const GET_BROKER_RUNTIME_INFO: i32 = 28;
+pub(super) const GET_BROKER_RUNTIME_INFO: i32 = 28;
 const NOTIFY_BROKER_ROLE_CHANGED: i32 = 1008;
 
 /// How long a message may take. A broker that misses it asks for the master within five seconds.
@@ -36,6 +36,20 @@ pub(super) async fn responds(address: &str, limit: Duration) -> bool {
         stream.read_u8().await
     };
     matches!(timeout(limit, answer).await, Ok(Ok(_)))
+}
+
+/// Sends a request, and reads its answer of at most `limit` bytes.
+pub(super) async fn exchange(stream: &mut TcpStream, request: &Frame, limit: usize) -> io::Result<Frame> {
+    send(stream, request).await?;
+    let mut bytes = BytesMut::new();
+    loop {
+        if let Some(answer) = Frame::take(&mut bytes, limit).map_err(io::Error::other)? {
+            return Ok(answer);
+        }
+        if stream.read_buf(&mut bytes).await? == 0 {
+            return Err(io::Error::other("the connection was closed"));
+        }
+    }
 }
 
 async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {

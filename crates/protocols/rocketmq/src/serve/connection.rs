@@ -37,7 +37,7 @@ const KEPT_BYTES: usize = 32 << 10;
 const TOUCH_PAUSE: Duration = Duration::from_millis(200);
 /// A client keeps its name server until the connection closes. A member without a leader may have old routes, so it closes the
 /// connection this long after a request. Clients ask every 30 seconds.
-const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(10);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]

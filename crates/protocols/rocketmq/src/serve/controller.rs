@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::client::{Client, Reply};
+use super::liveness::objections;
 use super::requests::{decide, lookup_name, name, with_leader};
 use super::{PROTOCOL_NAME, Shared, previous_controllers};
 use crate::command::{
@@ -20,6 +21,7 @@ use crate::command::{
 use crate::error::code;
 use crate::migration::Position;
 use crate::prepare::REPLICAS_MAX;
+use crate::progress::Heartbeat;
 use crate::query::replicas;
 use crate::tables;
 use crate::wire::json::List;
@@ -45,6 +47,8 @@ pub(super) mod request {
 const TIMEOUT_MILLISECONDS: std::ops::RangeInclusive<u64> = 1000..=119_999;
 /// Also the lowest time of a broker without a master, which sends a heartbeat only every five seconds.
 const DEFAULT_TIMEOUT_MILLISECONDS: u64 = 10_000;
+/// Brokers send a heartbeat each second.
+const HEARTBEAT_VALIDITY_MIN: Duration = Duration::from_millis(1500);
 /// The priority of a broker that does not tell one: the lowest.
 const DEFAULT_PRIORITY: i32 = i32::MAX;
 /// How long the last order of the previous controllers may take to reach a broker, and that broker to register its role.
@@ -106,7 +110,7 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
     let epoch: Option<i32> = optional(frame, "epoch")?;
     let max_offset = optional(frame, "maxOffset")?.unwrap_or(-1);
     let priority = optional(frame, "electionPriority")?.unwrap_or(DEFAULT_PRIORITY).into();
-    optional::<i64>(frame, "confirmOffset")?;
+    let confirm_offset = optional(frame, "confirmOffset")?.unwrap_or(-1);
     let own_timeout = optional::<i64>(frame, "heartbeatTimeoutMills")?;
     let own_timeout = own_timeout.map_or(DEFAULT_TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).unsigned_abs());
     let (Ok(id @ 1..), Some(set)) = (u64::try_from(id), tables::replica_set(view, &name)) else { return Ok(None) };
@@ -119,6 +123,12 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         shared.heartbeats.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_NOTIFICATION_DELAY;
     let lowest = if waits { DEFAULT_TIMEOUT_MILLISECONDS } else { *TIMEOUT_MILLISECONDS.start() };
     let timeout_milliseconds = own_timeout.clamp(lowest, *TIMEOUT_MILLISECONDS.end());
+    // If there never was a route, the brokers use other name servers.
+    let is_routed_master = view.is_empty(tables::CHANGES)
+        || tables::broker_at(view, &name, &address).is_some_and(|(id, ..)| id == tables::MASTER);
+    let valid_for = heartbeat_validity(shared, timeout_milliseconds);
+    let heartbeat = Heartbeat { id, max_offset, confirm_offset, is_routed_master, valid_for };
+    shared.heartbeats.note_progress(view, &name, &set, heartbeat);
     let lease = tables::live_replica(view, &name, id).filter(|(lease, known)| {
         *known == address && view.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
     });
@@ -132,18 +142,29 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         Some(replica) => !replica.is_new,
         None => false,
     };
-    if is_reported && lease.is_some() {
+    let objections = if set.is_vacant() || lease.is_none() { objections(shared, view, &name) } else { Vec::new() };
+    // The leader may not hear this replica.
+    let may_follow =
+        set.is_vacant() && set.in_sync.contains(&id) && objections.iter().all(|objection| objection.id != id);
+    if is_reported && lease.is_some() && !may_follow {
         return Ok(None);
     }
     let candidates = shared.heartbeats.candidates(view, &name);
     // A leader of an earlier version knows no report, so the life of a replica never depends on one.
-    let kind = if !waits && lease.is_none() {
-        Kind::ReplicaUp(ReplicaUp { set: name, id, address, timeout_milliseconds, candidates })
+    let kind = if may_follow || !waits && lease.is_none() {
+        Kind::ReplicaUp(ReplicaUp { set: name, id, address, timeout_milliseconds, candidates, objections })
     } else {
         let cluster = self::name(frame, "clusterName")?;
         Kind::ReportPosition(ReportPosition { cluster, address, timeout_milliseconds, heard, is_settled, candidates })
     };
     Ok(Some(with_leader(client, Ok(kind))))
+}
+
+/// The time after which a replica counts as silent. A slave that vanishes with its master does so before the master counts as dead.
+fn heartbeat_validity(shared: &Shared, timeout_milliseconds: u64) -> Duration {
+    let (timeout, probe_after) = (Duration::from_millis(timeout_milliseconds), shared.settings.probe_after);
+    let until_dead = if probe_after.is_zero() { timeout } else { timeout.min(probe_after) };
+    (until_dead * 2 / 3).max(HEARTBEAT_VALIDITY_MIN)
 }
 
 /// The next free ID. The previous controllers are asked first: they may have given IDs of this set.
@@ -243,30 +264,30 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
     Ok(Reply::later(async move {
         let shared = &client.shared;
         if let Some(id) = id
-            && !first_heartbeat(shared, &set, id).await
+            && !first_heartbeat(shared, &set, id, is_designated).await
         {
             let remark = "no heartbeat tells whether the broker has messages. Its controllerAddr must name the members";
             let refusal = Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
             return logged(shared, &format!("{id} of set {set}"), refusal);
         }
-        let candidates = shared.heartbeats.candidates(&shared.member.view(), &set);
-        decide(
-            &client.member,
-            Kind::ElectMaster(ElectMaster { set, id, is_designated, candidates, cause, evidence: String::new() }),
-        )
-        .await
-        .0
+        let view = shared.member.view();
+        let (objections, candidates) = (objections(shared, &view, &set), shared.heartbeats.candidates(&view, &set));
+        drop(view);
+        let elect = ElectMaster { set, id, is_designated, candidates, cause, evidence: String::new(), objections };
+        decide(&client.member, Kind::ElectMaster(elect)).await.0
     }))
 }
 
-/// Waits until a new replica has told the end of its log. A broker sends that heartbeat and its election at the same time.
-/// Returns false if none comes.
-async fn first_heartbeat(shared: &Shared, name: &str, id: u64) -> bool {
+/// Waits until a new or restarted replica has told the end of its log. A broker sends that heartbeat and its election at the same
+/// time. Returns false if none comes.
+async fn first_heartbeat(shared: &Shared, name: &str, id: u64, is_designated: bool) -> bool {
     let is_unheard = || {
         let view = shared.member.view();
-        let replica = tables::replica_set(&view, name).and_then(|mut set| set.replicas.remove(&id));
-        replica.is_some_and(|replica| replica.is_new && replica.position().is_none())
-            && shared.heartbeats.candidates(&view, name).iter().all(|heard| heard.id != id)
+        let Some(set) = tables::replica_set(&view, name) else { return false };
+        if set.replicas.get(&id).is_some_and(|replica| replica.is_new && replica.position().is_none()) {
+            return shared.heartbeats.candidates(&view, name).iter().all(|heard| heard.id != id);
+        }
+        !is_designated && set.is_vacant() && set.in_sync.contains(&id) && shared.heartbeats.hears(name, id).is_none()
     };
     // A heartbeat to another member changes the row of the set.
     let changes = shared.member.mailbox();

@@ -9,7 +9,8 @@ use state::State;
 use tokio::sync::Notify;
 
 use crate::command::Candidate;
-use crate::tables;
+use crate::progress::{Heartbeat, Progress};
+use crate::tables::{self, ReplicaSet};
 
 /// A broker that waits for a master sends a heartbeat every five seconds. After a longer silence it may have been elsewhere.
 const GAP: Duration = Duration::from_secs(12);
@@ -22,6 +23,8 @@ const REFUSALS_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct HeartbeatTable {
     replicas: Mutex<BTreeMap<(String, u64), Heartbeats>>,
+    /// By the names of the sets.
+    progress: Mutex<BTreeMap<String, Progress>>,
     /// When each broker's refusal was logged, by its address.
     refused: Mutex<BTreeMap<String, Instant>>,
     /// Wakes its waiters at each heartbeat.
@@ -47,12 +50,33 @@ impl HeartbeatTable {
         let last = Instant::now();
         let first = heard.get(&key).filter(|known| last - known.last < GAP).map_or(last, |known| known.first);
         heard.insert(key, Heartbeats { first, last, candidate });
-        self.noted.notify_waiters();
         last - first
+    }
+
+    /// Passes a heartbeat to the progress of its set. Sets that are gone make room for a new one.
+    pub(super) fn note_progress(&self, state: &State, name: &str, set: &ReplicaSet, heartbeat: Heartbeat) {
+        let mut sets = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        if !sets.contains_key(name) {
+            sets.retain(|known, _| state.get(tables::SETS, known.as_bytes()).is_some());
+        }
+        sets.entry(name.to_owned()).or_default().note(set, heartbeat, Instant::now());
+        self.noted.notify_waiters();
+    }
+
+    /// Calls `visit` with the progress of a set and the time.
+    pub(super) fn with_progress<T>(&self, name: &str, visit: impl FnOnce(&mut Progress, Instant) -> T) -> T {
+        let mut sets = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        visit(sets.get_mut(name).unwrap_or(&mut Progress::default()), Instant::now())
+    }
+
+    /// Whether the heartbeats of a replica arrive at this member; none if none did since its start.
+    pub(super) fn hears(&self, set: &str, id: u64) -> Option<bool> {
+        self.with_progress(set, |progress, now| progress.hears(id, now))
     }
 
     /// A replica starts: its earlier heartbeats tell nothing of its log.
     pub(super) fn forget(&self, set: &str, id: u64) {
+        self.with_progress(set, |progress, _| progress.forget(id));
         self.lock().remove(&(set.to_owned(), id));
     }
 

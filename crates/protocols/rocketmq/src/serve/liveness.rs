@@ -1,18 +1,18 @@
 //! Liveness of brokers: the policy, the probe and the actions for [`frontend::failure_detector`]. Every member runs it.
 //!
-//! A broker whose port refuses connections is dead. A port that answers nothing may be cut off from this member alone. So the member
-//! only suspects the broker, which shortens the lease of its route. A member that has a connection of the broker refutes the suspicion,
-//! and the lease has its full time again.
+//! A broker whose port refuses the connections of most members is dead. A broker that answers nothing is only suspected, which shortens
+//! the lease of its route. A member that has a connection of the broker refutes the suspicion, and the lease has its full time again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use frontend::failure_detector::{
     ConnectionGuard, Evidence, FailureDetector, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Trigger,
-    Verdict, probe_port,
+    Verdict, Witness, Witnesses, probe_port,
 };
 use frontend::is_stopping;
-use state::LeaseId;
+use node::Handle;
+use state::{LeaseId, State};
 use tokio::sync::{RwLock, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -20,12 +20,18 @@ use tracing::info;
 
 use super::requests::decide;
 use super::{Shared, brokers};
-use crate::command::{BrokerDown, Kind, Refute, Suspect};
+use crate::command::{BrokerDown, Kind, Objection, Refute, Suspect};
+use crate::explain::{BROKER_PREFIX, broker_subject};
+use crate::prepare::PROTOCOL;
 use crate::settings::RocketMqSettings;
 use crate::tables;
 
 /// How long a broker may take to accept a connection, and again to answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the other members may take for their probes.
+const WITNESS_TIMEOUT: Duration = Duration::from_millis(2600);
+/// How long routes stay when all brokers have vanished together. Producers may still reach them.
+const VANISHED_TIMEOUT: Duration = Duration::from_secs(120);
 /// The most probes under way after a mass loss.
 const PROBES_MAX: usize = 256;
 
@@ -39,6 +45,7 @@ const BROKERS_MAX: usize = 64;
 /// The brokers that this member watches, by their addresses.
 pub(super) struct Liveness {
     pub(super) detector: FailureDetector<String>,
+    pub(super) witnesses: Witnesses,
     /// Suspicions share it and refutations hold it alone, so that a refutation never overtakes a later suspicion of the same member.
     order: RwLock<()>,
     probes: Semaphore,
@@ -55,7 +62,7 @@ impl ConnectedBrokers {
 }
 
 impl Liveness {
-    pub(super) fn new(settings: &RocketMqSettings) -> Liveness {
+    pub(super) fn new(settings: &RocketMqSettings, member: &Handle) -> Liveness {
         let policy = Policy {
             is_enabled: settings.fast_failover,
             refusals: 3,
@@ -67,7 +74,12 @@ impl Liveness {
             mass_loss: Some(2),
             repeat_after: settings.probe_after.max(PROBE_TIMEOUT),
         };
-        Liveness { detector: FailureDetector::new(policy), order: RwLock::new(()), probes: Semaphore::new(PROBES_MAX) }
+        Liveness {
+            detector: FailureDetector::new(policy),
+            witnesses: Witnesses::new(member.clone(), PROTOCOL, WITNESS_TIMEOUT),
+            order: RwLock::new(()),
+            probes: Semaphore::new(PROBES_MAX),
+        }
     }
 
     /// Takes a heartbeat of the broker with this address, from the connection that has `brokers`.
@@ -91,6 +103,10 @@ impl Monitor for Shared {
         ProbeResult { outcome: probe(&request.key).await, target: request.key.clone() }
     }
 
+    fn witnesses(&self, address: &String) -> Option<(&Witnesses, String)> {
+        Some((&self.liveness.witnesses, address.clone()))
+    }
+
     async fn conclude(&self, verdict: Verdict<String>) {
         let Verdict { key: address, finding, evidence } = verdict;
         match (finding, evidence.trigger) {
@@ -100,19 +116,61 @@ impl Monitor for Shared {
                 let cause = format!("the connection of broker {address} closed, and its port refused connections");
                 report(self, &address, broker_down(self, &address, cause, &evidence)).await;
             }
-            (Finding::Unresponsive, Trigger::Disconnected) => suspect(self, &address).await,
+            (Finding::Unresponsive, Trigger::Disconnected) => {
+                suspect(self, &address, self.settings.disconnect_timeout).await
+            }
             // Masters keep their heartbeat timeouts. A suspicion is safe, since each other member can refute it.
             (Finding::MassLoss { lost, connected }, Trigger::Disconnected) => {
                 info!(broker = ?address, lost, connected, "most brokers lost their connections: heartbeat timeouts decide on masters");
                 let permit = self.liveness.probes.acquire().await;
                 let outcome = probe(&address).await;
                 drop(permit);
-                if outcome != Outcome::Answered {
-                    suspect(self, &address).await;
+                match outcome {
+                    Outcome::Answered => {}
+                    Outcome::Unanswered if connected == 0 => suspect(self, &address, VANISHED_TIMEOUT).await,
+                    Outcome::Unanswered | Outcome::Refused => {
+                        suspect(self, &address, self.settings.disconnect_timeout).await
+                    }
                 }
             }
         }
     }
+}
+
+/// A subject is the address of a broker, to probe it. With [`BROKER_PREFIX`], it asks whether the broker's heartbeats arrive.
+impl Witness for Shared {
+    async fn observe(&self, subject: &str) -> Option<Outcome> {
+        if let Some(address) = subject.strip_prefix(BROKER_PREFIX) {
+            let (set, id, ..) =
+                tables::live_replicas(&self.member.view()).into_iter().find(|(_, _, known, _)| known == address)?;
+            let is_heard = self.heartbeats.hears(&set, id) == Some(true);
+            return Some(if is_heard { Outcome::Answered } else { Outcome::Unanswered });
+        }
+        let address = self.live().take(subject)?;
+        Some(match probe(&address).await {
+            // A dead process keeps no connection, so a firewall refuses in its place.
+            Outcome::Refused if self.liveness.detector.is_connected(&address) => Outcome::Answered,
+            outcome => outcome,
+        })
+    }
+
+    /// Brokers send their requests to the leader alone. A master that cannot reach it cannot drop a slave from the sync state set.
+    fn unreached(&self) -> Vec<String> {
+        let replicas = tables::live_replicas(&self.member.view()).into_iter();
+        let silent = replicas.filter(|(set, id, ..)| self.heartbeats.hears(set, *id) == Some(false));
+        silent.map(|(_, _, address, _)| broker_subject(&address)).collect()
+    }
+}
+
+/// This member's objections to the replicas of a set. They are read before the candidates, so each other replica has its offset there.
+pub(super) fn objections(shared: &Shared, state: &State, name: &str) -> Vec<Objection> {
+    let Some(set) = tables::replica_set(state, name) else { return Vec::new() };
+    let is_connected = |address: &str| shared.liveness.detector.is_connected(&address.to_owned());
+    // A heartbeat since the loss of the master is enough: not every broker of a large container is noted for its connection.
+    let is_up =
+        |id| tables::live_replica(state, name, id).is_some_and(|(_, address)| set.is_vacant() || is_connected(address));
+    let reasons = shared.heartbeats.with_progress(name, |progress, now| progress.objections(&set, is_up, now));
+    reasons.into_iter().map(|(id, reason)| Objection { set: name.to_owned(), id, reason }).collect()
 }
 
 /// The system accepts connections for a stopped process, so only an answer proves that a broker works.
@@ -133,8 +191,15 @@ fn broker_down(shared: &Shared, address: &str, cause: String, evidence: &Evidenc
     let view = shared.member.view();
     let replicas = tables::live_replicas(&view);
     let sets = replicas.iter().filter(|(_, _, known, _)| known == address).map(|(set, ..)| set);
+    let objections = sets.clone().flat_map(|set| objections(shared, &view, set)).collect();
     let candidates = sets.flat_map(|set| shared.heartbeats.candidates(&view, set)).collect();
-    Kind::BrokerDown(BrokerDown { address: address.to_owned(), cause, candidates, evidence: evidence.to_string() })
+    Kind::BrokerDown(BrokerDown {
+        address: address.to_owned(),
+        cause,
+        candidates,
+        evidence: evidence.to_string(),
+        objections,
+    })
 }
 
 /// The time since any member heard a replica, if it is `rocketmq.probe_after` or longer. The leader knows it.
@@ -155,8 +220,7 @@ async fn report_silent(shared: &Shared, address: &str, evidence: &Evidence) {
     }
 }
 
-async fn suspect(shared: &Shared, address: &str) {
-    let time = shared.settings.disconnect_timeout;
+async fn suspect(shared: &Shared, address: &str, time: Duration) {
     info!(
         "the connection of broker {address} closed, and it does not answer: its route ends in {time:?} unless a member has another"
     );

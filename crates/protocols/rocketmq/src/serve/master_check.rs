@@ -11,9 +11,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::Shared;
-use super::liveness::overdue;
+use super::liveness::{objections, overdue};
 use super::requests::decide;
-use crate::command::{Candidate, ElectMaster, Kind};
+use crate::command::{ElectMaster, Kind};
 use crate::migration;
 use crate::tables::{self, ReplicaSet, replica_lease};
 
@@ -35,12 +35,14 @@ pub(super) async fn watch(shared: Arc<Shared>) {
             check_heartbeats(&shared, &view, &mut checks);
         }
         for (name, set) in tables::replica_sets(&view) {
-            let candidates = shared.heartbeats.candidates(&view, &name);
-            if let Some(cause) = election_cause(&view, &name, &set, &candidates) {
+            if let Some(cause) = election_cause(&shared, &view, &name, &set) {
+                let (objections, candidates) =
+                    (objections(&shared, &view, &name), shared.heartbeats.candidates(&view, &name));
                 let silence = set.master.and_then(|master| shared.heartbeats.silence(&name, master));
                 let evidence = silence.map(|silence| format!("last heartbeat {} ms before", silence.as_millis()));
                 let evidence = evidence.unwrap_or_default();
-                let elect = ElectMaster { set: name, id: None, is_designated: false, candidates, cause, evidence };
+                let elect =
+                    ElectMaster { set: name, id: None, is_designated: false, candidates, cause, evidence, objections };
                 decide(&shared.member, Kind::ElectMaster(elect)).await;
             }
         }
@@ -48,7 +50,7 @@ pub(super) async fn watch(shared: Arc<Shared>) {
 }
 
 /// A cluster without replica sets needs no timer.
-async fn wait_for_first_set(shared: &Shared) {
+pub(super) async fn wait_for_first_set(shared: &Shared) {
     let mailbox = shared.member.mailbox();
     mailbox.watch(tables::SETS, Interest::Prefix(Bytes::new()), 0);
     if shared.member.view().len(tables::SETS) == 0 {
@@ -71,16 +73,21 @@ fn check_heartbeats(shared: &Arc<Shared>, state: &State, checks: &mut JoinSet<()
 }
 
 /// The cause of an election; none if the set needs none.
-fn election_cause(state: &State, name: &str, set: &ReplicaSet, candidates: &[Candidate]) -> Option<String> {
+fn election_cause(shared: &Shared, state: &State, name: &str, set: &ReplicaSet) -> Option<String> {
     if set.takeover.is_some() {
         return migration::choose_master(state, name, set, None).ok().map(|_| "all replicas are there".to_owned());
     }
     let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
-    if let Some(newer) = candidates.iter().find(|heard| heard.epoch > set.master_epoch && set.master_epoch > 0) {
+    let candidates = shared.heartbeats.candidates(state, name);
+    if let Some(newer) = candidates.iter().find(|heard| heard.epoch > set.last_master_epoch() && set.master_epoch > 0) {
         return Some(format!("replica {} knows epoch {}, which is newer than the ensemble's", newer.id, newer.epoch));
     }
     match set.master {
         Some(master) => (!is_alive(&master)).then(|| format!("the heartbeats of master {master} ended")),
-        None => set.in_sync.iter().find(|id| is_alive(id)).map(|id| format!("replica {id} is back")),
+        None => {
+            let objections = objections(shared, state, name);
+            let may_follow = |id: &&u64| is_alive(id) && objections.iter().all(|objection| objection.id != **id);
+            set.in_sync.iter().find(may_follow).map(|id| format!("replica {id} is back"))
+        }
     }
 }

@@ -10,8 +10,10 @@ mod input;
 mod liveness;
 mod master_check;
 mod previous_controllers;
+mod problems;
 mod register;
 mod requests;
+mod store_check;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ use crate::settings::RocketMqSettings;
 use client_list::ClientList;
 use heartbeats::HeartbeatTable;
 use liveness::Liveness;
+use store_check::StoreFaults;
 
 /// The key under which the addresses of members for this protocol stand.
 pub(crate) const PROTOCOL_NAME: &str = "rocketmq";
@@ -48,6 +51,7 @@ pub(crate) struct Shared {
     encoders: Arc<Semaphore>,
     liveness: Liveness,
     heartbeats: HeartbeatTable,
+    store_faults: StoreFaults,
     pub(crate) counters: Counters,
     pub(crate) limiter: Arc<ConnectionLimiter>,
     pub(crate) clients: ClientList,
@@ -74,7 +78,7 @@ pub(crate) fn serve(
 ) -> Serving {
     let address = listeners.first().and_then(|listener| listener.local_addr().ok());
     let address = address.expect("the program opens a port at least, and an open port has an address");
-    let (routes, liveness) = (Routes::new(&settings), Liveness::new(&settings));
+    let (routes, liveness) = (Routes::new(&settings), Liveness::new(&settings, member));
     // The member's own requests, such as elections, take turns with those of connections.
     let member = member.connection(PROTOCOL);
     let shared = Arc::new(Shared {
@@ -86,6 +90,7 @@ pub(crate) fn serve(
         encoders: Arc::new(Semaphore::new(ENCODERS)),
         liveness,
         heartbeats: HeartbeatTable::default(),
+        store_faults: StoreFaults::default(),
         counters: Counters::default(),
         limiter: Arc::clone(&options.limiter),
         clients: ClientList::default(),
@@ -111,8 +116,10 @@ async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptio
         tokio::join!(
             while_leading(&shared.member, PROTOCOL_NAME, || master_check::watch(Arc::clone(&shared))),
             while_leading(&shared.member, PROTOCOL_NAME, || previous_controllers::follow(Arc::clone(&shared))),
+            while_leading(&shared.member, PROTOCOL_NAME, || store_check::watch(Arc::clone(&shared))),
             brokers::notify_of_masters(&shared),
             shared.liveness.detector.run(Arc::clone(&shared)),
+            shared.liveness.witnesses.run(Arc::clone(&shared)),
             refute,
             previous_controllers::log_blocked_sets(&shared),
         )

@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use serde::Deserialize;
 use state::State;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Shared;
+use super::brokers::exchange;
 use super::controller::request::CONTROLLER_GET_SYNC_STATE_DATA;
 use super::requests::decide;
 use crate::command::{Import, Kind};
@@ -146,18 +145,11 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
 }
 
 async fn ask(address: &str, request: &Frame, limit: usize) -> Result<Sets, Box<dyn std::error::Error + Send + Sync>> {
-    let mut stream = TcpStream::connect(address).await?;
-    let mut bytes = BytesMut::new();
-    request.encode(&mut bytes);
-    stream.write_all_buf(&mut bytes).await?;
-    loop {
-        match Frame::take(&mut bytes, limit)? {
-            Some(answer) if answer.code == code::SUCCESS => return Ok(json::read(&answer.body)?),
-            Some(answer) => return Err(format!("refused with code {}", answer.code).into()),
-            None if stream.read_buf(&mut bytes).await? == 0 => return Err("the connection was closed".into()),
-            None => {}
-        }
+    let answer = exchange(&mut TcpStream::connect(address).await?, request, limit).await?;
+    if answer.code != code::SUCCESS {
+        return Err(format!("refused with code {}", answer.code).into());
     }
+    Ok(json::read(&answer.body)?)
 }
 
 /// Logs why each set waits and what to do, whenever that changes.

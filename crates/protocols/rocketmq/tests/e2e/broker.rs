@@ -1,4 +1,5 @@
 //! A broker of the set `b`, as far as members notice: it sends heartbeats to all of them, answers on its port, and is told of masters.
+//! Its disk is full.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,7 +89,7 @@ impl Broker {
         self.client = Some(Client::of(&ensemble.addresses()[0]).await);
     }
 
-    fn fields(&self, more: Value) -> Value {
+    pub(crate) fn fields(&self, more: Value) -> Value {
         let mut fields = json!({
             "clusterName": "C", "brokerName": "b", "brokerId": self.id.to_string(), "brokerAddr": self.address,
             "brokerAddress": self.address, "appliedBrokerId": self.id.to_string(),
@@ -148,9 +149,14 @@ impl Broker {
 
     /// The process ends: the port refuses connections, and those that stand break.
     pub(crate) async fn dies(mut self) {
+        self.close_port().await;
+        self.reset_connections().await;
+    }
+
+    /// Its port refuses connections. Those that stand go on.
+    pub(crate) async fn close_port(&mut self) {
         self.port.abort();
         assert!((&mut self.port).await.is_err());
-        self.reset_connections().await;
     }
 
     /// The process is stopped: its connections stand, and nothing is answered.
@@ -180,7 +186,9 @@ async fn listen(
         match request(&mut stream).await {
             Some(request) if request.code == NOTIFY_BROKER_ROLE_CHANGED => told.send(request).unwrap(),
             Some(request) if request.code == GET_BROKER_RUNTIME_INFO => {
-                stream.write_all(&frame(0, 1, &json!({}), b"")).await.unwrap();
+                let figures = br#"{"table":{"commitLogDiskRatio":"0.97"}}"#;
+                // The member may have given up while the broker hung.
+                let _ = stream.write_all(&frame(0, 1, &json!({}), figures)).await;
             }
             Some(request) => panic!("no broker is asked {request:?}"),
             None => examined.send(()).unwrap(),

@@ -65,6 +65,46 @@ async fn without_fast_failover_only_the_heartbeat_timeout_ends_a_master() {
     ensemble.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_firewall_that_rejects_one_member_deposes_no_master() {
+    let ensemble = Ensemble::start(3).await;
+    let (mut one, mut two) = master_and_slave(&ensemble).await;
+    ensemble.settled().await;
+    let mut clients = ensemble.clients().await;
+    for client in &mut clients {
+        client.ask(904, one.fields(json!({"heartbeatTimeoutMills": "110000"})), Value::Null).await;
+    }
+    one.close_port().await;
+    clients.pop();
+    // The slave's lease lasts longer than the probes of the master.
+    two.ask(904, json!({"heartbeatTimeoutMills": "1000"}), Value::Null).await;
+    wait_until("a broker counts as dead", async || !why(&ensemble).contains("Dead: none")).await;
+    let why = why(&ensemble);
+    assert!(why.contains("has the master 1") && why.contains("Dead: 2."), "{why}");
+    ensemble.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_slave_does_not_replace_its_master_until_a_tool_says_so() {
+    let ensemble = Ensemble::start(1).await;
+    let (mut one, mut two) = master_and_slave(&ensemble).await;
+    let at =
+        |end: &str| json!({"epoch": "1", "maxOffset": end, "confirmOffset": end, "heartbeatTimeoutMills": "110000"});
+    wait_until("the status names the slave and the master's disk", async || {
+        one.ask(904, at("1100"), Value::Null).await;
+        two.ask(904, at("100"), Value::Null).await;
+        ["sets_with_stalled_slave", "masters_with_full_disk"].map(|kind| ensemble.view().summary().count(kind))
+            == [1, 1]
+    })
+    .await;
+    one.dies().await;
+    wait_until("the master is lost", async || !why(&ensemble).contains("has the master 1")).await;
+    let why = why(&ensemble);
+    assert!(why.contains("has no master") && why.contains("replica 2 lacks 1000 bytes"), "{why}");
+    assert_eq!(two.ask(1002, json!({"designateElect": "true"}), Value::Null).await.code, 0);
+    ensemble.stop().await;
+}
+
 #[test]
 fn probes_of_silent_brokers_need_fast_failover() {
     let mut settings = FRONT_END.settings();

@@ -228,3 +228,15 @@ async fn a_leader_without_a_majority_names_no_leader_of_the_controllers() {
     assert_eq!((&fields["isLeader"], &fields["controllerLeaderAddress"]), (&json!("false"), &Value::Null));
     ensemble.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_leader_answers_routes_and_then_sends_the_client_on() {
+    let mut ensemble = Ensemble::start(3).await;
+    ensemble.settled().await;
+    ensemble.isolate_leader().await;
+    wait_until("the member has no leader", async || !ensemble.handle().status().can_read).await;
+    let mut client = ensemble.clients().await.remove(0);
+    assert_eq!(client.ask(105, json!({"topic": "T"}), Value::Null).await.code, 17);
+    assert_eq!(client.hear().await, None);
+    ensemble.stop().await;
+}

@@ -184,6 +184,9 @@ async fn a_negative_or_unreadable_broker_id_is_never_the_master() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_broker_leaves_the_routes_with_its_last_connection() {
     let (ensemble, mut client) = start(&[("rocketmq.disconnect_timeout", "1s")]).await;
+    let mut bystander = ensemble.clients().await.remove(0);
+    let remaining = Broker::new("u", 0).await;
+    remaining.register(&mut bystander).await;
     // The brokers of a container share a connection. Their leases last longer than this waits.
     let (mut shared, brokers) =
         (ensemble.clients().await.remove(0), [Broker::new("s", 0).await, Broker::new("t", 0).await]);
@@ -191,7 +194,25 @@ async fn a_silent_broker_leaves_the_routes_with_its_last_connection() {
         broker.register(&mut shared).await;
     }
     drop(shared);
-    wait_until("the route ends", async || route(&mut client, "a").await.is_null()).await;
+    wait_until("their routes end", async || route(&mut client, "a").await["brokerDatas"][0]["brokerName"] == "u").await;
+    ensemble.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn brokers_that_all_vanish_together_keep_their_routes() {
+    let (ensemble, mut client) = start(&[("rocketmq.disconnect_timeout", "1s")]).await;
+    let (mut shared, brokers) =
+        (ensemble.clients().await.remove(0), [Broker::new("s", 0).await, Broker::new("t", 0).await]);
+    for broker in &brokers {
+        broker.register(&mut shared).await;
+    }
+    drop(shared);
+    wait_until("both are suspected", async || ensemble.view().summary().count("suspected_brokers") == 2).await;
+    // This lease begins later, and is longer than the disconnect timeout.
+    let later = Broker::new("u", 0).await.with("heartbeatTimeoutMillis", json!("1500"));
+    later.register(&mut client).await;
+    wait_until("its route ends", async || !route(&mut client, "a").await.to_string().contains(&later.address)).await;
+    assert_eq!(route(&mut client, "a").await["brokerDatas"].as_array().unwrap().len(), 2);
     ensemble.stop().await;
 }
 

@@ -1,0 +1,161 @@
+//! Progress of the replicas of one set, as their heartbeats tell it to one member. A plain value: heartbeats and the time go in,
+//! objections to elections and stalls come out. Knows no connection or clock.
+//!
+//! The sync state set alone does not make a replica a safe master. It keeps a slave for 15 seconds after its last message, and it
+//! knows nothing of a disk that was replaced. The other replicas drop all messages that a new master lacks.
+
+pub(crate) mod store;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::tables::ReplicaSet;
+
+/// How long a message may take to a slave that does not lag.
+const REPLICATION_DELAY: Duration = Duration::from_secs(1);
+/// How long a replica of a set without a master waits for the others in sync. They may have newer messages.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same if it is known to lack acknowledged messages. A broker restarts within this time.
+const LAGGING_TIMEOUT: Duration = Duration::from_secs(30);
+/// After this time without progress, a set has a problem.
+const STALL_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// One heartbeat of a replica.
+#[derive(Clone, Copy)]
+pub(crate) struct Heartbeat {
+    pub(crate) id: u64,
+    /// The end of its log.
+    pub(crate) max_offset: i64,
+    /// The end of the acknowledged messages, if it is the master.
+    pub(crate) confirm_offset: i64,
+    /// Whether the routes name it as the master.
+    pub(crate) is_routed_master: bool,
+    /// It counts as silent after this time.
+    pub(crate) valid_for: Duration,
+}
+
+/// The replicas of one set.
+#[derive(Default)]
+pub(crate) struct Progress {
+    master_epoch: i32,
+    replicas: BTreeMap<u64, Replica>,
+    /// The master had acknowledged messages up to here at least [`REPLICATION_DELAY`] ago.
+    acknowledged: Option<i64>,
+    /// The next value of `acknowledged`, and the time at which the master told it.
+    pending: Option<(i64, Instant)>,
+    /// Since then the master is missing in the routes.
+    unrouted_since: Option<Instant>,
+}
+
+struct Replica {
+    last: Heartbeat,
+    heard_at: Instant,
+    /// Acknowledged messages that it lacked as a slave in sync.
+    missing_bytes: i64,
+    /// Its first heartbeat since the set lost its master.
+    waits_since: Option<Instant>,
+    /// An end of the master's log that it has not reached, and since when.
+    target: Option<(i64, Instant)>,
+}
+
+impl Progress {
+    /// Takes a heartbeat. `set` is the present row.
+    pub(crate) fn note(&mut self, set: &ReplicaSet, heartbeat: Heartbeat, now: Instant) {
+        self.follow(set);
+        if let Some((offset, _)) = self.pending.take_if(|(_, told)| now - *told >= REPLICATION_DELAY) {
+            self.acknowledged = Some(offset);
+        }
+        let Heartbeat { id, max_offset, .. } = heartbeat;
+        if set.master == Some(id) {
+            self.pending.get_or_insert((heartbeat.confirm_offset.min(max_offset), now));
+            self.unrouted_since = (!heartbeat.is_routed_master).then(|| self.unrouted_since.unwrap_or(now));
+        }
+        let is_slave_in_sync = set.master != Some(id) && set.in_sync.contains(&id) && max_offset >= 0;
+        let is_ahead = |offset: i64| is_slave_in_sync && offset > max_offset;
+        let before = self.replicas.get(&id);
+        let master = set.master.and_then(|master| self.replicas.get(&master));
+        let targets = [before.and_then(|before| before.target), master.map(|master| (master.last.max_offset, now))];
+        let replica = Replica {
+            last: heartbeat,
+            heard_at: now,
+            missing_bytes: self.acknowledged.filter(|offset| is_ahead(*offset)).map_or(0, |offset| offset - max_offset),
+            waits_since: set.is_vacant().then(|| before.and_then(|before| before.waits_since).unwrap_or(now)),
+            target: targets.into_iter().flatten().find(|(offset, _)| is_ahead(*offset)),
+        };
+        self.replicas.insert(id, replica);
+    }
+
+    /// Drops the facts that belong to an earlier row. Acknowledged offsets outlast their master until it has a successor.
+    fn follow(&mut self, set: &ReplicaSet) {
+        self.replicas.retain(|id, _| set.replicas.contains_key(id));
+        if self.master_epoch == set.master_epoch {
+            return;
+        }
+        if self.master_epoch != set.last_master_epoch() {
+            (self.acknowledged, self.pending) = (None, None);
+            self.replicas.values_mut().for_each(|replica| replica.missing_bytes = 0);
+        }
+        for replica in self.replicas.values_mut() {
+            (replica.waits_since, replica.target) = (None, None);
+        }
+        (self.master_epoch, self.unrouted_since) = (set.master_epoch, None);
+    }
+
+    /// A replica starts: its earlier heartbeats tell nothing of its log.
+    pub(crate) fn forget(&mut self, id: u64) {
+        self.replicas.remove(&id);
+    }
+
+    /// Whether the heartbeats of a replica arrive; none if none ever did.
+    pub(crate) fn hears(&self, id: u64, now: Instant) -> Option<bool> {
+        self.replicas.get(&id).map(|replica| now - replica.heard_at < replica.last.valid_for)
+    }
+
+    /// The replicas in sync that are no safe successor now, with the reasons. `is_up` tells whether one is alive.
+    pub(crate) fn objections(&self, set: &ReplicaSet, is_up: impl Fn(u64) -> bool, now: Instant) -> Vec<(u64, String)> {
+        if set.in_sync.len() < 2 {
+            return Vec::new();
+        }
+        // In a set without a master, only heartbeats since its loss count.
+        let is_current = |replica: &&Replica| {
+            set.master.is_some() || self.master_epoch == set.master_epoch && replica.waits_since.is_some()
+        };
+        let present = |id: u64| {
+            self.replicas.get(&id).filter(is_current).filter(|_| is_up(id) && self.hears(id, now) == Some(true))
+        };
+        let absent = set.master.or_else(|| set.in_sync.iter().copied().find(|id| present(*id).is_none()));
+        let objection = |id: u64| {
+            let Some(replica) = present(id) else { return Some("sends no heartbeats".to_owned()) };
+            let (fact, timeout) = match replica.missing_bytes {
+                0 if set.master.is_some() => return None,
+                0 => ("may lack messages".to_owned(), RETURN_TIMEOUT),
+                bytes => (format!("lacks {bytes} bytes of acknowledged messages"), LAGGING_TIMEOUT),
+            };
+            let since = replica.waits_since.filter(|_| self.master_epoch == set.master_epoch);
+            let awaited = absent.filter(|_| since.is_none_or(|since| now - since < timeout))?;
+            Some(format!("{fact}, and waits up to {} seconds for replica {awaited}", timeout.as_secs()))
+        };
+        let slaves = set.in_sync.iter().filter(|id| set.master != Some(**id));
+        slaves.filter_map(|id| Some((*id, objection(*id)?))).collect()
+    }
+
+    /// Whether a slave in sync sends heartbeats, but does not get the master's messages.
+    pub(crate) fn has_stalled_slave(&self, set: &ReplicaSet, now: Instant) -> bool {
+        let since = |id: &u64| Some(self.replicas.get(id)?.target?.1);
+        set.in_sync.iter().any(|id| self.has_lasted(set, *id, since(id), now))
+    }
+
+    /// Whether the master sends heartbeats, but producers do not find it in the routes.
+    pub(crate) fn has_unrouted_master(&self, set: &ReplicaSet, now: Instant) -> bool {
+        set.master.is_some_and(|master| self.has_lasted(set, master, self.unrouted_since, now))
+    }
+
+    /// Only the time up to the last heartbeat counts: silence may be the fault of this member.
+    fn has_lasted(&self, set: &ReplicaSet, id: u64, since: Option<Instant>, now: Instant) -> bool {
+        self.master_epoch == set.master_epoch
+            && self.hears(id, now) == Some(true)
+            && since.is_some_and(|since| self.replicas[&id].heard_at - since >= STALL_TIMEOUT)
+    }
+}
