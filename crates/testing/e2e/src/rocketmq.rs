@@ -51,6 +51,37 @@ const AS_SHIPPED: [&str; 11] = [
 /// The name of the set that all brokers belong to.
 pub const SET: &str = "bset";
 
+/// The main class of a broker.
+pub const BROKER_CLASS: &str = "org.apache.rocketmq.broker.BrokerStartup";
+/// The main class of a name server.
+pub const NAME_SERVER_CLASS: &str = "org.apache.rocketmq.namesrv.NamesrvStartup";
+
+/// The file of a broker in controller mode, with its store in `folder`. Its ports are those for clients and for slaves.
+#[must_use]
+pub fn broker_settings(folder: &Path, ip: &str, ports: (u16, u16), name_servers: &str, controllers: &str) -> String {
+    let (shown, (port, replication)) = (folder.display(), ports);
+    format!(
+        "brokerClusterName=C1\nbrokerName={SET}\nbrokerId=-1\nbrokerRole=SLAVE\nbrokerIP1={ip}\nbrokerIP2={ip}\n\
+         listenPort={port}\nhaListenPort={replication}\nnamesrvAddr={name_servers}\nenableControllerMode=true\n\
+         controllerAddr={controllers}\nallAckInSyncStateSet=true\nstorePathRootDir={shown}/store\n\
+         storePathCommitLog={shown}/store/commitlog\nmappedFileSizeCommitLog=16777216\nmappedFileSizeConsumeQueue=300000\n\
+         diskMaxUsedSpaceRatio=99\n"
+    )
+}
+
+/// The file of the controller at `addresses[own]`, with its store in `folder`.
+#[must_use]
+pub fn controller_settings(folder: &Path, addresses: &[String], own: usize) -> String {
+    let peers: Vec<String> =
+        addresses.iter().enumerate().map(|(place, address)| format!("n{place}-{address}")).collect();
+    format!(
+        "controllerDLegerGroup=group1\ncontrollerDLegerPeers={}\ncontrollerDLegerSelfId=n{own}\nmappedFileSize=16777216\n\
+         controllerStorePath={}/store\n",
+        peers.join(";"),
+        folder.display()
+    )
+}
+
 /// Runs a Java program with these jars and a quick start, in a home of its own.
 pub fn java(jars: &str, home: &Path) -> Command {
     let mut command = default_java(jars, home);
@@ -80,15 +111,8 @@ impl Broker {
         let (port, replication) = ports()?;
         let address = format!("127.0.0.1:{port}");
         std::fs::create_dir_all(folder)?;
-        let shown = folder.display();
-        let settings = format!(
-            "brokerClusterName=C1\nbrokerName={SET}\nbrokerId=-1\nbrokerRole=SLAVE\nbrokerIP1=127.0.0.1\nbrokerIP2=127.0.0.1\n\
-             listenPort={port}\nhaListenPort={replication}\nnamesrvAddr={name_servers}\nenableControllerMode=true\n\
-             controllerAddr={controllers}\nallAckInSyncStateSet=true\nstorePathRootDir={shown}/store\n\
-             storePathCommitLog={shown}/store/commitlog\nmappedFileSizeCommitLog=16777216\nmappedFileSizeConsumeQueue=300000\n\
-             diskMaxUsedSpaceRatio=99\ntimerWheelEnable={has_timers}\n"
-        );
-        std::fs::write(folder.join("broker.conf"), settings)?;
+        let settings = broker_settings(folder, "127.0.0.1", (port, replication), name_servers, controllers);
+        std::fs::write(folder.join("broker.conf"), format!("{settings}timerWheelEnable={has_timers}\n"))?;
         let mut broker = Broker { address, folder: folder.to_owned(), process: None };
         broker.restart()?;
         Ok(broker)
@@ -103,10 +127,7 @@ impl Broker {
         }
         let log = File::options().create(true).append(true).open(self.folder.join("broker.log"))?;
         let mut command = java(&rocketmq_jars(), &self.folder);
-        command
-            .args(["org.apache.rocketmq.broker.BrokerStartup", "-c"])
-            .arg(self.folder.join("broker.conf"))
-            .stderr(log);
+        command.args([BROKER_CLASS, "-c"]).arg(self.folder.join("broker.conf")).stderr(log);
         self.process = Some(Process::start("broker", &mut command)?);
         Ok(())
     }
@@ -229,7 +250,7 @@ fn wait_until_master_counts_its_slave(master: &str) -> anyhow::Result<()> {
 /// # Errors
 /// Fails if it cannot be started.
 pub fn name_server(folder: &Path, address: &str) -> anyhow::Result<Process> {
-    server(folder, "org.apache.rocketmq.namesrv.NamesrvStartup", &format!("listenPort={}\n", port(address)?))
+    server(folder, NAME_SERVER_CLASS, &format!("listenPort={}\n", port(address)?))
 }
 
 /// A real controller, alone.
@@ -237,11 +258,7 @@ pub fn name_server(folder: &Path, address: &str) -> anyhow::Result<Process> {
 /// # Errors
 /// Fails if it cannot be started.
 pub fn controller(folder: &Path, address: &str) -> anyhow::Result<Process> {
-    let settings = format!(
-        "controllerDLegerGroup=group1\ncontrollerDLegerPeers=n0-{address}\ncontrollerDLegerSelfId=n0\nmappedFileSize=16777216\n\
-         controllerStorePath={}/store\n",
-        folder.display()
-    );
+    let settings = controller_settings(folder, &[address.to_owned()], 0);
     server(folder, "org.apache.rocketmq.controller.ControllerStartup", &settings)
 }
 
@@ -301,6 +318,14 @@ pub fn frame(code: u32, fields: &Value, body: &str) -> Vec<u8> {
 /// # Errors
 /// Fails if the connection is lost.
 pub fn ask(stream: &mut TcpStream, frame: &[u8]) -> anyhow::Result<Vec<u8>> {
+    exchange(stream, frame).map(|(_, body)| body)
+}
+
+/// Sends a frame and returns the header and the body of the answer.
+///
+/// # Errors
+/// Fails if the connection is lost.
+pub fn exchange(stream: &mut TcpStream, frame: &[u8]) -> anyhow::Result<(Vec<u8>, Vec<u8>)> {
     stream.write_all(frame)?;
     let mut lengths = [0; 8];
     stream.read_exact(&mut lengths)?;
@@ -309,7 +334,8 @@ pub fn ask(stream: &mut TcpStream, frame: &[u8]) -> anyhow::Result<Vec<u8>> {
     let (all, header) = (number(0) as usize, (number(4) & 0x00ff_ffff) as usize);
     let mut answer = vec![0; all - 4];
     stream.read_exact(&mut answer)?;
-    Ok(answer.split_off(header))
+    let body = answer.split_off(header);
+    Ok((answer, body))
 }
 
 /// What a member, or a real controller, says of the set.

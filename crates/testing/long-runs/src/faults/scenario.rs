@@ -10,7 +10,7 @@ use super::network::{CLIENTS, Cut, Host, MEMBERS};
 use super::system::{Engines, System};
 
 /// The time between two steps of a fault. The clients write meanwhile.
-const STEP: Duration = Duration::from_secs(5);
+pub(super) const STEP: Duration = Duration::from_secs(5);
 
 /// The hosts by their roles before the fault.
 pub(crate) struct Roles {

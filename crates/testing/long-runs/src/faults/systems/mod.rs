@@ -6,6 +6,7 @@ mod fleet;
 mod kafka;
 mod nacos;
 mod redis;
+mod rocketmq;
 mod sentinel;
 mod store;
 mod zookeeper;
@@ -16,6 +17,7 @@ pub(super) const ALL: &[&System] = &[
     &etcd::SYSTEM,
     &zookeeper::SYSTEM,
     &kafka::SYSTEM,
+    &rocketmq::SYSTEM,
     &nacos::SYSTEM,
     &eureka::SYSTEM,
     &redis::SYSTEM,
