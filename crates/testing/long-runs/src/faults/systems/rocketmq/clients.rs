@@ -32,6 +32,8 @@ const ROUTE_PAUSE: Duration = Duration::from_secs(1);
 /// A master counts as dropped if it acknowledges this many messages of a producer in a row without a route. A master that starts
 /// registers sooner.
 const UNROUTED_MAX: u32 = 20;
+/// After a failed write, a broker acknowledges higher offsets than its queue has.
+const OFFSET_MARGIN: u64 = 256;
 /// No broker loses its role and gets it back within this time.
 const ROLE_TIME_MIN: Duration = Duration::from_secs(2);
 
@@ -171,7 +173,7 @@ impl Producers {
             .last()
             .zip(acknowledged.iter().map(|message| message.queue_offset).min())
             .context("no message is acknowledged")?;
-        let stored = read_labels(&newest.broker, first)?;
+        let stored = read_labels(&newest.broker, first.saturating_sub(OFFSET_MARGIN))?;
         ensure!(stored.contains(&newest.label), "{} does not show its newest message yet", newest.broker);
         let mut record = locked(&self.0);
         record.acknowledged.drain(..acknowledged.len());

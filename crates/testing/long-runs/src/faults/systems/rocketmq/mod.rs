@@ -38,6 +38,8 @@ pub(super) const SYSTEM: System = System {
     engines: Engines::Synchronous,
     hold: Duration::from_secs(30),
     scenarios: &[
+        // The broker writes half a message into its mapped file. Its log ends there after the next crash.
+        Scenario::new("primary-disk-full", |lab, at| lab.fill_disk(at.engines[0])).destroys_data(),
         Scenario::new("primary-rejects-follower", |lab, at| {
             lab.cut(&at.engines[..1], &at.members[1..2], Cut::Rejected)
         }),
@@ -50,8 +52,8 @@ pub(super) const SYSTEM: System = System {
             lab.pause(at.engines[1])
         })
         .hold(45),
-        Scenario::new("asynchronous-primary-restarted", restart_asynchronous_master).destroys_data(),
-        Scenario::new("engines-back-old-disk-first", old_disk_returns_first).destroys_data(),
+        Scenario::new("asynchronous-primary-restarted", restart_asynchronous_master).must_serve().destroys_data(),
+        Scenario::new("engines-back-old-disk-first", old_disk_returns_first).must_serve().destroys_data(),
     ],
 };
 
