@@ -202,6 +202,9 @@ fn choose(
     match preferred(transaction.state(), name, &set, requester, &candidates, &objections) {
         Some(master) if set.master == Some(master) && newest <= set.master_epoch => Elected::Same(set),
         Some(master) => {
+            if newest > set.last_master_epoch() {
+                set.former_master = None;
+            }
             set.master_epoch = set.master_epoch.max(newest);
             appoint(transaction, name, set, master, 1, cause)
         }
@@ -233,7 +236,7 @@ fn take_over(transaction: &mut Transaction<'_>, name: &str, mut set: ReplicaSet,
         Ok(master) => master,
         Err(cause) => return Elected::Later(cause),
     };
-    set.takeover = None;
+    (set.takeover, set.former_master) = (None, None);
     for replica in set.replicas.values_mut() {
         set.master_epoch = set.master_epoch.max(replica.position().map_or(0, |position| position.epoch));
         (replica.is_new, replica.reported) = (false, None);
@@ -251,10 +254,12 @@ fn appoint(
     step: i32,
     cause: &str,
 ) -> Elected {
-    (set.master, set.former_master) = (Some(master), None);
+    // A master that was only silent keeps its slaves. Its heartbeat may also be a late one of a dead process.
+    let in_sync = if set.former_master.take() == Some(master) { set.in_sync.clone() } else { vec![master] };
+    set.master = Some(master);
     set.master_epoch = set.master_epoch.saturating_add(step);
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(step);
-    set_in_sync(&mut set, vec![master]);
+    set_in_sync(&mut set, in_sync);
     cause.clone_into(&mut set.cause);
     put(transaction, name, &set);
     Elected::New(set)

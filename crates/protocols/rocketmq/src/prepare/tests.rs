@@ -262,14 +262,14 @@ fn with_lagging_slave() -> Ensemble {
 
 #[test]
 fn a_lost_master_gets_its_role_back_unless_it_has_restarted_with_fewer_messages() {
-    for (has_restarted, expected) in [(false, 1), (true, 2)] {
+    for (has_restarted, expected) in [(false, (Some(1), 3, vec![1, 2])), (true, (Some(2), 3, vec![2]))] {
         let mut ensemble = with_lagging_slave();
         if has_restarted {
             ensemble.decide(join(1, "one"));
         }
         let Kind::ReplicaUp(back) = replica_up(1, "one") else { unreachable!() };
         ensemble.decide(Kind::ReplicaUp(ReplicaUp { candidates: vec![heard(1, 1, 40), heard(2, 1, 50)], ..back }));
-        assert_eq!(ensemble.master(), (Some(expected), 3, vec![expected]));
+        assert_eq!(ensemble.master(), expected);
     }
 }
 

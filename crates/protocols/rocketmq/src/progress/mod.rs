@@ -19,6 +19,10 @@ const REPLICATION_DELAY: Duration = Duration::from_secs(1);
 const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same if it is known to lack acknowledged messages. A broker restarts within this time.
 const LAGGING_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same while its log still grows. The master's route outlasts this time.
+const FED_TIMEOUT: Duration = Duration::from_secs(60);
+/// Heartbeats show a new message within this time.
+const GROWTH_DELAY: Duration = Duration::from_secs(3);
 /// After this time without progress, a set has a problem.
 const STALL_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -52,6 +56,8 @@ pub(crate) struct Progress {
 struct Replica {
     last: Heartbeat,
     heard_at: Instant,
+    /// The last heartbeat with a longer log than the one before.
+    grown_at: Option<Instant>,
     /// Acknowledged messages that it lacked as a slave in sync.
     missing_bytes: i64,
     /// Its first heartbeat since the set lost its master.
@@ -80,6 +86,8 @@ impl Progress {
         let replica = Replica {
             last: heartbeat,
             heard_at: now,
+            grown_at: before
+                .and_then(|before| (max_offset > before.last.max_offset).then_some(now).or(before.grown_at)),
             missing_bytes: self.acknowledged.filter(|offset| is_ahead(*offset)).map_or(0, |offset| offset - max_offset),
             waits_since: set.is_vacant().then(|| before.and_then(|before| before.waits_since).unwrap_or(now)),
             target: targets.into_iter().flatten().find(|(offset, _)| is_ahead(*offset)),
@@ -129,6 +137,7 @@ impl Progress {
         let objection = |id: u64| {
             let Some(replica) = present(id) else { return Some("sends no heartbeats".to_owned()) };
             let (fact, timeout) = match replica.missing_bytes {
+                _ if self.is_fed(set, replica, now) => ("still gets new messages".to_owned(), FED_TIMEOUT),
                 0 if set.master.is_some() => return None,
                 0 => ("may lack messages".to_owned(), RETURN_TIMEOUT),
                 bytes => (format!("lacks {bytes} bytes of acknowledged messages"), LAGGING_TIMEOUT),
@@ -139,6 +148,14 @@ impl Progress {
         };
         let slaves = set.in_sync.iter().filter(|id| set.master != Some(**id));
         slaves.filter_map(|id| Some((*id, objection(*id)?))).collect()
+    }
+
+    /// Whether a slave's log grows although its master is silent. That master is cut off from the members alone. If it were replaced,
+    /// it would acknowledge messages without its slave.
+    fn is_fed(&self, set: &ReplicaSet, slave: &Replica, now: Instant) -> bool {
+        let master = set.master.or(set.former_master).and_then(|master| self.replicas.get(&master));
+        let grown_at = slave.grown_at.filter(|at| now - *at < GROWTH_DELAY);
+        grown_at.zip(master).is_some_and(|(at, master)| at > master.heard_at + GROWTH_DELAY)
     }
 
     /// Whether a slave in sync sends heartbeats, but does not get the master's messages.

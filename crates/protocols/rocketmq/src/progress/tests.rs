@@ -34,6 +34,7 @@ impl Trial {
     }
 
     fn change_master(&mut self, master: Option<u64>) {
+        self.set.former_master = self.set.master.filter(|_| master.is_none());
         (self.set.master, self.set.master_epoch) = (master, self.set.master_epoch + 1);
     }
 
@@ -86,6 +87,22 @@ fn a_slave_that_vanishes_with_its_master_does_not_follow() {
     assert_eq!(trial.objection(2, &[]).unwrap(), "sends no heartbeats");
     trial.run(9, &[]);
     assert_eq!(trial.objection(2, &[2]).unwrap(), "sends no heartbeats");
+}
+
+#[test]
+fn a_silent_master_is_not_replaced_while_its_slave_gets_messages() {
+    for (last_growth, expected) in [(20, 23), (100, 71)] {
+        let mut trial = Trial::new();
+        trial.run(1, &[(1, 0, 0), (2, 0, 0)]);
+        let elected = (1..100).find(|&second| {
+            if second == 11 {
+                trial.change_master(None);
+            }
+            trial.run(1, &[(2, i64::min(second, last_growth), 0)]);
+            second >= 10 && trial.objection(2, &[2]).is_none()
+        });
+        assert_eq!(elected, Some(expected));
+    }
 }
 
 #[test]
