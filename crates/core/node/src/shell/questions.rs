@@ -182,7 +182,7 @@ impl Handle {
                 });
             }
             // A later call has taken the topic over.
-            std::future::pending().await
+            std::future::pending::<()>().await;
         }
     }
 }
