@@ -13,8 +13,8 @@ use crate::roster::Roster;
 const MARK: &[u8] = b"restored";
 /// 2026-01-01, from which the clock's revisions count.
 const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
-/// Far more than an ensemble writes, and as much as a load every 100 seconds. Doubles hold these revisions exactly until 2054.
-const REVISIONS_PER_MILLISECOND: u64 = 10_000;
+/// More than an ensemble writes on average. Revisions keep to 14 digits until 2057: Lua's `cjson` rounds longer numbers.
+const REVISIONS_PER_MILLISECOND: u64 = 100;
 /// A wrong clock counts for at most so many revisions.
 const MOST: u64 = 1 << 56;
 
@@ -51,7 +51,7 @@ mod tests {
     fn a_later_restore_starts_higher_and_a_wrong_clock_lowers_no_revision() {
         for revision in [7, 1 << 50] {
             let [first, second] = [1000, 2000].map(|later| first_revision(revision, SAVED, SAVED + later));
-            assert!(first > revision && second - first == 10_000_000);
+            assert!(first > revision && second - first == 100_000);
             assert_eq!(first_revision(revision, SAVED, 0), revision);
             assert_eq!(first_revision(revision, SAVED, u64::MAX), revision + MOST);
         }
