@@ -7,6 +7,17 @@ use conclave_e2e::fault_outcome::{Losses, Outcome};
 use super::scenario::Scenario;
 use super::system::{Engines, Side, System};
 
+/// Parts of the names of scenarios, each with parts of the kinds of problems that fit. The first match counts.
+const CAUSES: [(&str, &[&str]); 7] = [
+    ("clients-cut", &["clients_unreachable", "instances_held"]),
+    ("quorum-lost", &["no_quorum"]),
+    ("disk-full", &["disk"]),
+    ("sync-stalled", &["stalled"]),
+    ("primary", &["sets_", "master", "broker", "partitions", "leader_cannot_reach"]),
+    ("engines", &["sets_", "broker", "partitions", "clients_unreachable"]),
+    ("", &["_links", "_members", "cannot_join", "lost_entries", "clock_skew", "leader_cannot_reach"]),
+];
+
 /// The folder with outcomes and logs.
 pub(super) struct Results<'a>(pub(super) &'a Path);
 
@@ -40,7 +51,7 @@ impl Results<'_> {
         if scenario.must_serve {
             bar.missing.clear();
         }
-        own.worse_than(&bar)
+        own.worse_than(&bar).into_iter().chain(wrong_cause(scenario, &own)).collect()
     }
 
     /// A row for each scenario, and a column for each protocol. The original's outcome stands in brackets.
@@ -70,4 +81,12 @@ pub(super) fn without_original(engines: Engines, own: &Outcome) -> Outcome {
         Engines::None | Engines::Synchronous => Losses { dropped: own.losses.dropped, ..Losses::default() },
     };
     Outcome { losses, missing: own.missing.clone(), ..Outcome::default() }
+}
+
+/// The failure if an outage lasts as long as the fault, and `conclave status` shows no problem that fits.
+pub(super) fn wrong_cause(scenario: &Scenario, own: &Outcome) -> Option<String> {
+    let (_, causes) = CAUSES.iter().find(|(part, _)| scenario.name.contains(part))?;
+    let fits = own.problems.iter().any(|kind| causes.iter().any(|cause| kind.contains(cause)));
+    (!fits && !own.missing.is_empty())
+        .then(|| format!("`conclave status` shows {:?}, and none of {causes:?}", own.problems))
 }

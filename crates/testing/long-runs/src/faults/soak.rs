@@ -11,7 +11,7 @@ use test_kit::Random;
 
 use super::lab::Lab;
 use super::network::MEMBERS;
-use super::results::without_original;
+use super::results::{without_original, wrong_cause};
 use super::scenario::{OF_ENGINES, OF_MEMBERS, Scenario};
 use super::system::{Engines, Side};
 use super::systems::ALL;
@@ -74,7 +74,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
         }
         let mut bar = outcome.clone();
         bar.missing.retain(|_| !scenario.must_serve);
-        failures.extend(outcome.worse_than(&bar).iter().map(|reason| format!("{title}: {reason}")));
+        let reasons = outcome.worse_than(&bar).into_iter().chain(wrong_cause(&scenario, &outcome));
+        failures.extend(reasons.map(|reason| format!("{title}: {reason}")));
         let sample = resources(&mut trial.lab)?;
         say(&format!("{title}: {outcome}; status {:?}; {sample:?}; {} failures", outcome.problems, failures.len()))?;
         samples.push((begin.elapsed(), sample));
@@ -97,7 +98,9 @@ pub(crate) fn main() -> anyhow::Result<()> {
 fn draw(random: &mut Random, may_restart_members: bool) -> (Option<usize>, Scenario) {
     loop {
         let target = Some(random.index(ALL.len())).filter(|index| ALL[*index].engines != Engines::None);
-        let scenario = random.pick(if target.is_some() { OF_ENGINES } else { OF_MEMBERS });
+        let common = random.pick(if target.is_some() { OF_ENGINES } else { OF_MEMBERS });
+        let own = target.and_then(|index| ALL[index].scenarios.iter().find(|own| own.name == common.name));
+        let scenario = *own.unwrap_or(&common);
         if !scenario.destroys_data && (may_restart_members || !scenario.restarts_members) {
             return (target, scenario);
         }
