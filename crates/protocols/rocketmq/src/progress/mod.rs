@@ -34,8 +34,8 @@ pub(crate) struct Heartbeat {
     pub(crate) max_offset: i64,
     /// The end of the acknowledged messages, if it is the master.
     pub(crate) confirm_offset: i64,
-    /// Whether the routes name it as the master.
-    pub(crate) is_routed_master: bool,
+    /// Whether the routes name it as the master; none if they lack its whole set.
+    pub(crate) is_routed_master: Option<bool>,
     /// It counts as silent after this time.
     pub(crate) valid_for: Duration,
 }
@@ -49,6 +49,8 @@ pub(crate) struct Progress {
     acknowledged: Option<i64>,
     /// The next value of `acknowledged`, and the time at which the master told it.
     pending: Option<(i64, Instant)>,
+    /// Otherwise the brokers use other name servers.
+    has_had_route: bool,
     /// Since then the master is missing in the routes.
     unrouted_since: Option<Instant>,
 }
@@ -74,9 +76,11 @@ impl Progress {
             self.acknowledged = Some(offset);
         }
         let Heartbeat { id, max_offset, .. } = heartbeat;
+        self.has_had_route |= heartbeat.is_routed_master.is_some();
         if set.master == Some(id) {
             self.pending.get_or_insert((heartbeat.confirm_offset.min(max_offset), now));
-            self.unrouted_since = (!heartbeat.is_routed_master).then(|| self.unrouted_since.unwrap_or(now));
+            let is_missing = self.has_had_route && heartbeat.is_routed_master != Some(true);
+            self.unrouted_since = is_missing.then(|| self.unrouted_since.unwrap_or(now));
         }
         let is_slave_in_sync = set.master != Some(id) && set.in_sync.contains(&id) && max_offset >= 0;
         let is_ahead = |offset: i64| is_slave_in_sync && offset > max_offset;
@@ -121,8 +125,15 @@ impl Progress {
         self.replicas.get(&id).map(|replica| now - replica.heard_at < replica.last.valid_for)
     }
 
-    /// The replicas in sync that are no safe successor now, with the reasons. `is_up` tells whether one is alive.
-    pub(crate) fn objections(&self, set: &ReplicaSet, is_up: impl Fn(u64) -> bool, now: Instant) -> Vec<(u64, String)> {
+    /// The replicas in sync that are no safe successor now, with the reasons. `is_up` tells whether one is alive, and
+    /// `leads` whether this member is the leader.
+    pub(crate) fn objections(
+        &self,
+        set: &ReplicaSet,
+        is_up: impl Fn(u64) -> bool,
+        leads: bool,
+        now: Instant,
+    ) -> Vec<(u64, String)> {
         if set.in_sync.len() < 2 {
             return Vec::new();
         }
@@ -134,12 +145,14 @@ impl Progress {
             self.replicas.get(&id).filter(is_current).filter(|_| is_up(id) && self.hears(id, now) == Some(true))
         };
         let absent = set.master.or_else(|| set.in_sync.iter().copied().find(|id| present(*id).is_none()));
+        // A follower that never heard the lost master must not end a wait for which other members know a reason.
+        let defers = !leads && set.former_master.is_some_and(|master| !self.replicas.contains_key(&master));
         let objection = |id: u64| {
             let Some(replica) = present(id) else { return Some("sends no heartbeats".to_owned()) };
             let (fact, timeout) = match replica.missing_bytes {
                 _ if self.is_fed(set, replica, now) => ("still gets new messages".to_owned(), FED_TIMEOUT),
                 0 if set.master.is_some() => return None,
-                0 => ("may lack messages".to_owned(), RETURN_TIMEOUT),
+                0 => ("may lack messages".to_owned(), if defers { FED_TIMEOUT } else { RETURN_TIMEOUT }),
                 bytes => (format!("lacks {bytes} bytes of acknowledged messages"), LAGGING_TIMEOUT),
             };
             let since = replica.waits_since.filter(|_| self.master_epoch == set.master_epoch);
@@ -147,7 +160,15 @@ impl Progress {
             Some(format!("{fact}, and waits up to {} seconds for replica {awaited}", timeout.as_secs()))
         };
         let slaves = set.in_sync.iter().filter(|id| set.master != Some(**id));
-        slaves.filter_map(|id| Some((*id, objection(*id)?))).collect()
+        // The wait of one replica must not elect another one with fewer messages.
+        let end = |id: u64| present(id).map(|replica| replica.last.max_offset);
+        let best_waiting = slaves.clone().copied().filter(|id| objection(*id).is_some()).max_by_key(|id| end(*id));
+        let yields = |id: u64| {
+            best_waiting
+                .filter(|best| end(*best) > end(id))
+                .map(|best| format!("has fewer messages than replica {best}"))
+        };
+        slaves.filter_map(|id| Some((*id, objection(*id).or_else(|| yields(*id))?))).collect()
     }
 
     /// Whether a slave's log grows although its master is silent. That master is cut off from the members alone. If it were replaced,

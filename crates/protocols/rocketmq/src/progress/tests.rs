@@ -10,7 +10,7 @@ struct Trial {
     set: ReplicaSet,
     progress: Progress,
     now: Instant,
-    is_routed: bool,
+    is_routed: Option<bool>,
 }
 
 impl Trial {
@@ -18,7 +18,7 @@ impl Trial {
         let replicas = [1, 2].map(|id| (id, crate::tables::Replica::default())).into();
         let set =
             ReplicaSet { replicas, master: Some(1), master_epoch: 1, in_sync: vec![1, 2], ..ReplicaSet::default() };
-        Trial { set, progress: Progress::default(), now: Instant::now(), is_routed: true }
+        Trial { set, progress: Progress::default(), now: Instant::now(), is_routed: Some(true) }
     }
 
     /// In each second, these replicas tell their ID, the end of their log and their confirmed offset.
@@ -39,7 +39,7 @@ impl Trial {
     }
 
     fn objection(&self, id: u64, up: &[u64]) -> Option<String> {
-        let all = self.progress.objections(&self.set, |id| up.contains(&id), self.now);
+        let all = self.progress.objections(&self.set, |id| up.contains(&id), false, self.now);
         all.into_iter().find(|(known, _)| *known == id).map(|(_, reason)| reason)
     }
 }
@@ -112,11 +112,34 @@ fn the_first_replica_that_returns_waits_and_longer_with_an_old_disk() {
         trial.run(1, &[(1, 500, 500), (2, 500, 500)]);
         trial.change_master(None);
         trial.progress.forget(1);
+        trial.set.former_master = None;
         trial.run(seconds, &[(1, end, end)]);
         assert!(trial.objection(1, &[1]).is_some());
         trial.run(1, &[(1, end, end)]);
         assert_eq!(trial.objection(1, &[1]), None);
     }
+}
+
+#[test]
+fn the_wait_of_the_best_replica_elects_no_worse_one() {
+    let mut trial = Trial::new();
+    trial.set.replicas.insert(3, crate::tables::Replica::default());
+    trial.set.in_sync.push(3);
+    trial.run(1, &[(1, 0, 0)]);
+    trial.change_master(None);
+    trial.run(3, &[(3, 100, 0)]);
+    trial.run(3, &[(3, 100, 0), (2, 200, 0)]);
+    assert_eq!(trial.objection(3, &[2, 3]).unwrap(), "has fewer messages than replica 2");
+    assert_eq!(trial.objection(3, &[3]), None);
+}
+
+#[test]
+fn a_follower_that_never_heard_the_master_leaves_the_choice_to_the_leader() {
+    let mut trial = Trial::new();
+    trial.change_master(None);
+    trial.run(6, &[(2, 100, 0)]);
+    let objections = |leads| trial.progress.objections(&trial.set, |_| true, leads, trial.now);
+    assert_eq!([false, true].map(|leads| objections(leads).iter().any(|(id, _)| *id == 2)), [true, false]);
 }
 
 #[test]
@@ -131,7 +154,9 @@ fn the_offsets_of_a_master_end_with_its_successor() {
 #[test]
 fn a_master_that_stays_out_of_the_routes_is_a_problem() {
     let mut trial = Trial::new();
-    for (is_routed, seconds, expected) in [(false, 8, false), (false, 1, true), (true, 1, false)] {
+    for (is_routed, seconds, expected) in
+        [(None, 20, false), (Some(false), 8, false), (None, 1, true), (Some(true), 1, false)]
+    {
         trial.is_routed = is_routed;
         trial.run(seconds, &[(1, 0, 0)]);
         assert_eq!(trial.progress.has_unrouted_master(&trial.set, trial.now), expected);

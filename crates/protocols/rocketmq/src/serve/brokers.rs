@@ -119,10 +119,14 @@ impl Master {
         set.master_address().map(|(id, address)| Master { id, address: address.to_owned(), epoch: set.master_epoch })
     }
 
-    /// Whether this member heard it, and it lost its office only now. Otherwise it may be starting again, and a broker that is told of a
-    /// master before it has read its own ID never connects to that master.
+    /// Whether it lost its office only now, or has kept its connection through an epoch without a master. Otherwise it may be starting
+    /// again, and a broker that is told of a master before it has read its own ID never connects to that master.
     fn may_hang(&self, shared: &Shared, name: &str, set: &ReplicaSet) -> bool {
-        self.epoch.saturating_add(1) == set.master_epoch && shared.heartbeats.silence(name, self.id).is_some()
+        match set.master_epoch.saturating_sub(self.epoch) {
+            1 => shared.heartbeats.silence(name, self.id).is_some(),
+            2 => shared.liveness.detector.is_connected(&self.address),
+            _ => false,
+        }
     }
 }
 

@@ -123,9 +123,8 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         shared.heartbeats.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_NOTIFICATION_DELAY;
     let lowest = if waits { DEFAULT_TIMEOUT_MILLISECONDS } else { *TIMEOUT_MILLISECONDS.start() };
     let timeout_milliseconds = own_timeout.clamp(lowest, *TIMEOUT_MILLISECONDS.end());
-    // If there never was a route, the brokers use other name servers.
-    let is_routed_master = view.is_empty(tables::CHANGES)
-        || tables::broker_at(view, &name, &address).is_some_and(|(id, ..)| id == tables::MASTER);
+    let is_routed_master = (tables::count_of_set(view, tables::BROKERS, &name) > 0)
+        .then(|| tables::broker_at(view, &name, &address).is_some_and(|(id, ..)| id == tables::MASTER));
     let valid_for = heartbeat_validity(shared, timeout_milliseconds);
     let heartbeat = Heartbeat { id, max_offset, confirm_offset, is_routed_master, valid_for };
     shared.heartbeats.note_progress(view, &name, &set, heartbeat);

@@ -169,7 +169,8 @@ pub(super) fn objections(shared: &Shared, state: &State, name: &str) -> Vec<Obje
     // A heartbeat since the loss of the master is enough: not every broker of a large container is noted for its connection.
     let is_up =
         |id| tables::live_replica(state, name, id).is_some_and(|(_, address)| set.is_vacant() || is_connected(address));
-    let reasons = shared.heartbeats.with_progress(name, |progress, now| progress.objections(&set, is_up, now));
+    let leads = shared.member.is_confirmed_leader();
+    let reasons = shared.heartbeats.with_progress(name, |progress, now| progress.objections(&set, is_up, leads, now));
     reasons.into_iter().map(|(id, reason)| Objection { set: name.to_owned(), id, reason }).collect()
 }
 

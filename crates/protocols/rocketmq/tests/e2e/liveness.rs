@@ -115,7 +115,7 @@ fn probes_of_silent_brokers_need_fast_failover() {
 }
 
 /// The first member's clients, each from a page of its own.
-fn clients(ensemble: &Ensemble) -> Vec<String> {
+pub(crate) fn clients(ensemble: &Ensemble) -> Vec<String> {
     let (mut all, mut start) = (Vec::new(), Some(Vec::new()));
     while let Some(first) = start {
         let mut page = Page::new(first, 1);
