@@ -65,7 +65,7 @@ impl Holds {
                     return Ok(format!("The hold has ended. Silent clients whose instances expire: {count}.\n"));
                 }
                 Err(error) if error.status == Some(404) => {
-                    failures.push(format!("{member} does not serve {}", self.path))
+                    failures.push(format!("{member} does not serve {}", self.path));
                 }
                 Err(error) => failures.push(format!("{member}: {error}")),
             }
