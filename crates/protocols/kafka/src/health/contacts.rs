@@ -17,12 +17,15 @@ const STANDSTILL: Duration = Duration::from_secs(8);
 /// A broker waits 30 seconds for the answer to a forwarded request, also if it knows a newer controller.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(35);
 
+/// After a hand-over no broker has a reason to come back. So the path counts as broken for this time, unless one does.
+const DISTRUST: Duration = Duration::from_secs(600);
+
 /// The contacts of registered brokers in one epoch of the controllers.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
     epoch: i32,
     brokers: BTreeMap<i32, Contact>,
-    /// The last fetches before this member became the active controller.
+    /// The last fetches that ended a search here. Other members still remember that search, which must cause no hand-over.
     searches: BTreeMap<i32, Instant>,
     resigned_at: Option<Instant>,
 }
@@ -52,12 +55,18 @@ impl Contacts {
         self.resigned_at.is_some_and(|at| now.duration_since(at) < FORWARDING_TIMEOUT)
     }
 
+    /// Whether this member still trusts its observations as the active controller.
+    pub(crate) fn has_led_lately(&self, now: Instant) -> bool {
+        self.resigned_at.is_some_and(|at| now.duration_since(at) < DISTRUST)
+    }
+
     /// Notes a fetch that names `epoch`. A broker that names another epoch has not tried the active controller yet.
     pub(crate) fn fetched(&mut self, tables: Tables<'_>, broker: i32, epoch: i32, now: Instant) {
         if tables.quorum().is_some_and(|quorum| quorum.epoch == epoch)
             && let Some(contact) = self.entry(tables, broker)
+            && contact.last_fetch.replace(now).is_some_and(|last| now.duration_since(last) >= FETCH_TIMEOUT)
         {
-            contact.last_fetch = Some(now);
+            self.searches.insert(broker, now);
         }
     }
 
@@ -103,6 +112,7 @@ impl Contacts {
         }
         if !self.brokers.contains_key(&broker) {
             tables.broker(broker)?;
+            self.searches.retain(|&other, _| tables.broker(other).is_some());
             self.brokers.retain(|&other, _| tables.broker(other).is_some());
         }
         Some(self.brokers.entry(broker).or_default())

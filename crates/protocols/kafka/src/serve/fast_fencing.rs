@@ -21,7 +21,7 @@ use crate::explain::broker_subject;
 use crate::prepare::unclean_election_without;
 use crate::records::Endpoint;
 use crate::settings::Settings;
-use crate::tables::{PROTOCOL, Tables};
+use crate::tables::Tables;
 
 /// The time in which a name must resolve, and a port must accept or refuse a connection.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -90,17 +90,14 @@ impl Witness for Shared {
     async fn observe(&self, subject: &str) -> Option<Outcome> {
         let (kind, broker) = subject.split_once('/')?;
         let broker = Tables(&self.member.view()).broker(broker.parse().ok()?)?;
-        if kind != PORTS {
-            if is_reached_by(self, broker.broker_id) {
-                return Some(Outcome::Answered);
-            }
-            // After a hand-over the broker has no reason to come here. Only a probe shows that the path works again.
-            let unreached = self.member.unreached().remove(&PROTOCOL).unwrap_or_default();
-            if *self.active.borrow() || !unreached.iter().any(|other| other == subject) {
-                return Some(Outcome::Unanswered);
-            }
+        if kind == PORTS {
+            return Some(probe_listeners(&broker.endpoints, None).await.outcome);
         }
-        Some(probe_listeners(&broker.endpoints, None).await.outcome)
+        if is_reached_by(self, broker.broker_id) {
+            return Some(Outcome::Answered);
+        }
+        let has_led = self.contacts().has_led_lately(Instant::now());
+        (has_led || *self.active.borrow()).then_some(Outcome::Unanswered)
     }
 
     fn unreached(&self) -> Vec<String> {

@@ -2,6 +2,7 @@
 //! the same while brokers read them.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
@@ -86,6 +87,7 @@ pub(super) fn fetch_snapshot(shared: &Shared, request: &FetchSnapshotRequest, ve
     } else if asked.current_leader_epoch > quorum.epoch {
         Err(ResponseError::UnknownLeaderEpoch)
     } else {
+        shared.contacts().fetched(Tables(&shared.member.view()), request.replica_id.0, quorum.epoch, Instant::now());
         piece(&shared.snapshots, asked, most_bytes)
     };
     let current = LeaderIdAndEpoch::default()

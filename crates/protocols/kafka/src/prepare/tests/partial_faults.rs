@@ -72,6 +72,20 @@ fn only_a_recent_fetch_in_the_present_epoch_shows_a_search_for_the_controller() 
     assert_eq!([1, 2].map(|broker| contacts.is_following(leader.tables(), broker, now)), [true, false]);
 }
 
+#[test]
+fn a_broker_that_pauses_twice_is_no_reason_for_a_hand_over() {
+    let (leader, start) = (three_brokers(), Instant::now());
+    let (tables, at) = (leader.tables(), |seconds| start + Duration::from_secs(seconds));
+    let (mut active, mut other, epoch) = (Contacts::default(), Contacts::default(), tables.quorum().unwrap().epoch);
+    active.fetched(tables, 1, epoch, at(0));
+    assert!(!active.is_following(tables, 1, at(2)));
+    other.fetched(tables, 1, epoch, at(3));
+    active.fetched(tables, 1, epoch, at(3));
+    for now in (3..20).map(at) {
+        assert_eq!(active.is_following(tables, 1, now), other.is_searching(tables, 1, now));
+    }
+}
+
 /// One round in which each broker has the same offset for all its replicas. `None`: its request times out.
 fn round(check: &mut ReplicaCheck, leader: &Leader, offsets: [Option<i64>; 3]) -> Findings {
     let partitions = check.begin_round(leader.tables());
