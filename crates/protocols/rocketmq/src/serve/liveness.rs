@@ -117,7 +117,7 @@ impl Monitor for Shared {
                 report(self, &address, broker_down(self, &address, cause, &evidence)).await;
             }
             (Finding::Unresponsive, Trigger::Disconnected) => {
-                suspect(self, &address, self.settings.disconnect_timeout).await
+                suspect(self, &address, self.settings.disconnect_timeout).await;
             }
             // Masters keep their heartbeat timeouts. A suspicion is safe, since each other member can refute it.
             (Finding::MassLoss { lost, connected }, Trigger::Disconnected) => {
@@ -129,7 +129,7 @@ impl Monitor for Shared {
                     Outcome::Answered => {}
                     Outcome::Unanswered if connected == 0 => suspect(self, &address, VANISHED_TIMEOUT).await,
                     Outcome::Unanswered | Outcome::Refused => {
-                        suspect(self, &address, self.settings.disconnect_timeout).await
+                        suspect(self, &address, self.settings.disconnect_timeout).await;
                     }
                 }
             }
