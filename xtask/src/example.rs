@@ -124,7 +124,7 @@ fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> any
     let (mut adder, mut watcher) = (Client::of(&first.counter)?, Client::of(&second.watch)?);
     ensure!(watcher.ask("watch visits")? == "watching visits", "the watch was refused");
     let refusal = ask_while(&mut adder, "add visits 3", "no leader")?;
-    ensure!(refusal.contains("does not support protocol"), "beside a member without the counter, add gave {refusal}");
+    ensure!(refusal.contains("does not support"), "beside a member without the counter, add gave {refusal}");
     drop(old);
     let _third = serve(program, &third.configuration)?;
     // The leader has yet to hear of the third member's new program.

@@ -115,7 +115,7 @@ impl Checkpoints {
             self.next_round += PAUSE_PER_LEASE;
             self.round = (place + 1 == LEASES_PER_TURN).then_some(Round { cursor: Some(id), ..round });
             let grace = deadlines.inherited_grace(id);
-            let Some(step) = round.step(lease, grace.is_some() || ages.is_tracked(lease)) else { continue };
+            let Some(step) = round.step(lease, ages, grace.is_some()) else { continue };
             let Some(left) = deadlines.remaining(id, awake).filter(|left| left.ttl_milliseconds > 0) else { continue };
             // The remaining time is rounded down.
             let budget = (left.ttl_milliseconds + 1).saturating_add(grace.unwrap_or_else(|| ages.grace(lease)));
@@ -130,9 +130,13 @@ impl Checkpoints {
 
 impl Round {
     /// The milliseconds by which the log must be behind for a checkpoint. `None`: the lease gets none.
-    fn step(self, lease: &Lease, is_tracked_or_inherited: bool) -> Option<u64> {
-        match (is_tracked_or_inherited, self.refreshes) {
+    fn step(self, lease: &Lease, ages: &LeaseAges, is_inherited: bool) -> Option<u64> {
+        match (is_inherited || ages.is_tracked(lease), self.refreshes) {
             (true, true) => Some(REFRESH_STEP_MILLISECONDS),
+            // No member counts its time between two checkpoints.
+            (true, false) if ages.is_unconfirmed(lease) => {
+                Some((lease.ttl_milliseconds / 10).clamp(REFRESH_STEP_MILLISECONDS, STEP_MILLISECONDS.1))
+            }
             (true, false) => Some((lease.ttl_milliseconds / 10).clamp(STEP_MILLISECONDS.0, STEP_MILLISECONDS.1)),
             (false, _) => (lease.ttl_milliseconds >= LONG_MILLISECONDS).then_some(LONG_MILLISECONDS / 2),
         }

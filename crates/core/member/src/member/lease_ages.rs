@@ -100,6 +100,12 @@ impl LeaseAges {
             || self.renewals[usize::from(lease.owner)] == LeaseRenewal::Logged
     }
 
+    /// Whether renewals are acknowledged before the log has them. Such a lease has no age, because a stalled log hides its renewals.
+    /// Only checkpoints use up its budget.
+    pub(super) fn is_unconfirmed(&self, lease: &Lease) -> bool {
+        self.renewals[usize::from(lease.owner)] == LeaseRenewal::Unconfirmed
+    }
+
     /// The whole grace of a lease, in milliseconds.
     pub(super) fn grace(&self, lease: &Lease) -> u64 {
         lease.ttl_milliseconds.min(match self.renewals[usize::from(lease.owner)] {
@@ -124,7 +130,7 @@ impl LeaseAges {
 
     /// The time of a lease at the moment at which this member began to lead.
     pub(super) fn inherit(&self, id: LeaseId, lease: &Lease) -> Inheritance {
-        let has_age = self.is_tracked(lease) && !self.unapplied.contains(&id);
+        let has_age = self.is_tracked(lease) && !self.is_unconfirmed(lease) && !self.unapplied.contains(&id);
         let written = if has_age { self.written.get(&id).copied().unwrap_or(self.loaded) } else { self.elected };
         let budget = self.logged_budget(lease).saturating_sub(self.elected.saturating_sub(written) / MILLISECOND);
         let grace = self.grace(lease);
@@ -176,6 +182,15 @@ pub(super) mod tests {
         assert_eq!(left(&mut ages, Some(&grant)), 30_000);
         ages.state_replaced();
         assert_eq!(left(&mut ages, None), 30_000);
+    }
+
+    #[test]
+    fn a_stalled_log_takes_no_time_from_a_lease_whose_touches_it_may_hide() {
+        let mut ages = ages(LeaseRenewal::Unconfirmed);
+        (0..100).for_each(|second| ages.leader_runs(Term(1), second * SECOND, SECOND));
+        ages.begin_to_lead(std::iter::empty());
+        let lease = Lease { ttl_milliseconds: 10_000, remaining_milliseconds: 9_500, owner: 1 };
+        assert_eq!(ages.inherit(ID, &lease), Inheritance { left: 10_000, grace: 9_000 });
     }
 
     #[test]
