@@ -8,13 +8,14 @@ use conclave_e2e::{admin, binary, process};
 use serde_json::Value;
 
 use super::lab::Lab;
-use super::network::{Host, MEMBERS, OPERATOR};
+use super::network::{Host, MEMBERS, OPERATOR, run};
 use super::system::System;
 
 pub(crate) const ADMIN_PORT: u16 = 7281;
 
 /// A member notices a full disk when it needs the next file of its log.
-const SMALL_SEGMENTS: &str = "limits.segment_bytes = \"1MiB\"";
+const SMALL_SEGMENTS: &str =
+    "limits.segment_bytes = \"1MiB\"\nlimits.change_bytes = \"64KiB\"\nlimits.entry_bytes = \"64KiB\"";
 
 /// Starts three members that serve these protocols.
 pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyhow::Result<()> {
@@ -29,6 +30,7 @@ pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyho
         let file = lab.file(host, "toml");
         let own = format!("ensemble = \"lab\"\nmember = \"{host}\"\ndata = \"{host}/data\"");
         std::fs::write(&file, format!("{own}\n{SMALL_SEGMENTS}\n{settings}\n{}\n", shared.join("\n")))?;
+        run(Command::new(binary()).args(["config", "check", "--config"]).arg(&file), "")?;
         lab.install(host, Command::new(binary().canonicalize()?).args(["serve", "--config"]).arg(file))?;
     }
     Ok(())
