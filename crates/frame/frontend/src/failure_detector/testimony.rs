@@ -7,7 +7,7 @@ use super::Outcome;
 /// The members' view of one failure, by their names. As text, it fits the record of a decision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Testimony {
-    /// More members agree than dissent, and a quorum has replied.
+    /// A quorum has replied, and either no member dissents or a majority of the observers agrees.
     pub is_confirmed: bool,
     /// The members that see the failure, the asking one first.
     pub agreeing: Vec<String>,
@@ -63,7 +63,9 @@ impl Tally {
     fn is_confirmed(&self) -> bool {
         let Testimony { agreeing, dissenting, silent, .. } = &self.testimony;
         let has_quorum = 2 * (silent.len() + self.awaited) <= self.others;
-        has_quorum && agreeing.len() > dissenting.len() + self.awaited
+        let against = dissenting.len() + self.awaited;
+        // A silent member may be unable to observe, so it counts against a death only beside a dissent.
+        has_quorum && (against == 0 || agreeing.len() > against + silent.len())
     }
 
     pub(super) fn finish(self) -> Testimony {
@@ -119,6 +121,7 @@ mod tests {
         for statements in [[Saw(Answered); 2], [Saw(Answered), Silent], [Silent; 2], [Saw(Unanswered); 2]] {
             assert!(!after(Refused, 3, &statements).is_confirmed, "{statements:?}");
         }
+        assert!(!after(Refused, 5, &[Saw(Refused), Saw(Answered), Silent, Silent]).is_confirmed);
         assert!(!after(Refused, 2, &[Silent]).is_confirmed);
         assert!(!after(Refused, 5, &[Saw(Refused), Silent, Silent, Silent]).is_confirmed);
     }

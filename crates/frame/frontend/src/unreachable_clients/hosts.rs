@@ -47,14 +47,14 @@ impl Hosts {
         !self.lost.is_empty()
     }
 
-    /// The hosts that reach no member, if their connections outnumber the answering ones of an average member. `others` has the
+    /// The hosts that reach no member, if their connections outnumber the answering ones of all members. `others` has the
     /// answering connections of the other members.
     pub(super) fn judge(&mut self, others: &[Counts]) -> Vec<IpAddr> {
         self.lost.retain(|host, _| !others.iter().any(|answering| answering.contains_key(host)));
         let lost: u64 = self.lost.values().map(|(count, _)| count).sum();
         let all = others.iter().chain([&self.answering]);
-        let answering = all.clone().flat_map(Counts::values).fold(0_u64, |sum, count| sum.saturating_add(*count));
-        if lost * all.filter(|counts| !counts.is_empty()).count().max(1) as u64 <= answering {
+        let answering = all.flat_map(Counts::values).fold(0_u64, |sum, count| sum.saturating_add(*count));
+        if lost <= answering {
             // Single hosts that die must not add up to a cut.
             self.lost.clear();
         }
@@ -95,6 +95,7 @@ mod tests {
     fn clients_that_idle_close_or_die_one_by_one_are_no_cut() {
         let (mut hosts, now) = (Hosts::default(), Instant::now());
         assert_eq!(after(&mut hosts, now, &[(1, Unclear)], &[]), 0);
+        assert_eq!(after(&mut hosts, now, &[(1, Answering), (2, Silent), (2, Silent)], &[3, 4]), 0);
         for dead in 2..10 {
             assert_eq!(after(&mut hosts, now, &[(1, Answering), (dead, Silent)], &[]), 0);
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
-use node::NodeId;
+use node::{NodeId, Status};
 use tokio::time::sleep;
 
 use super::Shared;
@@ -48,7 +48,7 @@ impl Shared {
             sleep(TICK).await;
             let (status, leads) = (self.member.status(), self.member.is_confirmed_leader());
             let disconnected = status.members.iter().filter(|member| leads && !member.connected);
-            self.presence().tick(status.can_read, disconnected.map(|member| member.id));
+            self.presence().tick(has_leader(&status), disconnected.map(|member| member.id));
             if self.is_cut_off() {
                 self.server.close_subscribers();
             }
@@ -56,7 +56,7 @@ impl Shared {
     }
 
     pub(super) fn is_cut_off(&self) -> bool {
-        self.presence().is_cut_off() && !self.member.status().can_read
+        self.presence().is_cut_off() && !has_leader(&self.member.status())
     }
 
     /// The members that have no subscribers any more. Only the leader names any.
@@ -69,6 +69,11 @@ impl Shared {
     fn presence(&self) -> MutexGuard<'_, Presence> {
         self.presence.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A member that is only behind keeps its subscribers: it still gets their messages, and answers for them.
+fn has_leader(status: &Status) -> bool {
+    status.leader.and_then(|leader| status.member(leader)).is_some_and(|leader| leader.connected)
 }
 
 #[cfg(test)]
