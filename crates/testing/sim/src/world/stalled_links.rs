@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use member::release::NEWEST_VERSION;
 use node::{NodeId, PeerMessage};
 use raft::{Envelope, Lane, Message};
 
@@ -67,7 +68,8 @@ impl World {
     /// would look like a crash.
     pub(super) fn outlive_stalled_links(&mut self) -> Verdict {
         let mut others: Vec<NodeId> = self.observer.ledger().membership().all_voters().into_iter().collect();
-        let is_wanted = others.len() > 2 && self.plan.faults.contains(&Fault::NoEntries);
+        let is_upgraded = others.iter().all(|id| self.hosts[id].peer_version == NEWEST_VERSION);
+        let is_wanted = is_upgraded && others.len() > 2 && self.plan.faults.contains(&Fault::NoEntries);
         let Some(leader) = self.leader().filter(|_| is_wanted) else { return Ok(()) };
         others.retain(|id| *id != leader);
         let first = others[0];

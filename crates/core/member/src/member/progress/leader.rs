@@ -12,6 +12,8 @@ use crate::{DiaryKind, Finding, FindingKind, Now, PeerMessage, ProgressReport};
 
 /// A follower that needs a snapshot gets this multiple of the timeout: no byte moves while the snapshot is written or loaded.
 const SNAPSHOT_FACTOR: u64 = 8;
+/// If an election would need a silent voter, the leader waits for this multiple of the timeout.
+const ABSENT_FACTOR: u64 = 5;
 /// The timeout doubles with each step-down that no commit follows, at most this often.
 const DOUBLINGS_MAX: u32 = 5;
 /// After a step-down, a member's priority does not bring the leadership back for this time.
@@ -154,6 +156,10 @@ impl Member {
             let sends_pings = self.exchanges_progress(id);
             let follower = self.progress.replication.followers.entry(id).or_insert_with(|| Follower::new(awake));
             follower.observe(peer, core.last.index, awake, timeout);
+            if !sends_pings && self.ensemble.connected.contains(&id) {
+                // An older release cannot report that it is only slow.
+                follower.moved_at = awake;
+            }
             if !sends_pings {
                 follower.bulk_at = awake;
             } else if awake - follower.bulk_at.max(follower.absent_at) >= timeout {
@@ -178,7 +184,10 @@ impl Member {
         let is_present = |id| followers.get(&id).is_none_or(|follower| follower.absent_at < awake);
         let works = |id| is_present(id) && !stalled.contains(&id) && !self.is_disk_stalled(id);
         let membership = self.raft.membership();
-        let has_successor = is_majority(membership, |id| id != own && !self.is_disk_stalled(id));
+        // A silent voter is probably down, but it may be cut off from this member alone.
+        let tries_absent = awake - self.progress.replication.committed_at >= timeout * ABSENT_FACTOR;
+        let has_successor =
+            is_majority(membership, |id| id != own && (tries_absent || is_present(id)) && !self.is_disk_stalled(id));
         if stalled.is_empty() || is_majority(membership, works) || !has_successor {
             return;
         }

@@ -65,6 +65,18 @@ fn a_leader_whose_entries_reach_no_quorum_lets_another_member_win() {
 }
 
 #[test]
+fn a_leader_waits_longer_if_an_election_needs_a_silent_voter() {
+    let (mut ensemble, [leader, one, other]) = start();
+    ensemble.cut(other, true);
+    ensemble.stalled_lanes = vec![(leader, one, Lane::Bulk)];
+    ensemble.ask(leader, &PUT);
+    for step_downs in [0, 1] {
+        ensemble.pass(8 * SECOND);
+        assert_eq!(ensemble.told(leader, DiaryKind::StepDown).len(), step_downs);
+    }
+}
+
+#[test]
 fn a_leader_stays_while_a_long_entry_arrives() {
     let (mut ensemble, [leader, one, other]) = start();
     ensemble.stalled_lanes = vec![(leader, one, Lane::Bulk), (leader, other, Lane::Bulk)];
