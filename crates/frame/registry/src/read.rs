@@ -26,8 +26,8 @@ pub struct Listed {
     pub revision: u64,
     /// Whether a later session has published or deregistered the address. [`instances`] skips it then.
     pub is_superseded: bool,
-    /// The revision of its row, if Eureka has taken it out of the traffic.
-    withdrawn: Option<u64>,
+    /// Whether Eureka has taken it out of the traffic.
+    is_withdrawn: bool,
 }
 
 impl Listed {
@@ -43,7 +43,7 @@ impl Listed {
         let is_out_of_service = registration.is_some() && !instance.enabled;
         let is_overridden =
             standing.and_then(|standing| standing.overridden()).is_some_and(|status| status != Status::Up);
-        let withdrawn = (is_out_of_service || is_overridden).then(|| row.modified());
+        let is_withdrawn = is_out_of_service || is_overridden;
         if let Some(registration) = registration {
             registration.complete(&mut instance);
         }
@@ -57,7 +57,7 @@ impl Listed {
             None if is_slot(session) => Publisher::Renewals,
             None => Publisher::Session(session),
         };
-        Listed { instance, publisher, client, revision: row.created(), is_superseded, withdrawn }
+        Listed { instance, publisher, client, revision: row.created(), is_superseded, is_withdrawn }
     }
 
     /// The publication with the highest rank stands for its address.
@@ -237,11 +237,11 @@ pub(crate) fn merge(mut all: Vec<Listed>) -> Vec<Listed> {
     all
 }
 
-/// Disables the publications of one IP address and port if Eureka has withdrawn one, unless a successor has registered there since.
+/// Disables the publications of one IP address and port if Eureka has withdrawn its newest instance there. Older ones are predecessors.
 fn spread_withdrawal(at_endpoint: &mut [Listed]) {
-    let Some(withdrawn) = at_endpoint.iter().filter_map(|listed| listed.withdrawn).max() else { return };
-    if !at_endpoint.iter().any(|listed| listed.publisher == Publisher::Renewals && listed.revision > withdrawn) {
-        for listed in at_endpoint.iter_mut().filter(|listed| listed.withdrawn.is_none()) {
+    let renewed = at_endpoint.iter().filter(|listed| listed.publisher == Publisher::Renewals);
+    if renewed.max_by_key(|listed| listed.revision).is_some_and(|newest| newest.is_withdrawn) {
+        for listed in at_endpoint.iter_mut().filter(|listed| !listed.is_withdrawn) {
             listed.instance.enabled = false;
         }
     }

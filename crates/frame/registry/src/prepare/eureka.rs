@@ -255,7 +255,11 @@ impl Decider<'_, '_> {
     }
 
     pub(super) fn cancel(&mut self, cancel: &Cancel) -> Result<(), Refusal> {
-        let stored = self.stored_by_id(&key_of_target(&cancel.target)).ok_or(Refusal::NoInstance)?;
+        let by_id = key_of_target(&cancel.target);
+        if self.take_kept_override(&by_id).is_some() {
+            return Ok(());
+        }
+        let stored = self.stored_by_id(&by_id).ok_or(Refusal::NoInstance)?;
         self.remove_own(stored, Reason::asked("was cancelled", &cancel.client));
         Ok(())
     }
@@ -286,6 +290,9 @@ impl Decider<'_, '_> {
     pub(super) fn set_status(&mut self, change: &SetStatus) -> Result<(), Refusal> {
         self.remember_scope(&change.target.scope)?;
         let (by_id, status) = (key_of_target(&change.target), change.status());
+        if (change.ends_override || status == Status::Up) && self.take_kept_override(&by_id).is_some() {
+            return Ok(());
+        }
         let Some(mut stored) = self.stored_by_id(&by_id) else { return self.set_foreign_status(change) };
         self.renew(&stored);
         let shown = own_row(self.state(), &by_id).map(|(key, row)| own(self.state(), key, row).standing.status());

@@ -40,13 +40,18 @@ impl Decider<'_, '_> {
         }
     }
 
-    /// Moves a client to a stage. A hold ends with its last silent client.
+    /// Moves a client to a stage.
     fn enter(&mut self, lease: LeaseId, presence: Presence, stage: Stage) {
         let (clients, new) = (presence.clients(), Presence { stage: stage.into(), ..presence });
         if Presence::of(self.state(), clients, lease) != Some(new) {
             self.forget_presence(clients, lease);
             self.transaction.put(IDS, &new.key(lease), &new.encode_to_vec(), lease);
         }
+        self.end_empty_hold(clients);
+    }
+
+    /// A hold ends with its last silent client.
+    fn end_empty_hold(&mut self, clients: Clients) {
         if let Some(of_hold) = self.lease_of_hold(clients)
             && Census::of(self.state(), clients).silent == 0
         {
@@ -66,6 +71,8 @@ impl Decider<'_, '_> {
     /// Makes a prompt client late. A session whose client has moved or deregistered is no sign of a failed path.
     pub(super) fn note_silence(&mut self, clients: Clients, lease: LeaseId) {
         let Some(presence) = tables::get(self.state(), IDS, &clients.key(Stage::Prompt, lease)) else { return };
+        // The last silent client may have deregistered.
+        self.end_empty_hold(clients);
         let first = self.first_row(lease).filter(|(table, _)| *table == INSTANCES);
         let is_listed =
             first.and_then(|(_, key)| self.state().get(INSTANCES, &key)).is_some_and(|row| !is_superseded(row));
@@ -163,7 +170,8 @@ impl Decider<'_, '_> {
                 self.transaction.revoke(of_hold);
                 return;
             };
-            let leaving = Presence { stage: Stage::Leaving.into(), ..presence };
+            // These clients count as dead, so their overrides get no longer time.
+            let leaving = Presence { stage: Stage::Leaving.into(), was_held: false, ..presence };
             self.transaction.delete(IDS, &key);
             self.transaction.put(IDS, &leaving.key(lease), &leaving.encode_to_vec(), lease);
             if presence.stage() == Stage::Held {

@@ -425,5 +425,7 @@ fn an_override_through_eureka_holds_for_all_registrations_of_its_address() {
         ensemble.ask(set("a", "x", OutOfService, false)).unwrap();
         ensemble.ask(own("a", "successor", 1, Up)).unwrap();
         assert_eq!(offered(&ensemble.state)[0], 1);
+        ensemble.ask(set("a", "x", Down, false)).unwrap();
+        assert_eq!(offered(&ensemble.state)[0], 1);
     }
 }

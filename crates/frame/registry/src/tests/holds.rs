@@ -216,3 +216,26 @@ fn a_status_override_outlasts_a_single_expiry_for_minutes_and_no_cancellation() 
     fleet.register(1);
     assert_eq!(fleet.pass(0, ALL), 20);
 }
+
+#[test]
+fn an_operator_ends_the_override_of_an_expired_instance() {
+    let endings: [crate::Action; 2] = [cancel("a", "1").into(), set("a", "1", Status::Unknown, true).into()];
+    for ending in endings {
+        let mut fleet = Fleet::new(Clients::Renewals);
+        fleet.ensemble.ask(set("a", "1", Status::OutOfService, false)).unwrap();
+        fleet.pass(100, 2..21);
+        fleet.ensemble.ask(ending).unwrap();
+        fleet.register(1);
+        assert_eq!(fleet.pass(0, ALL), 20);
+    }
+}
+
+#[test]
+fn a_hold_whose_instances_were_cancelled_keeps_no_later_one() {
+    let mut fleet = Fleet::new(Clients::Renewals);
+    assert_eq!(fleet.pass(100, 4..21), 20);
+    for id in ["1", "2", "3"] {
+        fleet.ensemble.ask(cancel("a", id)).unwrap();
+    }
+    assert_eq!((fleet.pass(90, 5..21), fleet.held()), (16, 0));
+}
