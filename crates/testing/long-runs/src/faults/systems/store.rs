@@ -19,6 +19,7 @@ use crate::faults::system::{Losses, Workload};
 pub(super) const TTL: Duration = Duration::from_secs(15);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const PACE: Duration = Duration::from_millis(250);
+const AUDITORS: usize = 12;
 
 /// Tells whether the holder of a lock may still rely on it, by the rules of its protocol.
 pub(super) type Claim = Arc<dyn Fn() -> bool + Send + Sync>;
@@ -46,6 +47,8 @@ struct Record {
     claims: BTreeMap<String, Claim>,
     losses: Losses,
     audits: u64,
+    /// Writers pause meanwhile. On a busy machine they would outrun the audits.
+    is_auditing: bool,
     /// The clients that have been served since the last audit.
     returned: usize,
 }
@@ -106,6 +109,9 @@ fn value_of(key: &str) -> String {
 }
 
 fn write(store: &mut impl Store, record: &Mutex<Record>) -> bool {
+    if locked(record).is_auditing {
+        return false;
+    }
     let key = new_key(record);
     let is_acknowledged = store.put(&key, &value_of(&key)).is_ok();
     locked(record).writes.insert(key, is_acknowledged);
@@ -138,6 +144,25 @@ fn check_claims(store: &mut impl Store, record: &Mutex<Record>) -> anyhow::Resul
     Ok(())
 }
 
+/// Counts the lost ones among these writes, and deletes the others. After an error, no write counts twice.
+fn check_writes<S: Store>(writes: &[(String, bool)], record: &Mutex<Record>) -> anyhow::Result<()> {
+    let mut store = S::new(MEMBERS.to_vec());
+    for (key, is_acknowledged) in writes {
+        // One member may be down.
+        let value = store.get(key).or_else(|_| store.get(key))?;
+        let mut counts = locked(record);
+        counts.writes.insert(key.clone(), false);
+        counts.losses.checked += u64::from(*is_acknowledged);
+        counts.losses.lost_writes += u64::from(*is_acknowledged && value != Some(value_of(key).into_bytes()));
+        drop(counts);
+        if value.is_some() {
+            store.delete(key)?;
+        }
+        locked(record).writes.remove(key);
+    }
+    Ok(())
+}
+
 impl<S: Store> Workload for Clients<S> {
     fn settled(&mut self) -> anyhow::Result<Vec<Host>> {
         let returned = locked(&self.record).returned;
@@ -146,22 +171,16 @@ impl<S: Store> Workload for Clients<S> {
     }
 
     fn audit(&mut self) -> anyhow::Result<Losses> {
-        let (mut store, writes) = (S::new(MEMBERS.to_vec()), locked(&self.record).writes.clone());
-        for (key, is_acknowledged) in writes {
-            // One member may be down.
-            let value = store.get(&key).or_else(|_| store.get(&key))?;
-            let mut record = locked(&self.record);
-            record.writes.insert(key.clone(), false);
-            record.losses.checked += u64::from(is_acknowledged);
-            record.losses.lost_writes += u64::from(is_acknowledged && value != Some(value_of(&key).into_bytes()));
-            drop(record);
-            if value.is_some() {
-                store.delete(&key)?;
-            }
-            locked(&self.record).writes.remove(&key);
-        }
+        let record = &*self.record;
+        locked(record).is_auditing = true;
+        let writes: Vec<_> = locked(record).writes.clone().into_iter().collect();
+        std::thread::scope(|scope| {
+            let parts = writes.chunks(writes.len() / AUDITORS + 1);
+            let auditors: Vec<_> = parts.map(|part| scope.spawn(move || check_writes::<S>(part, record))).collect();
+            auditors.into_iter().try_for_each(|auditor| auditor.join().ok().context("an auditor has panicked")?)
+        })?;
         let mut record = locked(&self.record);
-        (record.audits, record.returned) = (record.audits + 1, 0);
+        (record.audits, record.returned, record.is_auditing) = (record.audits + 1, 0, false);
         Ok(std::mem::take(&mut record.losses))
     }
 }
