@@ -48,7 +48,7 @@ impl Candidate<'_> {
 
 /// The result of a search for candidates.
 pub(super) struct Candidates<'a> {
-    /// The best first: lowest priority, then highest offset, then lowest run ID.
+    /// The best first: least behind, then lowest priority, then highest offset, then lowest run ID.
     pub(super) ranked: Vec<Candidate<'a>>,
     excluded: Vec<(&'a Address, &'static str)>,
 }
@@ -89,7 +89,10 @@ impl Controller {
             // An append-only file holds no offset.
             let without_offset =
                 (candidate.history == History::Unknown).then_some((candidate.was_lagging, Reverse(info.keys)));
-            (candidate.history, candidate.priority, Reverse(info.applied_offset()), without_offset, &info.run_id)
+            // A priority never outweighs writes that are known to be missing. In a planned failover, the target catches up.
+            let offset = Reverse(info.applied_offset());
+            let behind = (reason != Reason::Planned && self.gap(candidate).is_some()).then_some(offset);
+            (candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }

@@ -121,20 +121,27 @@ impl Controller {
         if let Some(offset) = master.offset_in(&self.topology.replication_id).filter(|_| is_comparable) {
             return offset >= replica.applied_offset();
         }
+        let (is_behind, has_as_many_keys) = (self.gap(candidate).is_some(), master.keys >= replica.keys);
+        // A whole file has all writes, even if most keys have expired since.
+        let bytes_before = before.and_then(|before| before.aof_bytes).filter(|bytes| *bytes > 0);
+        if is_behind && bytes_before.is_some() && master.aof_bytes >= bytes_before {
+            return true;
+        }
         // Clients write to an empty master at once, so some keys prove nothing.
-        if master.keys.saturating_mul(2) < before.map_or(replica.keys, |before| before.keys.min(replica.keys)) {
+        let expected_keys = before.map_or(replica.keys, |before| before.keys.min(replica.keys));
+        if master.keys.saturating_mul(2) < expected_keys {
             return false;
         }
-        let (is_behind, has_as_many_keys) = (self.gap(candidate).is_some(), master.keys >= replica.keys);
         match (master.aof_bytes, before.and_then(|before| Some((before.offset, before.aof_bytes?)))) {
             _ if !is_comparable => true,
             // An append-only file holds no offset, but it grows by the same bytes.
             (Some(bytes), Some((offset, bytes_before))) => {
                 let is_ahead = offset.saturating_add(bytes).saturating_sub(bytes_before) >= replica.applied_offset();
-                if is_behind { is_ahead || bytes >= bytes_before } else { is_ahead && has_as_many_keys }
+                is_ahead && (is_behind || has_as_many_keys)
             }
             (Some(_), None) => is_behind || has_as_many_keys,
-            (None, _) => is_behind && has_as_many_keys,
+            // Before Redis 7, a master ignores the offset in its RDB file. Some keys may have expired.
+            (None, _) => is_behind && master.has_keys() && master.keys >= expected_keys - expected_keys / 4,
         }
     }
 }

@@ -179,7 +179,7 @@ mod tests {
             is_hidden: true,
         };
         let read = info(REPLICA).unwrap();
-        assert_eq!((read.upstream, read.is_loading, read.has_keys()), (Some(expected), true, false));
+        assert_eq!((read.upstream, read.is_loading, read.keys), (Some(expected), true, 0));
         let link = |from, to| info(&REPLICA.replace(from, to)).unwrap().upstream.unwrap().link;
         assert_eq!([link("seconds:3", "seconds:-1"), link("status:down", "status:up")], [Link::NeverUp, Link::Up]);
     }

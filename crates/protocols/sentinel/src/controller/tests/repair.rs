@@ -48,12 +48,14 @@ fn parallel_syncs_limits_the_full_copies_after_a_failover() {
     for limit in [1, 2] {
         let mut world = World::new(4);
         world.configure(|options| options.parallel_syncs = limit);
+        // No poll sees the lag.
+        world.run(milliseconds(300));
         // The others are ahead of the target, so each needs a full copy.
         (world.servers[1].priority, world.servers[1].is_lagging) = (1, true);
         world.run(milliseconds(100));
         world.kill(0);
         let mut most = 0;
-        for _ in 0..1300 {
+        for _ in 0..800 {
             world.tick();
             most = most.max(world.servers.iter().filter(|server| server.copy_began.is_some()).count());
         }

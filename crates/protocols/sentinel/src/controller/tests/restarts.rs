@@ -102,6 +102,27 @@ fn a_replica_in_step_replaces_a_durable_master_at_once() {
     }
 }
 
+#[test]
+fn a_replica_in_step_beats_one_with_a_better_priority_and_an_old_file() {
+    let mut world = durable(2);
+    let history = world.servers[1].history.clone();
+    world.restart_from_disk(1);
+    (world.servers[1].history, world.servers[1].priority, world.servers[1].cannot_link) = (history, 10, true);
+    world.run(seconds(2));
+    world.kill(0);
+    world.until(milliseconds(300), |world| world.master() == 2);
+}
+
+#[test]
+fn a_master_without_an_offset_on_its_disk_stays_although_some_keys_have_expired() {
+    let mut world = stopped_ahead(false);
+    let keys = world.servers[1].data.len() - 50;
+    world.restart_from_disk(0);
+    world.servers[0].has_append_only_file = false;
+    world.servers[0].data.truncate(keys);
+    world.until(seconds(1), |world| world.recorded("kept the restarted master"));
+}
+
 /// A set whose servers have been dead for a while. The first replica lacks the last writes.
 fn after_power_cut() -> World {
     let mut world = durable(2);

@@ -174,12 +174,14 @@ fn the_lowest_priority_wins_then_the_highest_offset_then_the_lowest_run_id() {
         ([0, 0, 200], None, 3),
     ] {
         let mut world = World::new(3);
+        // No poll sees the lag.
+        world.run(milliseconds(300));
         for (index, server) in world.servers.iter_mut().enumerate().skip(1) {
             (server.priority, server.is_lagging) = (priorities[index - 1], lagging == Some(index));
         }
         world.run(milliseconds(100));
         world.kill(0);
-        world.until(seconds(6), |world| world.master() != 0);
+        world.until(seconds(1), |world| world.master() != 0);
         assert_eq!(world.master(), winner, "{priorities:?}, {lagging:?}");
     }
 }
