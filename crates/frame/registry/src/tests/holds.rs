@@ -84,17 +84,19 @@ impl Fleet {
             for port in heard.clone().filter(|port| u64::from(*port) * 3 % interval == now / 500 % interval) {
                 self.renew(port);
             }
-            while let Some(lease) = self.due() {
+            while let Some((deadline, lease)) = self.due() {
+                self.ensemble.now = deadline;
                 self.ensemble.expire(lease);
+                self.ensemble.now = now;
             }
         }
         select(&self.ensemble.follower, &name("a"), &[], true).instances.len()
     }
 
-    fn due(&self) -> Option<LeaseId> {
+    fn due(&self) -> Option<(u64, LeaseId)> {
         let start = |id: &LeaseId| self.ensemble.granted[id].max(self.touched.get(id).copied().unwrap_or(0));
-        let mut leases = self.ensemble.state.leases();
-        leases.find(|(id, lease)| start(id) + lease.ttl_milliseconds <= self.ensemble.now).map(|(id, _)| id)
+        let deadlines = self.ensemble.state.leases().map(|(id, lease)| (start(&id) + lease.ttl_milliseconds, id));
+        deadlines.min().filter(|(deadline, _)| *deadline <= self.ensemble.now)
     }
 
     fn held(&self) -> u64 {

@@ -96,6 +96,8 @@ struct Clients {
     fleet: Fleet,
     /// The finished publications, and whether each was acknowledged.
     writes: Arc<Mutex<BTreeMap<String, bool>>>,
+    /// The writers wait during an audit. On a slow machine, each audit would otherwise leave more for the next.
+    auditing: Arc<Mutex<()>>,
     losses: Losses,
 }
 
@@ -105,8 +107,10 @@ fn content_of(name: &str) -> String {
 
 fn workload(lab: &Lab) -> Box<dyn Workload> {
     let writes = Arc::<Mutex<BTreeMap<String, bool>>>::default();
+    let auditing = Arc::<Mutex<()>>::default();
     for (index, host) in MEMBERS.into_iter().enumerate() {
         let (writes, service) = (Arc::clone(&writes), lab.meter.service(&format!("nacos writer of {host}")));
+        let auditing = Arc::clone(&auditing);
         spawn(move || {
             let mut http = Http::new(&members_from(index), PORT);
             for name in (0..u64::MAX).map(|number| format!("{host}-{number:07}")) {
@@ -118,10 +122,11 @@ fn workload(lab: &Lab) -> Box<dyn Workload> {
                     service.served();
                 }
                 sleep(PACE);
+                drop(locked(&auditing));
             }
         });
     }
-    Box::new(Clients { fleet: Fleet::start(lab, &REGISTRY), writes, losses: Losses::default() })
+    Box::new(Clients { fleet: Fleet::start(lab, &REGISTRY), writes, auditing, losses: Losses::default() })
 }
 
 impl Workload for Clients {
@@ -130,6 +135,7 @@ impl Workload for Clients {
     }
 
     fn audit(&mut self) -> anyhow::Result<Losses> {
+        let _auditing = locked(&self.auditing);
         let (mut http, writes) = (Http::new(&MEMBERS, PORT), locked(&self.writes).clone());
         for (name, is_acknowledged) in writes {
             let path = format!("{CONFIGURATION}{name}");
