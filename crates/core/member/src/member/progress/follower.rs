@@ -56,7 +56,9 @@ impl Member {
 
     pub(super) fn check_lag(&mut self) {
         let (awake, timeout, marks) = (self.clock.awake(), self.stall_timeout(), self.raft.positions());
-        let is_working = self.is_taking_entries() || marks.applied < marks.commit;
+        // The other members commit without this one, so its clients need not wait for a slow disk.
+        let is_disk_slow = self.disk_wait() >= self.contact_timeout();
+        let is_working = (self.is_taking_entries() && !is_disk_slow) || marks.applied < marks.commit;
         let is_overdue = self.is_lag_overdue();
         let has_contact = self.soft_state.leader.is_some() && !self.is_leader_silent();
         let lag = &mut self.progress.lag;

@@ -101,6 +101,17 @@ fn slow_disks_on_all_members_cause_no_election_and_prevent_none() {
 }
 
 #[test]
+fn a_leader_with_a_stalled_disk_hands_over_and_soon_sends_its_clients_away() {
+    let (mut ensemble, [leader, one, _]) = start();
+    ensemble.waiting.insert(leader);
+    ensemble.done(one, &PUT);
+    ensemble.pass(SECOND);
+    ensemble.done(one, &PUT);
+    ensemble.pass(3 * SECOND);
+    assert!(ensemble.shown(leader).is_behind());
+}
+
+#[test]
 fn stalled_disks_of_a_quorum_are_named_and_the_leader_serves_reads() {
     let (mut ensemble, [leader, one, other]) = start();
     ensemble.waiting = [one, other].into();
