@@ -1,4 +1,4 @@
-//! The driver of the controllers: tasks, timers and connections to servers. It decides nothing, and only `witness` runs on followers.
+//! The driver of the controllers: tasks, timers and connections to servers. It decides nothing, and only probes run on followers.
 //!
 //! | module | job |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | `dialer`, `encryption`, `connection`, `parse` | sockets, TLS, requests, and the texts of replies |
 //! | `liveness` | the failure detector |
 //! | `witness` | the probes that confirm or refute the leader's view |
+//! | `missed_failovers` | the probes of a member without a leader |
 //! | `observations` | the last answers, for the port and the view |
 //!
 //! The end of a term drops all tasks and connections.
@@ -17,6 +18,7 @@ mod encryption;
 mod hello;
 mod link;
 mod liveness;
+mod missed_failovers;
 mod observations;
 mod parse;
 mod set;
@@ -39,6 +41,7 @@ use tokio::time::sleep;
 
 pub(crate) use self::dialer::Dialer;
 use self::liveness::Liveness;
+pub(crate) use self::missed_failovers::find_missed_failovers;
 pub(crate) use self::observations::{Observations, Observed, SetObservations};
 pub(crate) use self::settings::{DriverSettings, KEYS};
 use crate::controller::{HEALTH_VERSION, Options};

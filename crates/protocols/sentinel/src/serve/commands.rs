@@ -74,6 +74,9 @@ impl Shared {
             ("get-master-addr-by-name" | "masters" | "master" | "replicas", _) if self.member.status().is_behind() => {
                 Value::error("LOADING this member is far behind the leader. Ask another Sentinel")
             }
+            ("get-master-addr-by-name" | "master" | "replicas", [name]) if self.has_missed_failover(name) => {
+                Value::error("LOADING this member has no leader, and has missed a failover. Ask another Sentinel")
+            }
             ("get-master-addr-by-name", [name]) => self.snapshot(client).await.master_address(name),
             ("masters", []) => return self.snapshot(client).await.masters().await,
             ("master", [name]) => self.snapshot(client).await.about(name, Snapshot::master),

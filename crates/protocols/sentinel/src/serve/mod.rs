@@ -6,6 +6,7 @@ mod fields;
 mod members;
 mod reads;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -40,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) observations: Observations,
     /// Reads that were answered from the last state, because no leader confirmed it.
     pub(crate) stale_reads: AtomicU64,
+    /// The sets whose master was replaced while this member had no leader.
+    pub(crate) missed_failovers: Mutex<BTreeSet<Vec<u8>>>,
     feed: Feed,
     /// The reserved set, as subscribers last heard of it.
     lock_topology: Mutex<Option<Topology>>,
@@ -66,6 +69,7 @@ impl OpenedFrontEnd for OpenPorts {
             dialer,
             observations: Observations::default(),
             stale_reads: AtomicU64::new(0),
+            missed_failovers: Mutex::default(),
             feed: Feed::new(member.mailbox()),
             lock_topology: Mutex::default(),
         });
@@ -79,7 +83,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) 
     });
     let control = async {
         shared.member.clone().until_caught_up().await;
-        driver::run(Arc::clone(&shared)).await;
+        tokio::join!(driver::run(Arc::clone(&shared)), driver::find_missed_failovers(&shared));
     };
     tokio::select! {
         () = served => {}

@@ -164,7 +164,9 @@ impl Snapshot<'_> {
         let mut visited = 0;
         loop {
             let (name, row) = rows.next()?;
-            visit(name, &tables::decode(row.value()));
+            let mut set: ReplicaSet = tables::decode(row.value());
+            set.topology.master.is_down |= self.shared.has_missed_failover(name);
+            visit(name, &set);
             visited += 1;
             if visited == SETS_PER_TURN {
                 return Some(name.to_vec());

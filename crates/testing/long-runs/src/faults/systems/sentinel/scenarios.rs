@@ -25,6 +25,7 @@ pub(super) const ALL: &[Scenario] = &[
     })
     .guard()
     .must_serve(),
+    Scenario::new("primary-killed-follower-cut", kill_beside_cut_member).hold(10).must_serve(),
     Scenario::new("engines-back-without-primary", |lab, at| {
         lab.kill(&at.engines)?;
         at.engines[1..].iter().try_for_each(|host| lab.start(*host))
@@ -52,6 +53,16 @@ fn restart_ahead_of_replicas(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
     sleep(STEP);
     lab.start(master)?;
     tell(server, &[master], &["PING"])
+}
+
+/// A client stays with the first Sentinel that names a master.
+fn kill_beside_cut_member(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
+    lab.cut(&at.members[1..2], &MEMBERS, Cut::Whole)?;
+    lab.kill(&at.engines[..1])?;
+    let (mut sentinel, dead) = (sentinel(at.members[1])?, at.engines[0].ip());
+    let named = || sentinel.call(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME]);
+    let wait = Wait::new("a cut-off member that no longer names the dead master");
+    wait.poll(named, |reply| reply.list().iter().all(|word| word.text() != Some(dead.as_str()))).map(drop)
 }
 
 /// A pool connects to the old master right after a planned failover. Only a closed connection makes it move.
