@@ -9,6 +9,7 @@ use etcd_client::{Client, ConnectOptions, Error, PutOptions, WatchOptions, Watch
 use super::store::{self, Claim, Failover, REQUEST_TIMEOUT, Store, TTL, claim_for_ttl, within};
 use crate::faults::lab::{Lab, installed};
 use crate::faults::network::{Host, MEMBERS};
+use crate::faults::scenario::Scenario;
 use crate::faults::system::{Coordinators, Engines, System};
 
 const PORT: u16 = 2379;
@@ -21,7 +22,8 @@ pub(super) const SYSTEM: System = System {
     workload: |lab, _| Ok(store::start::<Etcd>(lab, "etcd")),
     engines: Engines::None,
     hold: Duration::from_secs(25),
-    scenarios: &[],
+    // Both sides allocate their log files ahead. This is long enough to use up those of a member.
+    scenarios: &[Scenario::new("leader-disk-full", |lab, at| lab.fill_disk(at.members[0])).hold(180)],
 };
 
 fn start(lab: &mut Lab) -> anyhow::Result<()> {
