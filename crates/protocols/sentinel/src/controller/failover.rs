@@ -201,6 +201,13 @@ impl Controller {
         if takes_writes || (is_demoted && failover.reason() != Reason::Planned) {
             return self.revert("the master answers again");
         }
+        // The same holds for a master that has restarted with its data: clients write to it already.
+        let has_restarted = self.fault.as_ref().is_some_and(|fault| fault.reason == Reason::Restarted);
+        if has_restarted
+            && self.candidates(Reason::Restarted).ranked.first().is_some_and(|best| self.has_master_kept_more(best))
+        {
+            return self.choose();
+        }
         let master = self.topology.master.address.clone();
         let is_master_heard = self.fault.is_some() || self.is_heard(&master, 0, self.options.answer_wait());
         match self.target(failover) {

@@ -123,6 +123,19 @@ fn a_master_without_an_offset_on_its_disk_stays_although_some_keys_have_expired(
     world.until(seconds(1), |world| world.recorded("kept the restarted master"));
 }
 
+#[test]
+fn a_master_that_returns_with_its_data_before_the_switch_keeps_its_new_writes() {
+    let mut world = durable(2);
+    world.kill(0);
+    world.until(seconds(1), |world| world.servers[1].upstream.is_none());
+    world.leaders.clear();
+    world.restart_from_disk(0);
+    world.run(milliseconds(500));
+    world.elect();
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
 /// A set whose servers have been dead for a while. The first replica lacks the last writes.
 fn after_power_cut() -> World {
     let mut world = durable(2);

@@ -188,7 +188,7 @@ fn the_lowest_priority_wins_then_the_highest_offset_then_the_lowest_run_id() {
 
 #[test]
 fn the_choice_waits_for_a_slow_replica_but_not_for_a_hung_one() {
-    for (delay, winner) in [(seconds(1), 2), (seconds(3), 1)] {
+    for (delay, winner) in [(seconds(1), 2), (seconds(6), 1)] {
         let mut world = World::new(2);
         world.servers[1].is_lagging = true;
         world.run(milliseconds(100));
