@@ -1,6 +1,7 @@
 //! Fetches and heartbeats of brokers at this member, as a plain value. Knows no socket or clock.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::tables::Tables;
@@ -20,6 +21,10 @@ const FORWARDING_TIMEOUT: Duration = Duration::from_secs(35);
 /// After a hand-over no broker has a reason to come back. So the path counts as broken for this time, unless one does.
 const DISTRUST: Duration = Duration::from_secs(600);
 
+/// After a silent controller, a broker's heartbeats follow its fetches by up to 6 seconds. In this part of an epoch, fetches stand in
+/// for them. It begins late, so that a restarted broker registers first, and does not prolong the session of its dead predecessor.
+const LATE_HEARTBEATS: Range<Duration> = Duration::from_secs(6)..Duration::from_secs(12);
+
 /// The contacts of registered brokers in one epoch of the controllers.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
@@ -27,6 +32,7 @@ pub(crate) struct Contacts {
     brokers: BTreeMap<i32, Contact>,
     /// The last fetches that ended a search here. Other members still remember that search, which must cause no hand-over.
     searches: BTreeMap<i32, Instant>,
+    took_over_at: Option<Instant>,
     resigned_at: Option<Instant>,
 }
 
@@ -36,11 +42,14 @@ struct Contact {
     /// The metadata offset of its heartbeats while records wait for it, and the first such heartbeat.
     waiting: Option<(i64, Instant)>,
     is_behind: bool,
+    /// It has sent a heartbeat or a registration.
+    has_reported: bool,
 }
 
 impl Contacts {
     /// This member begins an epoch. Brokers that have asked here for the last controller need a moment to come back.
-    pub(crate) fn take_over(&mut self) {
+    pub(crate) fn take_over(&mut self, now: Instant) {
+        self.took_over_at = Some(now);
         let fetches = self.brokers.iter().filter_map(|(&broker, contact)| Some((broker, contact.last_fetch?)));
         (self.searches, self.resigned_at) = (fetches.collect(), None);
     }
@@ -73,10 +82,24 @@ impl Contacts {
     /// Notes a heartbeat of a broker that has applied the record at `offset`.
     pub(crate) fn heartbeat(&mut self, tables: Tables<'_>, broker: i32, offset: i64, now: Instant) {
         let Some(contact) = self.entry(tables, broker) else { return };
+        contact.has_reported = true;
         let since = contact.waiting.filter(|(before, _)| *before == offset).map_or(now, |(_, since)| since);
         let has_work = tables.quorum().is_some_and(|quorum| offset < quorum.end_offset - 1);
         contact.waiting = has_work.then_some((offset, since));
         contact.is_behind = has_work && now.duration_since(since) >= STANDSTILL;
+    }
+
+    /// Notes a registration, also a refused one.
+    pub(crate) fn registered(&mut self, tables: Tables<'_>, broker: i32) {
+        if let Some(contact) = self.entry(tables, broker) {
+            contact.has_reported = true;
+        }
+    }
+
+    /// Whether a fetch renews the session, because the broker's heartbeats have yet to find this new controller.
+    pub(crate) fn awaits_heartbeat(&self, tables: Tables<'_>, broker: i32, now: Instant) -> bool {
+        self.took_over_at.is_some_and(|at| LATE_HEARTBEATS.contains(&now.duration_since(at)))
+            && self.get(tables, broker).is_some_and(|contact| !contact.has_reported)
     }
 
     /// Whether a broker sends heartbeats, and does not apply the metadata log.

@@ -34,7 +34,7 @@ pub(super) async fn bootstrap_log(shared: &Shared) {
 /// Leads the quorum of controllers for as long as this future lives.
 pub(super) async fn lead(shared: &Arc<Shared>) {
     wait_for_log(shared).await;
-    shared.contacts().take_over();
+    shared.contacts().take_over(Instant::now());
     let mut status = shared.member.status_changes();
     let mut told = Vec::new();
     let mut failure = String::new();

@@ -190,13 +190,18 @@ fn batches(tables: Tables<'_>, offset: i64, most_bytes: i32) -> Vec<Bytes> {
     fitting.collect()
 }
 
-/// Remembers what a registered broker has, for DescribeQuorum.
+/// Remembers what a registered broker has, for DescribeQuorum. Early in an epoch, it also renews the session.
 fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quorum: &Quorum) {
     let broker = broker_of(request);
     if Tables(&shared.member.view()).broker(broker).is_none() {
         return;
     }
-    let now = Instant::now();
+    let (view, now) = (shared.member.view(), Instant::now());
+    if shared.contacts().awaits_heartbeat(Tables(&view), broker, now)
+        && let Some(session) = Tables(&view).session(broker)
+    {
+        shared.member.touch(session);
+    }
     let mut observers = shared.observers();
     let before = observers.get(&broker);
     let last_caught_up =

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use super::shared::Shared;
 use crate::tables::Tables;
 
-/// Logs the outcome of a registration.
+/// Notes a registration, and logs its outcome.
 pub(super) fn explain_refusal(
     shared: &Shared,
     host: &str,
@@ -19,6 +19,7 @@ pub(super) fn explain_refusal(
 ) {
     let Ok(response) = BrokerRegistrationResponse::decode(&mut answer.clone(), version) else { return };
     let broker = request.broker_id.0;
+    shared.contacts().registered(Tables(&shared.member.view()), broker);
     match ResponseError::try_from_code(response.error_code) {
         None => info!(broker, host, epoch = response.broker_epoch, "broker registered"),
         Some(error) => {

@@ -13,7 +13,7 @@ const CAUSES: [(&str, &[&str]); 7] = [
     ("quorum-lost", &["no_quorum"]),
     ("disk-full", &["disk"]),
     ("sync-stalled", &["stalled"]),
-    ("primary", &["sets_", "master", "broker", "partitions", "leader_cannot_reach"]),
+    ("primary", &["sets_", "master", "broker", "partitions", "stalled_followers", "leader_cannot_reach"]),
     ("engines", &["sets_", "broker", "partitions", "clients_unreachable"]),
     ("", &["_links", "_members", "cannot_join", "lost_entries", "clock_skew", "leader_cannot_reach"]),
 ];

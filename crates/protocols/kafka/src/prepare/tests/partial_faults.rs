@@ -8,7 +8,7 @@ use crate::health::{Answer, Contacts, Findings, ReplicaCheck};
 use crate::view::summary;
 
 #[test]
-fn fencing_is_a_risk_only_where_a_replica_out_of_sync_may_take_over() {
+fn fencing_is_a_risk_only_where_a_replica_out_of_sync_may_take_over(now) {
     let mut leader = three_brokers();
     let unclean = [("unclean.leader.election.enable", "true")];
     leader.create("single", &[1], &unclean);
@@ -84,6 +84,20 @@ fn a_broker_that_pauses_twice_is_no_reason_for_a_hand_over() {
     for now in (3..20).map(at) {
         assert_eq!(active.is_following(tables, 1, now), other.is_searching(tables, 1, now));
     }
+}
+
+#[test]
+fn fetches_stand_in_for_heartbeats_only_until_these_find_a_new_controller() {
+    let (leader, mut contacts, start) = (three_brokers(), Contacts::default(), Instant::now());
+    let (tables, at) = (leader.tables(), |seconds| start + Duration::from_secs(seconds));
+    contacts.take_over(start);
+    for broker in 1..=3 {
+        contacts.fetched(tables, broker, tables.quorum().unwrap().epoch, at(5));
+    }
+    contacts.heartbeat(tables, 2, 0, at(5));
+    contacts.registered(tables, 3);
+    assert_eq!([1, 2, 3].map(|broker| contacts.awaits_heartbeat(tables, broker, at(8))), [true, false, false]);
+    assert!(!contacts.awaits_heartbeat(tables, 1, at(12)));
 }
 
 /// One round in which each broker has the same offset for all its replicas. `None`: its request times out.
