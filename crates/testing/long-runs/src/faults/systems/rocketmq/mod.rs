@@ -3,6 +3,7 @@
 mod clients;
 
 use std::fs;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use self::clients::{Producers, connect, request, routed_master};
 use crate::faults::lab::Lab;
-use crate::faults::network::{Cut, Host, MEMBERS};
+use crate::faults::network::{Cut, Host, MEMBERS, run};
 use crate::faults::scenario::{Roles, STEP, Scenario};
 use crate::faults::system::{Coordinators, Engines, Losses, Side, System, Workload};
 
@@ -38,8 +39,8 @@ pub(super) const SYSTEM: System = System {
     engines: Engines::Synchronous,
     hold: Duration::from_secs(30),
     scenarios: &[
-        // The broker writes half a message into its mapped file. Its log ends there after the next crash.
-        Scenario::new("primary-disk-full", |lab, at| lab.fill_disk(at.engines[0])).destroys_data(),
+        // The broker may be left with half-written files.
+        Scenario::new("primary-disk-full", fill_disk_of_master).destroys_data(),
         Scenario::new("primary-rejects-follower", |lab, at| {
             lab.cut(&at.engines[..1], &at.members[1..2], Cut::Rejected)
         }),
@@ -56,6 +57,15 @@ pub(super) const SYSTEM: System = System {
         Scenario::new("engines-back-old-disk-first", old_disk_returns_first).must_serve().destroys_data(),
     ],
 };
+
+/// The mapped files get their blocks first, so the broker notices the full disk itself. Otherwise it damages its log, and loses a
+/// random number of messages with any controller.
+fn fill_disk_of_master(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
+    let folders = ["store/commitlog", "store/consumequeue"].map(|folder| lab.disk(at.engines[0]).join(folder));
+    let allocate = ["-type", "f", "-exec", "fallocate", "--keep-size", "--length", "16MiB", "{}", ";"];
+    run(Command::new("find").args(folders).args(allocate), "")?;
+    lab.fill_disk(at.engines[0])
+}
 
 /// A master without `allAckInSyncStateSet` restarts while its slave lags, but is still in the sync state set.
 fn restart_asynchronous_master(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
