@@ -28,6 +28,8 @@ pub(crate) struct Lab {
     filtered: BTreeSet<Host>,
     /// The record of the clients.
     pub(crate) meter: Meter,
+    /// Several protocols run, so each should send less.
+    pub(crate) is_shared: bool,
 }
 
 #[derive(Default)]
@@ -66,7 +68,7 @@ impl Lab {
         network::create()?;
         network::add(OPERATOR)?;
         let (machines, filtered, meter) = Default::default();
-        let mut lab = Lab { folder: folder.canonicalize()?, machines, filtered, meter };
+        let mut lab = Lab { folder: folder.canonicalize()?, machines, filtered, meter, is_shared: false };
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-O", "-Wall", "-Wextra", "-Werror", "-o"]).arg(lab.folder.join("clock.so"));
         run(compiler.arg(conclave_e2e::scripts().join("faults/clock.c")), "")?;

@@ -19,9 +19,10 @@ use super::trial::Trial;
 use crate::command_line::say;
 
 /// With the default limits, history and log would still grow towards them after an hour of this load.
-const SETTINGS: &str = "limits.history_bytes = \"2MiB\"\nlimits.snapshot_log_bytes = \"8MiB\"";
+const SETTINGS: &str =
+    "limits.history_bytes = \"1MiB\"\nlimits.decision_records = 200\nlimits.snapshot_log_bytes = \"4MiB\"";
 
-const HOLD: Duration = Duration::from_secs(20);
+const HOLD: Duration = Duration::from_secs(25);
 const RESOURCES: [&str; 3] = ["KiB of memory", "open files", "KiB of disk"];
 
 /// Run all protocols on one cluster under random faults
@@ -60,6 +61,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
         );
         let (outcome, losses) = trial.run(&scenario, target.unwrap_or_default(), HOLD).context(title.clone())?;
         ensure!(outcome.not_recovered.is_none(), "{title}: {}", outcome.not_recovered.unwrap_or_default());
+        let reported = failures.len();
         for (index, losses) in losses.into_iter().enumerate() {
             let name = ALL[index].name;
             let missing = outcome.missing.iter().filter(|service| service.starts_with(name)).cloned().collect();
@@ -77,7 +79,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
         let reasons = outcome.worse_than(&bar).into_iter().chain(wrong_cause(&scenario, &outcome));
         failures.extend(reasons.map(|reason| format!("{title}: {reason}")));
         let sample = resources(&mut trial.lab)?;
-        say(&format!("{title}: {outcome}; status {:?}; {sample:?}; {} failures", outcome.problems, failures.len()))?;
+        say(&format!("{title}: {outcome}; status {:?}; {sample:?}", outcome.problems))?;
+        failures[reported..].iter().try_for_each(|failure| say(&format!("FAILED {failure}")))?;
         samples.push((begin.elapsed(), sample));
         checked += outcome.losses.checked;
     }

@@ -61,7 +61,7 @@ pub(crate) struct Coordinators {
 }
 
 /// The engines and clients of one protocol. Its writes have 2,000 bytes, so that they need large packets.
-pub(crate) trait Workload {
+pub(crate) trait Workload: Send {
     /// The hosts of the engines, the primary first. Fails within seconds unless all replicas are in sync, and all clients are ready
     /// for the next fault.
     fn settled(&mut self) -> anyhow::Result<Vec<Host>>;

@@ -34,6 +34,7 @@ impl Trial {
     /// Starts these protocols. Only Conclave serves more than one, and takes `settings`.
     pub(super) fn start(folder: &Path, systems: &[&System], side: Side, settings: &str) -> anyhow::Result<Trial> {
         let mut lab = Lab::new(folder)?;
+        lab.is_shared = systems.len() > 1;
         let leader = if side == Side::Conclave {
             members::start(&mut lab, systems, settings)?;
             members::leader
@@ -69,11 +70,13 @@ impl Trial {
         })
     }
 
+    /// All audits run at the same time, or the writes of the later ones would pile up.
     fn audit(&mut self) -> anyhow::Result<Vec<Losses>> {
-        self.workloads
-            .iter_mut()
-            .map(|workload| Wait::new("an audit").interval(POLL).until(|| workload.audit()))
-            .collect()
+        let audit = |workload: &mut Box<dyn Workload>| Wait::new("an audit").interval(POLL).until(|| workload.audit());
+        std::thread::scope(|scope| {
+            let audits: Vec<_> = self.workloads.iter_mut().map(|it| scope.spawn(move || audit(it))).collect();
+            audits.into_iter().map(|audit| audit.join().ok().context("an audit has panicked")?).collect()
+        })
     }
 
     /// Runs a scenario on the members, or on the engines of one workload. Also returns the losses of each workload.

@@ -55,11 +55,12 @@ struct Record {
 
 struct Clients<S> {
     record: Arc<Mutex<Record>>,
-    store: PhantomData<S>,
+    store: PhantomData<fn() -> S>,
 }
 
 pub(super) fn start<S: Store>(lab: &Lab, name: &str) -> Box<dyn Workload> {
     let record = Arc::<Mutex<Record>>::default();
+    let pace = if lab.is_shared { 4 * PACE } else { PACE };
     for (index, host) in MEMBERS.iter().enumerate() {
         for (role, is_writer) in [("writer", true), ("reader", false)] {
             let (record, service) = (Arc::clone(&record), lab.meter.service(&format!("{name} {role} of {host}")));
@@ -67,7 +68,7 @@ pub(super) fn start<S: Store>(lab: &Lab, name: &str) -> Box<dyn Workload> {
             members.rotate_left(index);
             spawn(move || {
                 loop {
-                    run_until_audit(&mut S::new(members.clone()), is_writer, &record, &service);
+                    run_until_audit(&mut S::new(members.clone()), is_writer, pace, &record, &service);
                 }
             });
         }
@@ -75,7 +76,7 @@ pub(super) fn start<S: Store>(lab: &Lab, name: &str) -> Box<dyn Workload> {
     Box::new(Clients::<S> { record, store: PhantomData })
 }
 
-fn run_until_audit(store: &mut impl Store, is_writer: bool, record: &Mutex<Record>, service: &Service) {
+fn run_until_audit(store: &mut impl Store, is_writer: bool, pace: Duration, record: &Mutex<Record>, service: &Service) {
     let (audits, mut held, mut has_returned) = (locked(record).audits, None, false);
     for round in (0_u64..).take_while(|_| locked(record).audits == audits) {
         let is_served = if is_writer { write(store, record) } else { store.follow().unwrap_or(false) };
@@ -91,7 +92,7 @@ fn run_until_audit(store: &mut impl Store, is_writer: bool, record: &Mutex<Recor
             let mut record = locked(record);
             record.returned += usize::from(record.audits == audits);
         }
-        sleep(PACE);
+        sleep(pace);
     }
     if let Some(key) = held {
         locked(record).claims.remove(&key);
