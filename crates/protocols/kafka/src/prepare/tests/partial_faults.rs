@@ -8,7 +8,7 @@ use crate::health::{Answer, Contacts, Findings, ReplicaCheck};
 use crate::view::summary;
 
 #[test]
-fn fencing_is_a_risk_only_where_a_replica_out_of_sync_may_take_over(now) {
+fn fencing_is_a_risk_only_where_a_replica_out_of_sync_may_take_over() {
     let mut leader = three_brokers();
     let unclean = [("unclean.leader.election.enable", "true")];
     leader.create("single", &[1], &unclean);
