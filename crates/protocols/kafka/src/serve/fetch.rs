@@ -61,9 +61,14 @@ pub(super) async fn fetch(shared: &Shared, request: &FetchRequest, held: &mut Re
     };
     let data = data.with_partition_index(partition.partition);
     let leader = quorum.as_ref().and_then(|quorum| shared.leader_of(quorum));
+    // NOT_LEADER_OR_FOLLOWER without a newer epoch keeps a broker here. It takes this error as a lost connection, and asks the others.
+    let is_dead_end = leader.is_none()
+        && data.error_code == ResponseError::NotLeaderOrFollower.code()
+        && quorum.as_ref().is_some_and(|quorum| quorum.epoch <= partition.current_leader_epoch);
+    let response = if is_dead_end { refused(ResponseError::BrokerNotAvailable) } else { FetchResponse::default() };
     let topic = FetchableTopicResponse::default().with_topic_id(topic.topic_id).with_partitions(vec![data]);
     let endpoints = leader.and_then(endpoint);
-    FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints.into_iter().collect())
+    response.with_responses(vec![topic]).with_node_endpoints(endpoints.into_iter().collect())
 }
 
 /// The ID of the broker that fetches, -1 for others.

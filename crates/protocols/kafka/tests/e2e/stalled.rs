@@ -77,7 +77,11 @@ async fn a_leader_that_no_majority_confirms_is_not_the_active_controller() {
         };
         let client = &mut clients[place];
         eventually("NOT_CONTROLLER", async || client.heartbeat(1, epoch).await.error_code == 41).await;
-        client.ask(&fetch(CLUSTER_ID, 1, 0, 0), 17).await.responses[0].partitions[0].error_code
+        let partition = client.ask(&fetch(CLUSTER_ID, 1, 0, 0), 17).await.responses[0].partitions[0].clone();
+        let again = client.ask(&fetch(CLUSTER_ID, 1, 0, partition.current_leader.leader_epoch), 17).await;
+        let has_successor = again.responses[0].partitions[0].current_leader.leader_id.0 >= 0;
+        assert!(has_successor || again.error_code == 8, "only BROKER_NOT_AVAILABLE sends a broker to other members");
+        partition.error_code
     };
     assert_eq!(within(refused).await, 6);
 }

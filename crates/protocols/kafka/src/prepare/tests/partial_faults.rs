@@ -68,7 +68,7 @@ fn only_a_recent_fetch_in_the_present_epoch_shows_a_search_for_the_controller() 
     leader.term += 1;
     leader.begin(3002, CLUSTER);
     assert!(!contacts.is_searching(leader.tables(), 1, now));
-    contacts.take_over();
+    contacts.take_over(now);
     assert_eq!([1, 2].map(|broker| contacts.is_following(leader.tables(), broker, now)), [true, false]);
 }
 
