@@ -65,6 +65,11 @@ impl Error {
         response
     }
 
+    /// Whether another member or a later attempt may succeed.
+    pub(crate) fn is_unavailable(&self) -> bool {
+        self.status() == StatusCode::SERVICE_UNAVAILABLE
+    }
+
     fn status(&self) -> StatusCode {
         match self {
             Error::Invalid(_) => StatusCode::BAD_REQUEST,

@@ -1,6 +1,7 @@
 //! Calls that change one instance, and its renewal. Decides nothing: the leader decides in the registry.
 
 use std::borrow::Cow;
+use std::time::Instant;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -12,6 +13,7 @@ use state::{LeaseId, State};
 use tokio::time::timeout;
 
 use super::barrier::commit_wait;
+use super::lists::lock;
 use super::routes::Target;
 use super::{Caller, Response};
 use crate::error::Error;
@@ -35,6 +37,11 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
             let replaced = submit(caller, Register { only_replaces: true, ..register }.into()).await;
             replaced.map_err(|error| if matches!(error, Error::NotFound(_)) { full.into() } else { error })?;
         }
+        Err(error) if error.is_unavailable() && !has_leader(&caller.member) => {
+            lock(&caller.shared.pending).keep(register, body.len(), settings.lists.pending_bytes, Instant::now());
+            caller.shared.has_pending.notify_one();
+            return Err(error);
+        }
         other => other?,
     }
     Ok(empty(StatusCode::NO_CONTENT))
@@ -44,6 +51,7 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
 pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
     let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
     if !has_leader(member) {
+        lock(&caller.shared.pending).renew(&target.app, &target.id, Instant::now());
         Box::pin(wait_for_leader(member, &caller.shared.settings)).await?;
     }
     let look_up = |state: &State, dirty| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty);
@@ -81,8 +89,11 @@ async fn keep_alive(caller: &Caller, target: &Target<'_>, lease: LeaseId) -> Res
 /// `DELETE apps/APP/ID`.
 pub(super) async fn cancel(caller: &Caller, target: &Target<'_>) -> Result<Response, Error> {
     let cancel = Cancel { target: in_scope(caller, target), client: describe(caller) };
-    submit(caller, cancel.into()).await?;
-    Ok(empty(StatusCode::OK))
+    lock(&caller.shared.pending).cancel(&target.app, &target.id);
+    let result = submit(caller, cancel.into()).await;
+    // An earlier registration may have waited for a leader until now.
+    lock(&caller.shared.pending).cancel(&target.app, &target.id);
+    result.map(|()| empty(StatusCode::OK))
 }
 
 /// `PUT apps/APP/ID/status`, or with `ends_override` its `DELETE`.
@@ -176,7 +187,7 @@ fn unknown_instance() -> Error {
 }
 
 /// Whether this member keeps up with a leader, and has a state that is not older than before its start.
-fn has_leader(member: &Handle) -> bool {
+pub(super) fn has_leader(member: &Handle) -> bool {
     member.has_caught_up() && member.status().can_read
 }
 

@@ -4,15 +4,17 @@ mod barrier;
 mod connection;
 mod instances;
 pub(crate) mod lists;
+mod pending;
 mod routes;
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
 use grpc::Traffic;
 use grpc::budget::Budget;
 use node::Handle;
 use registry::eureka::Scope;
+use tokio::sync::Notify;
 use tokio::sync::watch::Receiver;
 use tonic::Status;
 
@@ -53,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) clients: Clients,
     pub(crate) counters: Counters,
     pub(crate) lists: lists::Lists,
+    pending: Mutex<pending::Pending>,
+    has_pending: Notify,
 }
 
 impl OpenedFrontEnd for OpenPorts {
@@ -69,6 +73,8 @@ impl OpenedFrontEnd for OpenPorts {
             clients: Clients::default(),
             counters: Counters::default(),
             lists: lists::Lists::default(),
+            pending: Mutex::default(),
+            has_pending: Notify::new(),
         });
         let pages = crate::front_end::HOLDS.pages(shared.member.clone());
         Ok(Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared) })
@@ -103,6 +109,10 @@ async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) 
     let exhausted = Status::resource_exhausted("too many open calls: limits.client_memory_bytes exceeded");
     let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
     let traffic = Arc::clone(&shared.traffic);
+    let settle = pending::settle(Arc::clone(&shared));
     let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);
-    grpc::serve(incoming, settings, traffic, shutdown, open).await;
+    tokio::select! {
+        () = grpc::serve(incoming, settings, traffic, shutdown, open) => {}
+        () = settle => {}
+    }
 }

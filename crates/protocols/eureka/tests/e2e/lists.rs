@@ -281,6 +281,61 @@ async fn without_a_quorum_a_member_serves_its_last_list_but_no_delta_and_no_abse
 }
 
 #[tokio::test]
+async fn without_a_quorum_a_refused_registration_is_listed_and_stored_later() {
+    // The memory holds four registrations.
+    let [member, second, third] =
+        Member::three(&[("eureka.leader_timeout", "10ms"), ("eureka.pending_bytes", "20KiB")]).await;
+    let order = |id: &str, dirty: &str| with(instance("ORDERS", id), "lastDirtyTimestamp", dirty);
+    let status = async |method: &str, path: &str| member.call(method, path).await.status;
+    for id in ["gone", "out"] {
+        eventually("a registration", async || member.post(&order(id, "1")).await.status == 204).await;
+    }
+    for (method, path) in [("DELETE", "apps/ORDERS/gone"), ("PUT", "apps/ORDERS/out/status?value=OUT_OF_SERVICE")] {
+        eventually("a change", async || status(method, path).await != 503).await;
+    }
+    let stopped = (second.stop().await, third.stop().await);
+    member.until_alone().await;
+
+    for (id, dirty) in [("gone", "1"), ("out", "2"), ("new", "1"), ("left", "1"), ("surplus", "1")] {
+        assert_eq!(member.post(&order(id, dirty)).await.status, 503);
+    }
+    let listed = ["ORDERS/left UP", "ORDERS/new UP", "ORDERS/out OUT_OF_SERVICE"];
+    assert_eq!(lines(&member.json("apps").await, "status"), listed);
+    assert_eq!(status("DELETE", "apps/orders/left").await, 503);
+    for _ in 0..8 {
+        assert_eq!(status("GET", "apps/delta").await, 503, "the providers may have found a quorum");
+    }
+
+    assert_eq!(status("PUT", "apps/ORDERS/new").await, 503);
+    let delta = eventually("a delta", async || {
+        let answer = member.send("GET", "apps/delta", &[("accept", "application/json")], "").await;
+        (answer.status == 200).then(|| answer.json())
+    })
+    .await;
+    assert_eq!(lines(&delta, "status"), listed[1..]);
+    assert_eq!(hash(&delta), "OUT_OF_SERVICE_1_UP_1_");
+    eventually("a refusal that moves a consumer on", async || status("GET", "apps/delta").await == 503).await;
+
+    let second = Member::new(stopped.0.start().await);
+    eventually("the stored registrations", async || {
+        assert_eq!(lines(&member.json("apps").await, "status"), listed[1..]);
+        let answer = second.send("GET", "apps", &[("accept", "application/json")], "").await;
+        answer.status == 200 && lines(&answer.json(), "lastDirtyTimestamp") == ["ORDERS/new 1", "ORDERS/out 2"]
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_pending_registration_ends_with_its_lease() {
+    let member = without_quorum(Member::three(&[("eureka.leader_timeout", "10ms")]).await).await;
+    let mut brief = instance("ORDERS", "a");
+    brief["leaseInfo"] = json!({"renewalIntervalInSecs": 1, "durationInSecs": 1});
+    let is_listed = async || member.call("GET", "instances/a").await.status == 200;
+    eventually("the instance", async || member.post(&brief).await.status == 503 && is_listed().await).await;
+    eventually("its expiry", async || !is_listed().await).await;
+}
+
+#[tokio::test]
 async fn without_a_quorum_a_member_never_serves_an_empty_list() {
     let members = Member::three(&[]).await;
     assert_eq!(members[0].call("GET", "apps").await.status, 200);

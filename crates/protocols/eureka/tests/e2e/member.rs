@@ -43,7 +43,7 @@ impl Deref for Member {
 }
 
 impl Member {
-    fn new(running: test_kit::Member) -> Member {
+    pub(crate) fn new(running: test_kit::Member) -> Member {
         Member { address: running.address(0), view: running.view(), running }
     }
 

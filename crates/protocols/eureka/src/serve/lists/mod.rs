@@ -2,7 +2,7 @@
 //!
 //! A read passes a barrier, so a change is in the next answer of every member. Nothing is cached by time. Without a leader, the
 //! member answers from its own state. A client would drop its copy after an empty list or a 404, and would trust a delta. So the
-//! member answers these with 503.
+//! member answers these with 503. Pending registrations are part of its answers, and can make it answer a delta.
 //!
 //! | module | content |
 //! |---|---|
@@ -33,7 +33,7 @@ use self::parts::PlainCache;
 use self::renderer::Renderer;
 pub(crate) use self::settings::{KEYS, ListSettings};
 use super::barrier::Barrier;
-use super::{Caller, Response, Shared};
+use super::{Caller, Response, Shared, pending};
 use crate::error::Error;
 use crate::wire::Format;
 
@@ -106,12 +106,16 @@ impl Lists {
 }
 
 /// Answers a read in the format and the encoding that its headers ask for. The body is charged to the caller.
-pub(crate) async fn answer(caller: &Caller, query: Query, headers: &HeaderMap) -> Result<Response, Error> {
+pub(crate) async fn answer(caller: &Caller, mut query: Query, headers: &HeaderMap) -> Result<Response, Error> {
     let shared = &caller.shared;
     caller.member.caught_up_soon().await.map_err(|error| Error::Unavailable(error.to_string()))?;
     let is_confirmed = shared.lists.barrier.confirm(&caller.member).await;
     if !is_confirmed && query == Query::Delta {
-        return Err(unconfirmed());
+        if !lock(&shared.pending).answers_delta() {
+            return Err(unconfirmed());
+        }
+        // The full list is a delta without removals. Its hash tells the client about those.
+        query = Query::Applications;
     }
     let format = Format::of_accept(headers.get(ACCEPT).map(HeaderValue::as_bytes).unwrap_or_default());
     let (key, accepts_gzip) = ((query, format), accepts_gzip(headers));
@@ -158,7 +162,11 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 /// The answer as of the member's present state or a later one.
 async fn find(shared: &Arc<Shared>, key: &Key, is_confirmed: bool) -> Result<Arc<Document>, Error> {
-    let revision = eureka::revision(&shared.member.view(), &shared.scope);
+    let revision = {
+        // Both numbers only grow, and are read under one lock. So their sum orders the answers.
+        let pending = lock(&shared.pending);
+        eureka::revision(&shared.member.view(), &shared.scope) + pending.changes
+    };
     let cached = lock(&shared.lists.answers).get(key, revision);
     let found = match cached {
         Some(found) => found,
@@ -185,10 +193,17 @@ async fn render_in_turn(shared: &Arc<Shared>, key: &Key, revision: u64) -> Resul
 
 /// Renders from the newest state, so that the answer also serves the reads that have arrived meanwhile.
 fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
-    let (lists, scope, view) = (&shared.lists, &shared.scope, shared.member.view());
-    let revision = eureka::revision(&view, scope);
+    let (lists, scope, pending) = (&shared.lists, &shared.scope, lock(&shared.pending));
+    let (view, registrations) = (shared.member.view(), pending.all());
+    let revision = eureka::revision(&view, scope) + pending.changes;
+    drop(pending);
     lock(&lists.answers).advance(revision);
-    let (document, instances) = renderer.render(&view, scope, &key, &lists.plain);
+    let (document, instances) = if registrations.is_empty() {
+        renderer.render(&view, scope, &key, &lists.plain)
+    } else {
+        // The versions in a preview are not those of the registry, so its sections must not be used again.
+        Renderer::default().render(&pending::preview(&view, scope, &registrations), scope, &key, &lists.plain)
+    };
     lists.renderings.fetch_add(1, Ordering::Relaxed);
     lists.rendered_instances.fetch_add(instances as u64, Ordering::Relaxed);
     let found = document.map(Arc::new);
@@ -197,10 +212,10 @@ fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
 }
 
 /// A hash of a name that is the same in each run. No answer's content depends on it.
-fn fingerprint(name: &str) -> u64 {
+pub(super) fn fingerprint(name: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

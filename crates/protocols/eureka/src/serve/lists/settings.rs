@@ -4,17 +4,18 @@ use settings::{KIB, Kind, MIB, Number, Presence, SettingKey, key};
 
 use crate::settings::Settings;
 
-/// Limits of the caches.
+/// Limits of the caches and of the pending registrations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ListSettings {
     pub(crate) list_cache_bytes: usize,
     pub(crate) lookup_cache_bytes: usize,
+    pub(crate) pending_bytes: usize,
 }
 
 impl Default for ListSettings {
     fn default() -> ListSettings {
         // The first holds about 20,000 instances in one format.
-        ListSettings { list_cache_bytes: 24 << 20, lookup_cache_bytes: 4 << 20 }
+        ListSettings { list_cache_bytes: 24 << 20, lookup_cache_bytes: 4 << 20, pending_bytes: 4 << 20 }
     }
 }
 
@@ -30,5 +31,11 @@ pub(crate) const KEYS: &[SettingKey<Settings>] = &[
         Kind::Bytes(Number::Word(|s| &mut s.lists.lookup_cache_bytes), KIB, 1024 * MIB),
         Presence::Default,
         "Memory for the compressed answers about one application, virtual address or instance. At the limit, they are rendered again.",
+    ),
+    key(
+        "eureka.pending_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.lists.pending_bytes), KIB, 64 * MIB),
+        Presence::Default,
+        "Memory for the registrations that a member lists without a quorum. Each counts 4 KiB more than its size. Further ones are not listed.",
     ),
 ];
