@@ -1,9 +1,9 @@
-//! Eureka in the lab: 20 instances with the default lease, consumers of the full list, and a client that registers again and again.
+//! Eureka in the lab: 20 instances with the default lease, consumers of the full list, and one new instance after the other.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread::{sleep, spawn};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_e2e::eureka::registration;
 use conclave_e2e::java::QUICK_START;
@@ -69,18 +69,32 @@ fn leader(_: &Lab) -> anyhow::Result<Host> {
 }
 
 fn workload(lab: &Lab) -> Box<dyn Workload> {
-    let service = lab.meter.service("eureka registrations");
+    let service = lab.meter.service("eureka new instances");
     spawn(move || {
-        let (mut http, mut body) = (Http::new(&MEMBERS, PORT), registration("starter", "starter", 1));
-        body["instance"]["metadata"]["padding"] = "x".repeat(2000).into();
-        loop {
-            if http.found("POST", "/eureka/apps/STARTER", &body.to_string()).is_ok() {
+        let mut http = Http::new(&MEMBERS, PORT);
+        for number in 1.. {
+            let began = Instant::now();
+            if is_new_instance_seen(&mut http, number) {
                 service.served();
             }
-            sleep(PACE);
+            sleep(PACE.saturating_sub(began.elapsed()));
         }
     });
     Box::new(Fleet::start(lab, &REGISTRY))
+}
+
+/// Registers an instance, looks it up, and cancels it. Only the look-up counts, which Eureka does not cache.
+fn is_new_instance_seen(http: &mut Http, number: u64) -> bool {
+    // IDs come round again, so failed cancellations leave little behind. The mark tells their instances apart.
+    let (id, mark) = (format!("s{}", number % 8), format!("start-{number}-"));
+    let (path, mut body) = (format!("/eureka/apps/STARTER/{id}"), registration("starter", &id, 1));
+    body["instance"]["metadata"]["padding"] = format!("{mark:x<2000}").into();
+    body["instance"]["lastDirtyTimestamp"] = number.to_string().into();
+    let _ = http.call("POST", "/eureka/apps/STARTER", &body.to_string());
+    let is_seen = http.found("GET", &path, "").is_ok_and(|instance| instance.contains(&mark));
+    let mut http = http.clone();
+    spawn(move || http.call("DELETE", &path, ""));
+    is_seen
 }
 
 fn provider(port: u16) -> Provider {

@@ -20,6 +20,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const PACE: Duration = Duration::from_secs(1);
 
 /// A client of HTTP. It stays with a server until that fails, and repeats the request at the next ones.
+#[derive(Clone)]
 pub(super) struct Http {
     agent: Agent,
     servers: Vec<String>,
