@@ -11,6 +11,10 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 const DURABLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Trouble gets fast polls for this time. Sets that stay broken then cost as little as healthy ones.
 const FAST_FOR: Duration = Duration::from_secs(60);
+/// A service manager restarts a server within this time, and some clients have not followed the switch by then.
+const RESTART_TIME: Duration = Duration::from_secs(2);
+/// The time between two polls of a former master until then.
+const RESTART_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Controller {
     /// Adds the addresses that need observations, and drops the others.
@@ -94,6 +98,9 @@ impl Controller {
         };
         // A former master that returns takes writes until it is repointed.
         let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
+        if is_awaited && !answers && self.now < self.alerted_at + RESTART_TIME {
+            return RESTART_INTERVAL;
+        }
         let is_troubled = self.fault.is_some() || self.topology.failover.is_some() || is_awaited;
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
         if (is_recent && is_troubled) || is_suspected(master) || is_failing {

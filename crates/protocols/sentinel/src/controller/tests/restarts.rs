@@ -136,6 +136,18 @@ fn a_master_that_returns_with_its_data_before_the_switch_keeps_its_new_writes() 
     assert_eq!((world.master(), world.lost()), (0, 0));
 }
 
+#[test]
+fn a_master_that_returns_right_after_the_switch_is_found_within_milliseconds() {
+    for pause in [10, 35, 60, 85] {
+        let mut world = durable(2);
+        world.kill(0);
+        world.until(seconds(1), |world| world.master() != 0);
+        world.run(milliseconds(pause));
+        world.restart_from_disk(0);
+        world.until(milliseconds(40), |world| world.servers[0].upstream.is_some());
+    }
+}
+
 /// A set whose servers have been dead for a while. The first replica lacks the last writes.
 fn after_power_cut() -> World {
     let mut world = durable(2);
