@@ -133,8 +133,8 @@ pub(super) const OF_ENGINES: &[Scenario] = &[
         lab.kill(&at.engines[..1])
     }),
     Scenario::new("engines-cut", |lab, at| lab.cut(&at.engines, &MEMBERS, Cut::Whole)),
-    Scenario::new("engines-back-primary-first", |lab, at| power_cut(lab, at.engines.iter())),
-    Scenario::new("engines-back-primary-last", |lab, at| power_cut(lab, at.engines.iter().rev())),
+    Scenario::new("engines-back-primary-first", |lab, at| power_cut(lab, at.engines.iter())).must_serve(),
+    Scenario::new("engines-back-primary-last", |lab, at| power_cut(lab, at.engines.iter().rev())).must_serve(),
     Scenario::new("primary-old-disk", |lab, at| old_disk(lab, at.engines[0])).destroys_data(),
     Scenario::new("primary-empty-disk", |lab, at| empty_disk(lab, at.engines[0])).destroys_data(),
 ];
