@@ -50,7 +50,7 @@ impl Controller {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
-        if !self.is_forced() && self.awaits_master(reason, best) {
+        if !self.is_forced() && (self.awaits_master(reason, best) || self.awaits_restart(reason)) {
             self.obstacle =
                 Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;

@@ -11,6 +11,8 @@ use super::{Controller, Info, Reason, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
+/// The time that a master with an append-only file gets for a restart, even if its replicas are in step.
+const RESTART_GRACE: Duration = Duration::from_millis(750);
 
 /// The progress of one replica, while the master is healthy.
 #[derive(Debug, Default)]
@@ -101,6 +103,13 @@ impl Controller {
                 Reason::Restarted => self.restarted_master().is_some_and(|master| master.is_loading),
                 Reason::Planned | Reason::Demoted | Reason::Unwritable => false,
             }
+    }
+
+    /// Whether a master that keeps each write may only be restarting. If it returns during the switch, its clients lose some writes.
+    pub(super) fn awaits_restart(&self, reason: Reason) -> bool {
+        let is_durable = self.master_sample().is_some_and(|sample| sample.info.aof_bytes.is_some());
+        let silence = self.silence(&self.topology.master.address);
+        reason == Reason::Refused && is_durable && silence < RESTART_GRACE.min(self.options.down_after)
     }
 
     /// The last answer from the master's address, unless it comes from a server of another set.
