@@ -44,6 +44,8 @@ public final class Faults {
     private final Admin admin;
     private final AtomicLong next = new AtomicLong();
     private final Set<Long> acknowledged = ConcurrentHashMap.newKeySet();
+    /** The offset of the last acknowledged record of each partition. */
+    private final Map<Integer, Long> lastOffsets = new ConcurrentHashMap<>();
 
     private Faults(String brokers) {
         // Short timeouts, so that the time without service is that of the servers.
@@ -90,7 +92,8 @@ public final class Faults {
         while (true) {
             long number = next.getAndIncrement();
             try {
-                producer.send(new ProducerRecord<>(TOPIC, partition, number, new byte[2000])).get();
+                var stored = producer.send(new ProducerRecord<>(TOPIC, partition, number, new byte[2000])).get();
+                lastOffsets.put(partition, stored.offset());
                 acknowledged.add(number);
                 ANSWERS.println(partition);
             } catch (ExecutionException | InterruptedException | KafkaException error) {
@@ -117,12 +120,17 @@ public final class Faults {
     /** Returns the numbers of checked and of lost records, and deletes the checked ones. */
     private String audit() {
         Set<Long> due = new HashSet<>(acknowledged);
+        Map<Integer, Long> last = Map.copyOf(lastOffsets);
         Set<Long> missing = new HashSet<>(due);
         Map<TopicPartition, RecordsToDelete> checked = new HashMap<>();
         long deadline = System.nanoTime() + AUDIT_TIMEOUT.toNanos();
         try (var consumer = new KafkaConsumer<>(properties, new LongDeserializer(), new ByteArrayDeserializer())) {
             consumer.assign(PARTITIONS);
             Map<TopicPartition, Long> ends = consumer.endOffsets(PARTITIONS);
+            // A broker that was cut off still answers as the leader for a moment. After a true loss, the next record passes this check.
+            if (PARTITIONS.stream().anyMatch(partition -> ends.get(partition) <= last.getOrDefault(partition.partition(), -1L))) {
+                throw new IllegalStateException("a former leader reports the end offsets " + ends);
+            }
             while (PARTITIONS.stream().anyMatch(partition -> consumer.position(partition) < ends.get(partition))) {
                 if (System.nanoTime() - deadline > 0) {
                     throw new IllegalStateException("the consumer does not reach " + ends);
