@@ -101,6 +101,8 @@ async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
     assert_eq!(one.ask(1002, json!({"brokerId": "-1"}), Value::Null).await.code, 2004);
     one.reset_connections().await;
     wait_until("its connection is closed", async || super::liveness::clients(&ensemble).len() == 1).await;
+    // The leader must hear it during its wait for the lost master.
+    two.connect(&ensemble).await;
     two.joins().await;
     assert_eq!(two.is_told_of_master().await, ("2".to_owned(), "3".to_owned()));
     one.connect(&ensemble).await;
