@@ -50,7 +50,7 @@ impl Controller {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
-        if !self.is_forced() && (self.awaits_master(reason, best) || self.awaits_restart(reason)) {
+        if !self.is_forced() && self.awaits_master(reason, best) {
             self.obstacle =
                 Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
@@ -213,7 +213,10 @@ impl Controller {
         match self.target(failover) {
             Target::Intact(address, info) if info.is_master() && self.done(address, &self.promotion()).is_some() => {
                 let (topology, record) = self.switched(failover, address, info);
-                self.commit(topology, vec![record]);
+                let promoted = self.done(address, &self.promotion()).map(|done| (done.sent, done.at));
+                if promoted.is_some_and(|(turn, at)| self.is_master_checked(turn, at)) {
+                    self.commit(topology, vec![record]);
+                }
             }
             Target::Intact(address, _) if is_master_heard => self.send(&address.clone(), self.promotion()),
             Target::Intact(..) | Target::Unknown => {}
@@ -223,6 +226,18 @@ impl Controller {
                 self.obstacle = Some(self.obstacle.take().map_or(cause.clone(), |rest| format!("{cause}; {rest}")));
             }
         }
+    }
+
+    /// Whether a master that refuses connections was asked again after this turn, or has had its time since `at`. Asks it if not.
+    /// A restart takes about as long as a failover, and clients write to the restarted master until the switch.
+    fn is_master_checked(&mut self, turn: Turn, at: Duration) -> bool {
+        let Some(master) = self.servers.get_mut(&self.topology.master.address) else { return true };
+        let is_checked =
+            master.refusals == 0 || master.last_asked > turn || self.now >= at + self.options.answer_wait();
+        if !is_checked && master.is_idle() {
+            master.poll_by(self.now);
+        }
+        is_checked
     }
 
     /// The row that names the promoted target to clients.

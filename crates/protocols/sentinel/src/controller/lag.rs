@@ -11,8 +11,8 @@ use super::{Controller, Info, Reason, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
-/// The time that a master with an append-only file gets for a restart, even if its replicas are in step.
-const RESTART_GRACE: Duration = Duration::from_millis(750);
+/// The sizes of a `PING`, of the `REPLCONF GETACK` of a shutdown, and of both. Replicas get them, and the append-only file does not.
+const CONTROL_BYTES: [u64; 3] = [14, 37, 51];
 
 /// The progress of one replica, while the master is healthy.
 #[derive(Debug, Default)]
@@ -105,13 +105,6 @@ impl Controller {
             }
     }
 
-    /// Whether a master that keeps each write may only be restarting. If it returns during the switch, its clients lose some writes.
-    pub(super) fn awaits_restart(&self, reason: Reason) -> bool {
-        let is_durable = self.master_sample().is_some_and(|sample| sample.info.aof_bytes.is_some());
-        let silence = self.silence(&self.topology.master.address);
-        reason == Reason::Refused && is_durable && silence < RESTART_GRACE.min(self.options.down_after)
-    }
-
     /// The last answer from the master's address, unless it comes from a server of another set.
     pub(super) fn restarted_master(&self) -> Option<&Info> {
         let sample = self.observed(&self.topology.master.address)?.sample.as_ref()?;
@@ -145,8 +138,9 @@ impl Controller {
             _ if !is_comparable => true,
             // An append-only file holds no offset, but it grows by the same bytes.
             (Some(bytes), Some((offset, bytes_before))) => {
-                let is_ahead = offset.saturating_add(bytes).saturating_sub(bytes_before) >= replica.applied_offset();
-                is_ahead && (is_behind || has_as_many_keys)
+                let reached = offset.saturating_add(bytes).saturating_sub(bytes_before);
+                let missing_bytes = replica.applied_offset().saturating_sub(reached);
+                (missing_bytes == 0 || CONTROL_BYTES.contains(&missing_bytes)) && (is_behind || has_as_many_keys)
             }
             (Some(_), None) => is_behind || has_as_many_keys,
             // Before Redis 7, a master ignores the offset in its RDB file. Some keys may have expired.

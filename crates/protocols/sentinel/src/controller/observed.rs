@@ -102,6 +102,8 @@ pub(super) struct Observed {
     pub(super) failure: Option<String>,
     /// [`Reply::Refused`] in a row.
     pub(super) refusals: u32,
+    /// The turn in which the last finished request began.
+    pub(super) last_asked: Turn,
     send_failures: u32,
     verdict: Option<String>,
 }
@@ -198,7 +200,7 @@ impl Observed {
     pub(super) fn take(&mut self, reply: Reply, turn: Turn, now: Duration, options: &Options) {
         let Some(pending) = self.pending.take() else { return };
         self.refusals = if reply == Reply::Refused { self.refusals.saturating_add(1) } else { 0 };
-        self.denial = None;
+        (self.denial, self.last_asked) = (None, pending.turn);
         match reply {
             Reply::Answered { connection: number, info, error, is_foreign } => {
                 if self.sample.is_none() || self.silence(now) > options.down_after / 2 {

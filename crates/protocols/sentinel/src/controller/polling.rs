@@ -87,8 +87,8 @@ impl Controller {
         let is_recent = self.now < self.alerted_at + FAST_FOR;
         let master = &self.topology.master.address;
         let replica = self.topology.replica(address);
-        let answers = self.observed(address).is_some_and(|observed| observed.info().is_some());
-        if is_recent && answers && replica.is_some() && self.is_catching_up() {
+        let info = self.observed(address).and_then(Observed::info);
+        if is_recent && info.is_some() && replica.is_some() && self.is_catching_up() {
             return CATCH_UP_INTERVAL;
         }
         let is_suspected = |address: &Address| {
@@ -98,7 +98,7 @@ impl Controller {
         };
         // A former master that returns takes writes until it is repointed.
         let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
-        if is_awaited && !answers && self.now < self.alerted_at + RESTART_TIME {
+        if is_awaited && info.is_none_or(|info| info.is_loading) && self.now < self.alerted_at + RESTART_TIME {
             return RESTART_INTERVAL;
         }
         let is_troubled = self.fault.is_some() || self.topology.failover.is_some() || is_awaited;

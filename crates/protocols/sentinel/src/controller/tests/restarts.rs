@@ -93,12 +93,12 @@ fn the_wait_for_a_master_ends_after_down_after_or_by_command_and_records_the_gap
 }
 
 #[test]
-fn a_replica_in_step_replaces_a_durable_master_within_a_second() {
+fn a_replica_in_step_replaces_a_durable_master_at_once() {
     for moment in 0..20 {
         let mut world = durable(2);
         world.run(milliseconds(53 * moment));
         world.kill(0);
-        world.until(seconds(1), |world| world.master() == 1);
+        world.until(milliseconds(300), |world| world.master() == 1);
     }
 }
 
@@ -110,7 +110,7 @@ fn a_replica_in_step_beats_one_with_a_better_priority_and_an_old_file() {
     (world.servers[1].history, world.servers[1].priority, world.servers[1].cannot_link) = (history, 10, true);
     world.run(seconds(2));
     world.kill(0);
-    world.until(seconds(1), |world| world.master() == 2);
+    world.until(milliseconds(300), |world| world.master() == 2);
 }
 
 #[test]
@@ -137,6 +137,16 @@ fn a_master_that_returns_with_its_data_before_the_switch_keeps_its_new_writes() 
 }
 
 #[test]
+fn a_master_that_returns_during_the_promotion_keeps_its_role() {
+    let mut world = durable(2);
+    world.kill(0);
+    world.until(seconds(1), |world| world.row.failover.is_some());
+    world.restart_from_disk(0);
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
+#[test]
 fn a_master_that_returns_right_after_the_switch_is_found_within_milliseconds() {
     for pause in [10, 35, 60, 85] {
         let mut world = durable(2);
@@ -145,18 +155,6 @@ fn a_master_that_returns_right_after_the_switch_is_found_within_milliseconds() {
         world.run(milliseconds(pause));
         world.restart_from_disk(0);
         world.until(milliseconds(40), |world| world.servers[0].upstream.is_some());
-    }
-}
-
-#[test]
-fn a_durable_master_that_restarts_at_once_keeps_its_role() {
-    for pause in [50, 200, 600] {
-        let mut world = durable(2);
-        world.kill(0);
-        world.run(milliseconds(pause));
-        world.restart_from_disk(0);
-        world.settle();
-        assert_eq!((world.master(), world.lost()), (0, 0), "after {pause} ms");
     }
 }
 
