@@ -68,13 +68,12 @@ impl Broker {
         }
     }
 
-    /// Connects with all members and sends them heartbeats from now on.
+    /// Connects with all members and sends them heartbeats from now on. Each member has answered the first one.
     pub(crate) async fn connect(&mut self, ensemble: &Ensemble) {
         for address in ensemble.addresses() {
             let mut client = Client::of(&address).await;
-            let fields =
-                json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()});
-            let heartbeat = frame(904, 2, &self.fields(fields), b"");
+            client.ask(904, self.heartbeat(), Value::Null).await;
+            let heartbeat = frame(904, 2, &self.heartbeat(), b"");
             let hangs = self.hangs.clone();
             self.heartbeats.push(tokio::spawn(async move {
                 let mut beat = interval(Duration::from_millis(200));
@@ -99,6 +98,12 @@ impl Broker {
         fields
     }
 
+    /// The fields of a heartbeat without messages.
+    fn heartbeat(&self) -> Value {
+        let timeout = self.lease_milliseconds.to_string();
+        self.fields(json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": timeout}))
+    }
+
     pub(crate) async fn ask(&mut self, code: i32, fields: Value, body: Value) -> Response {
         let fields = self.fields(fields);
         self.client.as_mut().unwrap().ask(code, fields, body).await
@@ -106,18 +111,18 @@ impl Broker {
 
     /// Takes its ID and registers. Then a heartbeat tells its timeout, and another one that it has no messages.
     pub(crate) async fn joins(&mut self) {
-        let fields =
-            json!({"epoch": "0", "maxOffset": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()});
+        let fields = self.heartbeat();
         for code in [1013, 1003, 904, 904] {
             assert_eq!(self.ask(code, fields.clone(), Value::Null).await.code, 0);
         }
     }
 
-    /// Every member answers a heartbeat.
+    /// Every member answers a heartbeat. A member objects to the election of a replica that it has not heard.
     pub(crate) async fn is_heard_by_all(&self, ensemble: &Ensemble) {
-        let fields = self.fields(json!({"epoch": "0", "heartbeatTimeoutMills": self.lease_milliseconds.to_string()}));
+        // A follower ignores the heartbeats of a replica until it has applied the registration.
+        ensemble.settled().await;
         for mut client in ensemble.clients().await {
-            assert_eq!(client.ask(904, fields.clone(), Value::Null).await.code, 0);
+            assert_eq!(client.ask(904, self.heartbeat(), Value::Null).await.code, 0);
         }
     }
 

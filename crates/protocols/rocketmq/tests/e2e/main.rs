@@ -161,6 +161,7 @@ async fn a_dead_master_is_replaced_and_a_reset_connection_replaces_nobody() {
     one.connect(&ensemble).await;
     assert_eq!(one.ask(1004, json!({}), Value::Null).await.fields["masterEpoch"], "1");
 
+    two.is_heard_by_all(&ensemble).await;
     one.dies().await;
     assert_eq!(two.is_told_of_master().await, ("2".to_owned(), "2".to_owned()));
     let replicas = two.ask(1006, json!({}), json!(["b", "unknown"])).await;
@@ -173,7 +174,8 @@ async fn a_dead_master_is_replaced_and_a_reset_connection_replaces_nobody() {
 /// The system accepts connections for a stopped process, so only an answer proves that a broker works.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_accepts_connections_and_answers_nothing_is_replaced() {
-    let ensemble = Ensemble::start_with(3, &[("rocketmq.probe_after", "3s")]).await;
+    // The slave counts as silent after a stall of two thirds of this time.
+    let ensemble = Ensemble::start_with(3, &[("rocketmq.probe_after", "9s")]).await;
     let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
     one.joins().await;
     two.joins().await;
