@@ -64,9 +64,9 @@ impl Member {
         Member::serve(running, options).await
     }
 
-    /// One member of two, and the other one.
+    /// One member of two, and the other one. Their long election timeouts keep the leader while sessions begin.
     pub(crate) async fn with_peer(options: ZooKeeperOptions) -> (Member, test_kit::Member) {
-        let [running, other] = cluster(2).start_array().await;
+        let [running, other] = steady_cluster(2).start_array().await;
         (Member::serve(running, options).await, other)
     }
 
@@ -123,7 +123,11 @@ impl Member {
 }
 
 fn cluster(members: usize) -> Cluster {
-    Cluster::of(members).protocols(&[Arc::new(ZooKeeper::default())]).quick_elections()
+    steady_cluster(members).quick_elections()
+}
+
+fn steady_cluster(members: usize) -> Cluster {
+    Cluster::of(members).protocols(&[Arc::new(ZooKeeper::default())])
 }
 
 /// A connection.
