@@ -158,12 +158,12 @@ fn a_hold_shows_in_the_status_outlasts_the_leader_and_ends_by_command() {
     let [_, mut client, _] = clients(&ensemble);
     let admin = ensemble.member("m2").admin.clone();
     let run = |words: &[&str]| conclave(&[words, &["--admin", &admin]].concat()).output;
-    // After a stall between the registrations, the first instance has expired alone. It registers again then.
+    // A hold needs both instances late at once, and each is late for 6 seconds. After a longer stall, the first one registers again.
     wait_until("two held instances", || {
         for (id, port) in [("a", 81), ("b", 82)] {
             if client.status("GET", &format!("/apps/ORDERS/{id}"))? == 404 {
                 let mut brief = registration("orders", id, port);
-                brief["instance"]["leaseInfo"] = json!({"renewalIntervalInSecs": 1, "durationInSecs": 2});
+                brief["instance"]["leaseInfo"] = json!({"renewalIntervalInSecs": 1, "durationInSecs": 9});
                 client.register(&brief)?;
             }
         }
