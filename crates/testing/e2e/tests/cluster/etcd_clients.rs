@@ -358,6 +358,8 @@ fn a_member_that_stood_still_revokes_nothing() {
         send(leader.pid, Signal::STOP).unwrap();
         // Who can reach a leader keeps the lease alive; the owner on a member alone stands still with it.
         let keeper = (members > 1).then(|| {
+            // Earlier stalls can make the election longer than etcdctl waits for its first renewal.
+            ensemble.leader_other_than(&other.name, &leader.name).unwrap();
             let mut keeper = etcdctl_going_on(&other.etcd, &["lease", "keep-alive", lease]).unwrap();
             keeper.wait_for_line("a renewal by another leader", |line| line.contains("keepalived")).unwrap();
             keeper
@@ -365,6 +367,10 @@ fn a_member_that_stood_still_revokes_nothing() {
         // Longer than the lease may be silent: time is what this is about.
         std::thread::sleep(Duration::from_secs(u64::from(TTL) * 3 / 2));
         send(leader.pid, Signal::CONT).unwrap();
+        if members > 1 {
+            // The renewals below may all be from the pause, so they do not show that the member is back.
+            ensemble.leader_other_than(&leader.name, &leader.name).unwrap();
+        }
         let mut keeper =
             keeper.unwrap_or_else(|| etcdctl_going_on(&leader.etcd, &["lease", "keep-alive", lease]).unwrap());
         let mut renewals = 0;
