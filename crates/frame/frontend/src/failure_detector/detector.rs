@@ -12,6 +12,9 @@ pub(super) const PROCESSES_MAX: usize = 65_536;
 /// After this time without a result, a probe counts as lost and its examination ends. Its task may have panicked.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Further probes if too few witnesses answer and none dissents. They may only have stalled.
+const WITNESS_RETRIES: u32 = 2;
+
 /// The output of [`Detector::poll`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action<K> {
@@ -227,13 +230,17 @@ impl ProbeRound {
         self.repeats = self.repeats_with(result.outcome);
         let is_in_window = self.trigger == Trigger::Disconnected && now.duration_since(self.began) < policy.window;
         self.late_probes += u32::from(!is_in_window);
-        let is_disputed = self.testimony.as_ref().is_some_and(|testimony| !testimony.is_confirmed);
+        let unconfirmed = self.testimony.as_ref().filter(|testimony| !testimony.is_confirmed);
+        let is_disputed = unconfirmed.is_some_and(|testimony| !testimony.dissenting.is_empty());
+        let retries = if unconfirmed.is_some() { WITNESS_RETRIES } else { 0 };
         let series = series(policy, result.outcome).filter(|_| !is_disputed);
         self.last = Some(result);
         (self.stage, self.due) = match series {
-            Some((length, finding)) if self.repeats >= length => (Stage::Concluded(finding), now),
+            Some((length, finding)) if self.repeats >= length && unconfirmed.is_none() => {
+                (Stage::Concluded(finding), now)
+            }
             // A member that stalls beyond the window still finds a dead process.
-            Some((length, _)) if self.late_probes < length => (Stage::Pausing, now + policy.interval),
+            Some((length, _)) if self.late_probes < length + retries => (Stage::Pausing, now + policy.interval),
             _ if is_in_window => (Stage::Pausing, now + policy.interval),
             _ => (Stage::Concluded(Finding::Inconclusive), now),
         };

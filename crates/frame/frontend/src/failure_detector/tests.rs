@@ -89,6 +89,19 @@ fn a_process_is_dead_after_its_last_connection_and_refusals_in_a_row() {
 }
 
 #[test]
+fn silent_witnesses_are_asked_twice_more() {
+    for (silences, outcomes, finding) in [(2, &[Refused][..], Finding::Refused), (3, &[], Finding::Inconclusive)] {
+        let mut cluster = Cluster::new(Policy { refusals: 1, window: Duration::ZERO, ..POLICY });
+        cluster.disconnect(0);
+        for _ in 0..silences {
+            let (probe, result) = (cluster.probe(), ProbeResult { outcome: Refused, target: String::new() });
+            cluster.detector.probed(&probe, result, Some(Testimony::default()), cluster.now);
+        }
+        assert_eq!(cluster.verdict(outcomes).finding, finding);
+    }
+}
+
+#[test]
 fn a_process_that_answers_or_is_silent_is_left_to_its_lease_after_the_window() {
     for outcome in [Answered, Unanswered] {
         let mut cluster = Cluster::new(POLICY);
