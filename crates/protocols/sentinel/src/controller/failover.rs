@@ -50,7 +50,7 @@ impl Controller {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
-        if !self.is_forced() && self.awaits_master(reason, best) {
+        if !self.is_forced() && (self.awaits_master(reason, best) || self.awaits_load(reason)) {
             self.obstacle =
                 Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
@@ -203,6 +203,10 @@ impl Controller {
         }
         // The same holds for a master that has restarted with its data: clients write to it already.
         let has_restarted = self.fault.as_ref().is_some_and(|fault| fault.reason == Reason::Restarted);
+        // A choice that knew of the restart was forced by a command.
+        if has_restarted && failover.reason() != Reason::Restarted && self.awaits_load(Reason::Restarted) {
+            return self.choose();
+        }
         if has_restarted
             && self.candidates(Reason::Restarted).ranked.first().is_some_and(|best| self.has_master_kept_more(best))
         {

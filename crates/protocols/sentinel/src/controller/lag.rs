@@ -105,6 +105,12 @@ impl Controller {
             }
     }
 
+    /// Whether the restarted master loads its append-only file. Clients are connected to it, and write once it is done.
+    pub(super) fn awaits_load(&self, reason: Reason) -> bool {
+        let is_durable = self.master_sample().is_some_and(|sample| sample.info.aof_bytes.is_some());
+        is_durable && reason == Reason::Restarted && self.restarted_master().is_some_and(|master| master.is_loading)
+    }
+
     /// The last answer from the master's address, unless it comes from a server of another set.
     pub(super) fn restarted_master(&self) -> Option<&Info> {
         let sample = self.observed(&self.topology.master.address)?.sample.as_ref()?;

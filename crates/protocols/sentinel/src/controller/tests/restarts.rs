@@ -138,12 +138,17 @@ fn a_master_that_returns_with_its_data_before_the_switch_keeps_its_new_writes() 
 
 #[test]
 fn a_master_that_returns_during_the_promotion_keeps_its_role() {
-    let mut world = durable(2);
-    world.kill(0);
-    world.until(seconds(1), |world| world.row.failover.is_some());
-    world.restart_from_disk(0);
-    world.settle();
-    assert_eq!((world.master(), world.lost()), (0, 0));
+    for load_milliseconds in [0, 500, 8000] {
+        let mut world = durable(2);
+        world.kill(0);
+        world.until(seconds(1), |world| world.row.failover.is_some());
+        world.restart_from_disk(0);
+        world.servers[0].is_loading = true;
+        world.run(milliseconds(load_milliseconds));
+        world.servers[0].is_loading = false;
+        world.settle();
+        assert_eq!((world.master(), world.lost()), (0, 0), "after a load of {load_milliseconds} ms");
+    }
 }
 
 #[test]
