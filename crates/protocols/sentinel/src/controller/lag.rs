@@ -12,7 +12,9 @@ use super::{Controller, Info, Reason, Server};
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
 /// The sizes of a `PING`, of the `REPLCONF GETACK` of a shutdown, and of both. Replicas get them, and the append-only file does not.
-const CONTROL_BYTES: [u64; 3] = [14, 37, 51];
+const CONTROL_BYTES: [i128; 3] = [14, 37, 51];
+/// A file that is further ahead of a replica in step may be an old one, from before a rewrite.
+const LEAD_BYTES_MAX: i128 = 1 << 20;
 
 /// The progress of one replica, while the master is healthy.
 #[derive(Debug, Default)]
@@ -130,9 +132,16 @@ impl Controller {
             return offset >= replica.applied_offset();
         }
         let (is_behind, has_as_many_keys) = (self.gap(candidate).is_some(), master.keys >= replica.keys);
-        // A whole file has all writes, even if most keys have expired since.
+        // An append-only file holds no offset, but it grows by the same bytes.
+        let lead_bytes = before.filter(|_| is_comparable).and_then(|before| {
+            let growth = i128::from(master.aof_bytes?) - i128::from(before.aof_bytes?);
+            let lead = i128::from(before.offset) + growth - i128::from(replica.applied_offset());
+            Some(if CONTROL_BYTES.contains(&-lead) { 0 } else { lead })
+        });
+        // A whole file has all writes, even if most keys have expired or were deleted since.
         let bytes_before = before.and_then(|before| before.aof_bytes).filter(|bytes| *bytes > 0);
-        if is_behind && bytes_before.is_some() && master.aof_bytes >= bytes_before {
+        let reaches_replica = is_behind || lead_bytes.is_some_and(|lead| (0..=LEAD_BYTES_MAX).contains(&lead));
+        if reaches_replica && bytes_before.is_some() && master.aof_bytes >= bytes_before {
             return true;
         }
         // Clients write to an empty master at once, so some keys prove nothing.
@@ -140,17 +149,11 @@ impl Controller {
         if master.keys.saturating_mul(2) < expected_keys {
             return false;
         }
-        match (master.aof_bytes, before.and_then(|before| Some((before.offset, before.aof_bytes?)))) {
+        match master.aof_bytes {
             _ if !is_comparable => true,
-            // An append-only file holds no offset, but it grows by the same bytes.
-            (Some(bytes), Some((offset, bytes_before))) => {
-                let reached = offset.saturating_add(bytes).saturating_sub(bytes_before);
-                let missing_bytes = replica.applied_offset().saturating_sub(reached);
-                (missing_bytes == 0 || CONTROL_BYTES.contains(&missing_bytes)) && (is_behind || has_as_many_keys)
-            }
-            (Some(_), None) => is_behind || has_as_many_keys,
+            Some(_) => lead_bytes.is_none_or(|lead| lead >= 0) && (is_behind || has_as_many_keys),
             // Before Redis 7, a master ignores the offset in its RDB file. Some keys may have expired.
-            (None, _) => is_behind && master.has_keys() && master.keys >= expected_keys - expected_keys / 4,
+            None => is_behind && master.has_keys() && master.keys >= expected_keys - expected_keys / 4,
         }
     }
 }

@@ -152,6 +152,18 @@ fn a_master_that_returns_during_the_promotion_keeps_its_role() {
 }
 
 #[test]
+fn a_master_with_its_whole_file_stays_although_clients_have_deleted_keys() {
+    for deleted_keys in [100, u64::MAX] {
+        let mut world = durable(2);
+        world.restart_from_disk(0);
+        world.servers[0].deleted_keys = deleted_keys;
+        world.until(seconds(1), |world| world.recorded("kept the restarted master"));
+        world.settle();
+        assert_eq!((world.master(), world.lost()), (0, 0));
+    }
+}
+
+#[test]
 fn a_master_that_returns_right_after_the_switch_is_found_within_milliseconds() {
     for pause in [10, 35, 60, 85] {
         let mut world = durable(2);

@@ -37,6 +37,8 @@ pub(super) struct Model {
     pub(super) history: String,
     /// The history before the last promotion, and the offset at its end.
     pub(super) previous: (String, usize),
+    /// The keys that this process has deleted, or that have expired in it.
+    pub(super) deleted_keys: u64,
     /// The writes. Their number is the offset.
     pub(super) data: Vec<u64>,
     pub(super) upstream: Option<Address>,
@@ -173,7 +175,7 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         replicas: listed(servers, index),
         is_loading: server.is_loading,
         is_fenced: server.is_fenced,
-        keys: offset,
+        keys: offset.saturating_sub(server.deleted_keys),
         previous_offset: u64::try_from(server.previous.1).unwrap(),
         aof_bytes: server.has_append_only_file.then_some(offset),
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
