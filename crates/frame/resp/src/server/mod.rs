@@ -135,7 +135,8 @@ impl Server {
     /// Queues a message for this member's subscribers, and returns their number. It never waits for a client.
     /// A connection sends its queued messages before its next reply.
     pub fn publish(&self, channel: &[u8], message: &[u8]) -> usize {
-        let receivers = lock(&self.subscriptions).publish(channel, message);
+        let share = || self.options.member.memory().share(self.options.protocol);
+        let receivers = lock(&self.subscriptions).publish(channel, message, share);
         self.counters.messages.fetch_add(receivers as u64, Ordering::Relaxed);
         receivers
     }

@@ -13,6 +13,8 @@ use crate::{Value, glob_matches};
 
 /// The memory of a queued message beside its texts.
 const MESSAGE_BYTES: usize = 256;
+/// A larger content is charged once for all its subscribers.
+const SHARED_BYTES: usize = 1024;
 /// The least that a pattern counts against its limit.
 const PATTERN_BYTES_MIN: usize = 16;
 
@@ -37,7 +39,7 @@ pub(super) struct Message {
     pattern: Option<Bytes>,
     channel: Bytes,
     content: Bytes,
-    _charge: Charge,
+    _charges: (Charge, Option<Arc<Charge>>),
 }
 
 impl Message {
@@ -65,6 +67,8 @@ struct Queue {
 
 impl Inbox {
     pub(super) fn new(share: Share, max_bytes: usize) -> Inbox {
+        // Shared contents do not count in the share.
+        let max_bytes = max_bytes.min(share.limit());
         Inbox { queue: Mutex::default(), arrived: Notify::new(), share, max_bytes }
     }
 
@@ -80,17 +84,17 @@ impl Inbox {
         queue.gap.map_or_else(|| Ok(std::mem::take(&mut queue.messages)), Err)
     }
 
-    fn push(&self, pattern: Option<&Bytes>, channel: &Bytes, content: &Bytes) {
+    fn push(&self, pattern: Option<&Bytes>, channel: &Bytes, content: &Bytes, shared: Option<&Arc<Charge>>) {
         let bytes = MESSAGE_BYTES + channel.len() + content.len();
         let mut queue = lock(&self.queue);
         if queue.gap.is_some() {
             return;
         }
         let has_room = queue.messages.is_empty() || queue.bytes + bytes <= self.max_bytes;
-        match has_room.then(|| self.share.try_reserve(bytes)) {
+        match has_room.then(|| self.share.try_reserve(bytes - shared.map_or(0, |charge| charge.bytes()))) {
             Some(Ok(charge)) => {
                 let (pattern, channel, content) = (pattern.cloned(), channel.clone(), content.clone());
-                queue.messages.push(Message { pattern, channel, content, _charge: charge });
+                queue.messages.push(Message { pattern, channel, content, _charges: (charge, shared.cloned()) });
                 queue.bytes += bytes;
             }
             _ => *queue = Queue { gap: Some(Gap::Overflow), ..Queue::default() },
@@ -156,12 +160,15 @@ impl Subscriptions {
         all.flat_map(|(pattern, subscribers)| subscribers.values().map(move |inbox| (pattern, &**inbox)))
     }
 
-    pub(super) fn publish(&self, channel: &[u8], content: &[u8]) -> usize {
+    /// `share` makes the share for a large content, which belongs to no single connection.
+    pub(super) fn publish(&self, channel: &[u8], content: &[u8], share: impl Fn() -> Share) -> usize {
         let (mut copies, mut count) = (None, 0);
         for (pattern, inbox) in self.receivers(channel) {
-            let (channel, content) =
-                copies.get_or_insert_with(|| (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(content)));
-            inbox.push(pattern, channel, content);
+            let (channel, content, shared) = copies.get_or_insert_with(|| {
+                let shared = if content.len() > SHARED_BYTES { share().try_reserve(content.len()).ok() } else { None };
+                (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(content), shared.map(Arc::new))
+            });
+            inbox.push(pattern, channel, content, shared.as_ref());
             count += 1;
         }
         count
@@ -195,14 +202,27 @@ mod tests {
         let memory = Memory::new(32 << 20);
         let (all, inbox) = subscribed(&memory, 3000);
         let held = || memory.uses()[&ProtocolId(1)].bytes;
-        all.publish(b"news", &[0; 4000]);
+        all.publish(b"news", &[0; 4000], || memory.share(ProtocolId(1)));
         assert_eq!(inbox.take().unwrap().len(), 1, "one message alone may exceed the limit");
-        all.publish(b"news", &[0; 1000]);
-        all.publish(b"news", &[0; 1000]);
+        all.publish(b"news", &[0; 1000], || memory.share(ProtocolId(1)));
+        all.publish(b"news", &[0; 1000], || memory.share(ProtocolId(1)));
         assert!(held() > 2000);
-        all.publish(b"news", &[0; 1000]);
-        all.publish(b"news", b"small");
+        all.publish(b"news", &[0; 1000], || memory.share(ProtocolId(1)));
+        all.publish(b"news", b"small", || memory.share(ProtocolId(1)));
         assert_eq!((inbox.take().err(), held()), (Some(Gap::Overflow), 0));
+    }
+
+    #[test]
+    fn a_large_message_is_charged_once_for_all_subscribers() {
+        let (memory, mut all) = (Memory::new(1 << 20), Subscriptions::default());
+        let inboxes = [(); 100].map(|()| Arc::new(Inbox::new(memory.share(ProtocolId(1)), 3000)));
+        for (id, inbox) in (1..).zip(&inboxes) {
+            assert!(all.add(Kind::Channel, &"news".into(), (ConnectionId(id), inbox), 0));
+        }
+        all.publish(b"news", &vec![0; 64 << 10], || memory.share(ProtocolId(1)));
+        assert!(memory.uses()[&ProtocolId(1)].bytes > 64 << 10);
+        assert!(inboxes.iter().all(|inbox| inbox.take().is_ok_and(|messages| messages.len() == 1)));
+        assert_eq!(memory.uses()[&ProtocolId(1)].bytes, 0);
     }
 
     #[test]
@@ -214,12 +234,13 @@ mod tests {
 
     #[test]
     fn a_pattern_counts_once_and_until_its_last_subscriber_leaves() {
-        let (mut all, inbox) = subscribed(&Memory::new(32 << 20), 3000);
+        let memory = Memory::new(32 << 20);
+        let (mut all, inbox) = subscribed(&memory, 3000);
         let (pattern, other) = (Bytes::from("n*"), Bytes::from("o*"));
         for id in [ID, ConnectionId(2)] {
             assert!(all.add(Kind::Pattern, &pattern, (id, &inbox), PATTERN_BYTES_MIN));
         }
-        assert_eq!(all.publish(b"news", b""), 3);
+        assert_eq!(all.publish(b"news", b"", || memory.share(ProtocolId(1))), 3);
         for id in [ID, ConnectionId(2)] {
             assert!(!all.add(Kind::Pattern, &other, (ID, &inbox), PATTERN_BYTES_MIN));
             all.remove(Kind::Pattern, &pattern, id);
