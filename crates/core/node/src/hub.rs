@@ -4,6 +4,7 @@
 //! Each protocol has its own dispatcher, so one protocol's changes and watchers delay no other's.
 
 mod dispatcher;
+mod guard;
 mod mailbox;
 mod notice;
 mod registry;
@@ -18,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::dispatcher::{Dispatcher, LargeRevision};
+pub use self::guard::Guards;
 pub use self::mailbox::{Delivery, Mailbox, Watched};
 pub use self::notice::Notice;
 use self::registry::Capacity;

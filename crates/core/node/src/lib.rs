@@ -29,7 +29,7 @@ pub use activity::{
 };
 pub use applied::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
 pub use handle::{Changed, Handle, Renewed, Reply, View};
-pub use hub::{Delivery, Hub, Interest, Mailbox, Notice, Watched};
+pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::EntryTrace;

@@ -205,6 +205,8 @@ pub(crate) struct Feed {
     revisions: usize,
     weight: u64,
     weight_compacted: u64,
+    /// The weight of the revision at the compaction point.
+    weight_at_point: u64,
     /// Changes and revisions that were ever pushed.
     steps: u64,
     progress: Progress,
@@ -221,6 +223,7 @@ impl Feed {
             revisions: 0,
             weight: 0,
             weight_compacted: 0,
+            weight_at_point: 0,
             steps: 0,
             progress: Progress::default(),
         }
@@ -247,7 +250,7 @@ impl Feed {
         if revision > self.compacted {
             self.revisions += 1;
         } else {
-            self.weight_compacted = self.weight;
+            (self.weight_compacted, self.weight_at_point) = (self.weight, weight);
         }
         self.steps += changes.len() as u64 + 1;
         // Each of them is gone over twice: what it superseded is forgotten, and then it is freed.
@@ -304,6 +307,11 @@ impl Feed {
         self.weight - self.weight_compacted
     }
 
+    /// What is remembered at the compaction point itself.
+    pub(crate) fn weight_at_point(&self) -> u64 {
+        self.weight_at_point
+    }
+
     /// What would be remembered if `revision` were the compaction point.
     pub(crate) fn weight_above(&self, revision: u64) -> u64 {
         let through = self.last_through(revision).map_or(self.weight_compacted, |(_, moment)| moment.weight_through());
@@ -313,6 +321,7 @@ impl Feed {
     /// Moves the compaction point, unless it is further already. Nothing is dropped yet.
     pub(crate) fn compact(&mut self, revision: u64) {
         if revision > self.compacted {
+            self.weight_at_point = self.weight_above(revision - 1) - self.weight_above(revision);
             self.compacted = revision;
             self.revisions = self.count_above(revision);
             self.weight_compacted = self.weight - self.weight_above(revision);

@@ -44,6 +44,8 @@ pub(crate) struct OldVersions {
     set_aside: Tree<Option<Row>>,
     /// The revision up to which versions were set aside.
     set_aside_until: u64,
+    /// The compaction point at which rows were last placed or withdrawn. The rows that were current up to there are unknown.
+    pub(crate) replaced_at: u64,
 }
 
 impl OldVersions {
@@ -81,6 +83,7 @@ impl OldVersions {
     /// Hides all versions, which must be compacted up to `revision`. Placed rows have revisions of another history, so a read would
     /// take these versions for theirs.
     pub(crate) fn set_aside(&mut self, revision: u64) {
+        self.replaced_at = revision;
         if !self.filed.is_empty() {
             (self.set_aside, self.set_aside_until) = (std::mem::take(&mut self.filed), revision);
         }

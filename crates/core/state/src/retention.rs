@@ -9,7 +9,8 @@ use std::slice;
 
 use crate::feed::{Changes, Feed};
 use crate::formats::Formats;
-use crate::history::HistoryError;
+use crate::history::{HistoryError, row_at};
+use crate::row::Row;
 use crate::state::State;
 use crate::table::TableId;
 
@@ -30,6 +31,11 @@ impl Retained<'_> {
     /// What a compaction at the present revision would free. An estimate, but the same on all members.
     pub fn bytes(&self) -> u64 {
         self.feeds.iter().map(Feed::weight).sum()
+    }
+
+    /// The changes of the compaction point itself, beside [`Retained::bytes`]. They stay, because a watch may start there.
+    pub fn bytes_at_point(&self) -> u64 {
+        self.feeds.iter().map(Feed::weight_at_point).sum()
     }
 
     /// How many revisions changed its rows. A revision that changed several protocols counts for each.
@@ -136,6 +142,20 @@ impl State {
     /// declared tables has no changes.
     pub fn changes_left_of(&self, table: TableId, from_revision: u64) -> Option<Changes<'_>> {
         self.has_changes_from(table, from_revision).then(|| Changes::new(self.feeds_of(table), |_| from_revision))
+    }
+
+    /// [`State::get_at`] for each revision whose changes are [left](State::changes_left_of).
+    ///
+    /// # Errors
+    /// The revision was given back, an import has replaced the rows since, or the table keeps no old rows.
+    pub fn get_left_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
+        let rows = &self.tables[self.position(table)];
+        if rows.past.as_ref().is_some_and(|past| past.replaced_at < revision) && self.has_changes_from(table, revision)
+        {
+            Ok(row_at(rows, key, revision))
+        } else {
+            Err(HistoryError::Compacted { compacted: self.compacted_of(table) })
+        }
     }
 
     /// Whether [`State::changes_left_of`] gives the changes.

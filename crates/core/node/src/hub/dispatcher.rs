@@ -1,11 +1,12 @@
 //! Reads the feed of one protocol for its watchers, in bounded steps. It does not know on which thread it runs.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use state::{Changes, State, TableId};
 use tokio::sync::watch;
 
+use super::guard::{Guards, Unguarded};
 use super::notice::Held;
 use super::registry::{Capacity, Due, Registry};
 
@@ -34,6 +35,7 @@ pub(super) struct Dispatcher {
     table: TableId,
     registry: Mutex<Registry>,
     pub(super) held: Held,
+    pub(super) guards: OnceLock<Guards>,
     dispatched: watch::Sender<u64>,
     /// Earlier states that have changes which the newest one has let go, and which may not be handed out yet.
     bridge: Mutex<VecDeque<State>>,
@@ -46,6 +48,7 @@ impl Dispatcher {
             table: TableId::first_of_group(group),
             registry: Mutex::new(Registry::new(group, capacity, held.clone())),
             held,
+            guards: OnceLock::new(),
             dispatched: watch::Sender::new(0),
             bridge: Mutex::default(),
         }
@@ -102,8 +105,9 @@ impl Dispatcher {
         if view.revision() < from {
             return true;
         }
+        let unguarded = Unguarded::new(self.guards.get().copied(), view);
         let stopped_at = match view.changes_left_of(self.table, from) {
-            Some(changes) => deliver(&mut registry, changes, large, work),
+            Some(changes) => deliver(&mut registry, changes, unguarded, large, work),
             // The history was given back under the hub, or replaced by a snapshot: nobody's place is sure any more.
             None => {
                 registry.lose_all(from);
@@ -135,12 +139,19 @@ impl Dispatcher {
 }
 
 /// Puts changes into the mailboxes, and adds to `work`. Gives the first revision that it left, if it left one.
-fn deliver(registry: &mut Registry, mut changes: Changes<'_>, large: LargeRevision, work: &mut usize) -> Option<u64> {
+fn deliver(
+    registry: &mut Registry,
+    mut changes: Changes<'_>,
+    mut unguarded: Unguarded<'_>,
+    large: LargeRevision,
+    work: &mut usize,
+) -> Option<u64> {
     let (mut due, mut work_before) = (Due::default(), *work);
     while registry.has_watches()
         && let Some((revision, change)) = changes.look()
     {
         if revision != due.revision {
+            unguarded.finish();
             registry.deliver(std::mem::replace(&mut due, Due::of(revision)));
             if *work >= STEP_WORK {
                 return Some(revision);
@@ -149,8 +160,9 @@ fn deliver(registry: &mut Registry, mut changes: Changes<'_>, large: LargeRevisi
         } else if large == LargeRevision::Leave && *work - work_before >= STEP_WORK {
             return Some(revision);
         }
-        *work += 1 + registry.collect(&change, &mut due);
+        *work += 1 + registry.collect(&change, &mut due, &mut unguarded);
     }
+    unguarded.finish();
     registry.deliver(due);
     None
 }

@@ -8,7 +8,7 @@ use state::{Interest, TableId};
 use tokio::sync::Notify;
 
 use super::registry::Capacity;
-use super::{Hub, Notice, groups};
+use super::{Guards, Hub, Notice, groups};
 use crate::cutoff::{Cutoff, last_view};
 
 /// What a change takes for each watch that it concerns: its place in a list that grows by doubling.
@@ -212,6 +212,13 @@ impl Mailbox {
     pub fn without_large_values(mut self) -> Mailbox {
         assert_eq!(*self.groups.get_mut(), 0, "a mailbox is configured before its first watch");
         self.id.0 &= !1;
+        self
+    }
+
+    /// For an owner that needs [`Notice::guard`]. All mailboxes of one protocol name the same guards, before their first watch.
+    #[must_use]
+    pub fn with_guards(self, guards: Guards) -> Mailbox {
+        self.hub.dispatchers[guards.table.group()].guards.get_or_init(|| guards);
         self
     }
 

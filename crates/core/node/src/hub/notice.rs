@@ -34,7 +34,8 @@ impl Held {
 pub struct Notice {
     change: Change,
     forms: [OnceLock<Bytes>; Notice::FORMS],
-    /// Counts the notice and its forms while it lives.
+    guard: OnceLock<Option<Row>>,
+    /// Counts the notice, its forms and its guard while it lives.
     held: Option<Held>,
 }
 
@@ -45,11 +46,11 @@ impl Notice {
     /// A notice of this change.
     #[must_use]
     pub fn new(change: Change) -> Notice {
-        Notice { change, forms: Default::default(), held: None }
+        Notice { change, forms: Default::default(), guard: OnceLock::new(), held: None }
     }
 
     pub(super) fn counted(change: Change, held: &Held) -> Notice {
-        let notice = Notice { change, forms: Default::default(), held: Some(held.clone()) };
+        let notice = Notice { change, forms: Default::default(), guard: OnceLock::new(), held: Some(held.clone()) };
         held.add(notice.bytes());
         notice
     }
@@ -75,7 +76,23 @@ impl Notice {
         self.forms[number].get_or_init(make)
     }
 
-    /// What it holds without its forms. The rows count, because it keeps them alive after a compaction.
+    /// The row of its [guard](super::Guards) at that change, if there was one. `None` if that is unknown.
+    #[must_use]
+    pub fn guard(&self) -> Option<&Option<Row>> {
+        self.guard.get()
+    }
+
+    pub(super) fn set_guard(&self, row: Option<Row>) {
+        if self.guard.set(row).is_ok() {
+            self.held.iter().for_each(|held| held.add(self.guard_bytes()));
+        }
+    }
+
+    fn guard_bytes(&self) -> usize {
+        self.guard().and_then(Option::as_ref).map_or(0, |row| row.encoded().len())
+    }
+
+    /// What it holds without its forms and its guard. The rows count, because it keeps them alive after a compaction.
     pub(super) fn bytes(&self) -> usize {
         let Change { key, before, after, .. } = &self.change;
         let rows: usize = before.iter().chain(after).map(|row: &Row| row.encoded().len()).sum();
@@ -86,7 +103,8 @@ impl Notice {
 impl Drop for Notice {
     fn drop(&mut self) {
         if let Some(held) = &self.held {
-            held.free(self.bytes() + self.forms.iter().filter_map(OnceLock::get).map(Bytes::len).sum::<usize>());
+            let forms: usize = self.forms.iter().filter_map(OnceLock::get).map(Bytes::len).sum();
+            held.free(self.bytes() + forms + self.guard_bytes());
         }
     }
 }

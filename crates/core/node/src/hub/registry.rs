@@ -9,6 +9,7 @@ use std::sync::Arc;
 use state::interest::{Interest, InterestIndex};
 use state::{ChangeRef, Row, TableId};
 
+use super::guard::Unguarded;
 use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
 use super::waking::ReaderWaker;
@@ -130,7 +131,7 @@ impl Registry {
     }
 
     /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
-    pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due) -> usize {
+    pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due, unguarded: &mut Unguarded<'_>) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
         let (mut notices, mut full, mut watches) = ([None, None], BTreeSet::new(), 0);
         self.index.matching(change.table, change.key, |&(mailbox, token)| {
@@ -149,6 +150,7 @@ impl Registry {
             }
             watches += 1;
         });
+        unguarded.note(change, &notices);
         drop(notices);
         for mailbox in full {
             self.lose(mailbox, due.remove(mailbox).places(due.revision));

@@ -162,7 +162,7 @@ impl Client {
             registration.client_info.note_user(&proven);
             identities.extend(shared.identities_of(proven));
         }
-        let mailbox = shared.handle.mailbox().without_large_values();
+        let mailbox = shared.handle.mailbox().without_large_values().with_guards(crate::watch::ACCESS_LISTS);
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());
         let is_held = is_read_only || watch_binding(&shared, &mailbox, &attached, SESSION_TOKEN);
         if !is_read_only {

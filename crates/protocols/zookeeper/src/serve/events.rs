@@ -1,11 +1,12 @@
 //! A connection's events: from its mailbox through its watches into its output. [`super::client`] states their order.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use node::Delivery;
+use node::{Delivery, Notice};
 
 use super::client::{Client, SESSION_TOKEN};
-use crate::watch::{AclFilter, SubscriptionChange};
+use crate::watch::{SubscriptionChange, is_readable};
 use crate::wire::{Event, write_event};
 
 /// Bytes of an event beside its path.
@@ -49,30 +50,24 @@ impl Client {
         }
         let outcome = self.watches().observe(crate::tables::zxid(*revision), changes);
         if !outcome.events.is_empty() && !self.has_lost_events {
-            self.tell(*revision, &outcome.events);
+            self.tell(&outcome.events, changes);
         }
         self.update_subscriptions(outcome.subscriptions);
     }
 
-    fn tell(&mut self, revision: u64, events: &[Event]) {
-        let bytes = self.out.len() + events.iter().map(|event| EVENT_BYTES + event.path.len()).sum::<usize>();
+    fn tell(&mut self, events: &[(Event, usize)], changes: &[(u64, Arc<Notice>)]) {
+        let bytes = self.out.len() + events.iter().map(|(event, _)| EVENT_BYTES + event.path.len()).sum::<usize>();
         if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
             return self.lose_events("no room for its events in limits.client_memory_bytes");
         }
-        let view = self.shared.handle.view();
-        let acl_filter = AclFilter::new(&view, revision);
-        for event in events {
-            match acl_filter
-                .as_ref()
-                .map_err(|&forgotten| forgotten)
-                .and_then(|all| all.is_readable(event, &self.identities))
-            {
-                Ok(true) => {
+        for (event, position) in events {
+            match is_readable(&changes[*position].1, &self.identities) {
+                Some(true) => {
                     write_event(&mut self.out, event);
                     self.counts.sent(event.path.len());
                 }
-                Ok(false) => {}
-                Err(forgotten) => return self.lose_events(&forgotten.to_string()),
+                Some(false) => {}
+                None => return self.lose_events("a load has replaced the ACLs of its events"),
             }
         }
     }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use node::{Interest, Notice};
 use state::TableId;
 
-pub(crate) use acl_filter::AclFilter;
+pub(crate) use acl_filter::{ACCESS_LISTS, is_readable};
 use change::{NodeEvent, interpret};
 
 use crate::tables::{CHILDREN, NODES, path};
@@ -172,8 +172,8 @@ type WatchFilter = fn(WatchType) -> bool;
 /// What came of some changes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// For the client, in order.
-    pub(crate) events: Vec<Event>,
+    /// For the client, in order, each with the position of its change.
+    pub(crate) events: Vec<(Event, usize)>,
     /// For the mailbox.
     pub(crate) subscriptions: Vec<SubscriptionChange>,
 }
@@ -273,7 +273,7 @@ impl Watches {
     pub(crate) fn observe(&mut self, zxid: i64, changes: &[(u64, Arc<Notice>)]) -> Outcome {
         let mut outcome = Outcome::default();
         let mut current: Option<(u64, &Arc<Notice>)> = None;
-        for (token, change) in changes {
+        for (position, (token, change)) in changes.iter().enumerate() {
             // The same change by way of another interest of ours: a second change of the same row would come by
             // way of the first interest again.
             let is_repeated = current
@@ -283,13 +283,13 @@ impl Watches {
             }
             current = Some((*token, change));
             if let Some(node_event) = interpret(change) {
-                self.fire(zxid, node_event, &mut outcome);
+                self.fire(zxid, node_event, position, &mut outcome);
             }
         }
         outcome
     }
 
-    fn fire(&mut self, zxid: i64, node_event: NodeEvent, outcome: &mut Outcome) {
+    fn fire(&mut self, zxid: i64, node_event: NodeEvent, position: usize, outcome: &mut Outcome) {
         let NodeEvent { kind, path } = node_event;
         let (fires, spends): (WatchFilter, WatchFilter) = match kind {
             EventKind::Created | EventKind::DataChanged => {
@@ -308,7 +308,7 @@ impl Watches {
             outcome.subscriptions.extend(self.adjust(&path));
         }
         if is_watched || is_below_watch {
-            outcome.events.push(Event { zxid, kind, path });
+            outcome.events.push((Event { zxid, kind, path }, position));
         }
     }
 

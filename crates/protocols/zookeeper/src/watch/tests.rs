@@ -88,7 +88,7 @@ impl Fixture {
         }
         let Outcome { events, subscriptions } = self.watches.observe(7, &due);
         self.carry_out(subscriptions);
-        let told: Vec<_> = events.iter().map(|event| format!("{:?} {}", event.kind, event.path)).collect();
+        let told: Vec<_> = events.iter().map(|(event, _)| format!("{:?} {}", event.kind, event.path)).collect();
         told.join(", ")
     }
 }
@@ -221,12 +221,26 @@ fn delete_secret(transaction: &mut state::Transaction<'_>) {
     transaction.delete(ACCESS, b"/secret");
 }
 
-/// Who hears of the event of a revision: anybody, and the owner.
+/// Who hears of the event of a revision: anybody, and the owner. A compaction overtakes the hub.
 fn heard(state: &State, revision: u64, kind: EventKind, path: &str, owner: &Identity) -> (bool, bool) {
-    let acl_filter = AclFilter::new(state, revision).unwrap();
-    let event = Event { zxid: 0, kind, path: path.to_owned() };
-    let hears = |identities: &[Identity]| acl_filter.is_readable(&event, identities).unwrap();
+    let mut state = state.clone();
+    in_one(&mut state, |transaction| {
+        let next = transaction.revision();
+        transaction.compact(next).unwrap();
+    });
+    let notice = notice_of(&state, revision, kind, path);
+    let hears = |identities: &[Identity]| is_readable(&notice, identities).unwrap();
     (hears(&[]), hears(std::slice::from_ref(owner)))
+}
+
+fn notice_of(state: &State, revision: u64, kind: EventKind, path: &str) -> Arc<Notice> {
+    let hub = Arc::new(node::Hub::new(revision - 1, 100, 1 << 20));
+    let mailbox = hub.mailbox().with_guards(ACCESS_LISTS);
+    mailbox.watch(NODES, Interest::Prefix(Bytes::new()), 1);
+    hub.dispatch(state);
+    let Some(node::Delivery::Changes { changes, .. }) = mailbox.try_recv() else { panic!("the watch is lost") };
+    let wanted = Some(NodeEvent { kind, path: path.to_owned() });
+    changes.into_iter().map(|(_, notice)| notice).find(|notice| interpret(notice) == wanted).unwrap()
 }
 
 fn in_one(state: &mut State, change: impl FnOnce(&mut state::Transaction<'_>)) -> u64 {
@@ -240,8 +254,15 @@ fn in_one(state: &mut State, change: impl FnOnce(&mut state::Transaction<'_>)) -
 #[test]
 fn only_those_who_may_read_a_node_hear_of_it() {
     let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
-    let created = in_one(&mut state, |transaction| put_secret(transaction, &owner));
-    let deleted = in_one(&mut state, delete_secret);
+    let open = path::node_key("/open").unwrap();
+    let created = in_one(&mut state, |transaction| {
+        put_secret(transaction, &owner);
+        transaction.put(NODES, &open, b"", LeaseId::NONE);
+    });
+    let deleted = in_one(&mut state, |transaction| {
+        transaction.delete(NODES, &open);
+        delete_secret(transaction);
+    });
     for (revision, kind) in [(created, EventKind::Created), (deleted, EventKind::Deleted)] {
         assert_eq!(heard(&state, revision, kind, "/secret", &owner), (false, true), "{kind:?}");
         assert_eq!(heard(&state, revision, kind, "/open", &owner), (true, true), "{kind:?}");
@@ -273,4 +294,13 @@ fn of_a_node_that_goes_and_comes_again_each_event_is_told_by_the_list_of_its_own
     });
     assert_eq!(heard(&state, revision, EventKind::Deleted, "/secret", &owner), (true, true), "it was open");
     assert_eq!(heard(&state, revision, EventKind::Created, "/secret", &owner), (false, true));
+}
+
+#[test]
+fn a_node_does_not_count_as_open_because_a_load_has_withdrawn_its_list() {
+    let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
+    let revision = in_one(&mut state, |transaction| put_secret(transaction, &owner));
+    in_one(&mut state, |transaction| transaction.compact(revision).unwrap());
+    in_one(&mut state, |transaction| assert!(transaction.withdraw(ACCESS, b"/secret")));
+    assert_eq!(is_readable(&notice_of(&state, revision, EventKind::Created, "/secret"), &[]), None);
 }
