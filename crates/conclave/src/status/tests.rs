@@ -66,9 +66,9 @@ m2      leader       0       1.5 KiB  0.1.0    h2:7281
 m3      unreachable  -       -        -        h3:7281
 m3: refused
 
-PROTOCOL  CONNECTIONS  DATA  SUMMARY
-etcd      -            -     unknown: no member that serves it gives a summary
-other     3            -     all things 4
+PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
+etcd      -            -     -        unknown: no member that serves it gives a summary
+other     3            -     -        all things 4
 
 critical  other: lost things: 4 (a'\u{1b}[2J, a'\u{1b}[2J, a'\u{1b}[2J, …)
           Find them. See: conclave why 'other/a'\''\u{1b}[2J'
@@ -133,4 +133,29 @@ fn a_stalled_voter_does_not_count_and_a_link_between_followers_is_named() {
     for line in ["No voter may fail", "finishes no sync: 1 (m3)\n", "running members: 1 (m1 to m3)\n"] {
         assert!(screen.contains(line), "{screen}");
     }
+}
+
+#[test]
+fn the_screen_shows_what_holds_memory_and_disk() {
+    let memory = admin::MemoryReport {
+        resident_bytes: Some(5 << 20),
+        limit_bytes: None,
+        history_bytes: 7,
+        log_bytes: 8,
+        client_bytes: 9,
+    };
+    let disk = node::DiskUsage { log_bytes: 1, snapshot_bytes: 2, reserve_bytes: 3, free_bytes: 4 };
+    let mut report = Report { memory: Some(memory), disk: Some(disk), ..report(2, &[1, 2]) };
+    report.protocol_history_bytes.insert("etcd".to_owned(), 7);
+    let shown = screen(&[older(1, &[1, 2]), Answer { report: Ok(report), ..silent(2) }]);
+    let expected = "
+MEMORY  RESIDENT  LIMIT  DATA     HISTORY  LOG  CLIENTS
+m2      5.0 MiB   -      1.5 KiB  7 B      8 B  9 B
+
+DISK  LOG  SNAPSHOTS  RESERVE  FREE
+m2    1 B  2 B        3 B      4 B
+
+PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
+etcd      -            -     7 B ";
+    assert!(shown.contains(expected), "{shown}");
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
-use admin::{ProtocolState, shell_word};
+use admin::{ProtocolState, shell_word, size};
 use frontend::view::Severity;
 
 use crate::terminal::{Paint, Style, printable};
@@ -20,7 +20,9 @@ pub(super) fn screen(overview: &Overview, style: Style) -> String {
         }
     }
     text += "\n";
-    text += &table(["PROTOCOL", "CONNECTIONS", "DATA", "SUMMARY"], overview.protocols.iter().map(protocol), style);
+    text += &footprint(&overview.members, style);
+    let head = ["PROTOCOL", "CONNECTIONS", "DATA", "HISTORY", "SUMMARY"];
+    text += &table(head, overview.protocols.iter().map(protocol), style);
     text += "\n";
     if overview.problems.is_empty() {
         // A member without summaries may have problems of its protocols.
@@ -55,12 +57,36 @@ fn member(row: &MemberRow) -> [String; 6] {
     [row.name.clone(), row.role.clone(), behind, data, cell(row.version.as_ref()), row.admin.clone()]
 }
 
+/// The holders of memory and disk. Members of an older version do not tell them.
+fn footprint(members: &[MemberRow], style: Style) -> String {
+    let memory = |row: &MemberRow| {
+        let used = row.memory?;
+        let [resident, limit, data] =
+            [used.resident_bytes, used.limit_bytes, row.state_bytes].map(|bytes| cell(bytes.map(size)));
+        let [history, log, clients] = [used.history_bytes, used.log_bytes, used.client_bytes].map(size);
+        Some([row.name.clone(), resident, limit, data, history, log, clients])
+    };
+    let disk = |row: &MemberRow| {
+        let used = row.disk?;
+        let [log, snapshots, reserve, free] =
+            [used.log_bytes, used.snapshot_bytes, used.reserve_bytes, used.free_bytes].map(size);
+        Some([row.name.clone(), log, snapshots, reserve, free])
+    };
+    if members.iter().all(|row| row.memory.is_none()) {
+        return String::new();
+    }
+    let head = ["MEMORY", "RESIDENT", "LIMIT", "DATA", "HISTORY", "LOG", "CLIENTS"];
+    let memory = table(head, members.iter().filter_map(memory), style);
+    let disk = table(["DISK", "LOG", "SNAPSHOTS", "RESERVE", "FREE"], members.iter().filter_map(disk), style);
+    format!("{memory}\n{disk}\n")
+}
+
 /// The shared protocol that a row stands for. It has no server, and so no state.
 fn shared(row: &ProtocolRow) -> Option<&'static frontend::SharedProtocol> {
     frontend::shared_protocols(crate::protocols::FRONT_ENDS).into_iter().find(|shared| shared.name == row.name)
 }
 
-fn protocol(row: &ProtocolRow) -> [String; 4] {
+fn protocol(row: &ProtocolRow) -> [String; 5] {
     let figures = row.figures.iter().map(|(name, value)| format!("{} {value}", name.replace('_', " ")));
     let summary = match row.state {
         Some(ProtocolState::Serving) => figures.collect::<Vec<_>>().join(", "),
@@ -71,7 +97,7 @@ fn protocol(row: &ProtocolRow) -> [String; 4] {
             None => "unknown: no member that serves it gives a summary".to_owned(),
         },
     };
-    [row.name.clone(), cell(row.connections), cell(row.bytes.map(size)), summary]
+    [row.name.clone(), cell(row.connections), cell(row.bytes.map(size)), cell(row.history_bytes.map(size)), summary]
 }
 
 fn problem(open: &OpenProblem, style: Style) -> String {
@@ -111,13 +137,4 @@ fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]
 
 fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-/// Rounded down to a tenth of its unit.
-fn size(bytes: u64) -> String {
-    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match units.into_iter().find(|(unit, _)| bytes >= *unit) {
-        Some((unit, name)) => format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit),
-        None => format!("{bytes} B"),
-    }
 }

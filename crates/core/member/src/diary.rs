@@ -24,6 +24,17 @@ pub struct DiaryEntry {
     pub facts: Facts,
 }
 
+/// The beginning of the entry about a snapshot that failed.
+pub(crate) const SNAPSHOT_FAILED: &str = "cannot write a snapshot";
+
+impl DiaryEntry {
+    /// Whether its log level is `warn`: space runs out, or is back.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota) || self.text.starts_with(SNAPSHOT_FAILED)
+    }
+}
+
 /// What kind of thing an entry tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

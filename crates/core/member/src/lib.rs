@@ -64,8 +64,8 @@ pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missi
 pub use replay::{LogReplay, ReplayError};
 pub use roster::{MemberEntry, Members};
 pub use status::{
-    BackupStatus, Counters, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork, RoleChange, ScrubStatus,
-    ShortageStatus, SnapshotTransferStatus, Status,
+    BackupStatus, Counters, DiskUsage, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork, RoleChange,
+    ScrubStatus, ShortageStatus, SnapshotTransferStatus, Status,
 };
 pub use trace::{EntryTrace, RequestTrace};
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};

@@ -135,6 +135,11 @@ pub enum PeerMessage {
         /// What is left, while it is full.
         room: Option<DiskSpace>,
     },
+    /// The member's disk is small.
+    HistoryRoom {
+        /// The history of all protocols that it takes.
+        bytes: u64,
+    },
     /// A question of a front end to the same front end on another member.
     Question {
         /// Its kind.
@@ -370,6 +375,7 @@ impl PeerMessage {
             | PeerMessage::Ping { .. }
             | PeerMessage::Pong { .. }
             | PeerMessage::Progress(_)
+            | PeerMessage::HistoryRoom { .. }
             | PeerMessage::Space { .. } => Lane::Control,
             PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. }
             | PeerMessage::BulkPing

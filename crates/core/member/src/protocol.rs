@@ -96,6 +96,12 @@ pub trait Protocol: Send + Sync {
         false
     }
 
+    /// Whether its clients read or watch from old revisions. Otherwise it keeps only
+    /// [`Limits::short_history_bytes`](crate::Limits::short_history_bytes) of history.
+    fn serves_old_revisions(&self) -> bool {
+        false
+    }
+
     /// How its leases are renewed. The default is safe for every protocol, and lets a new leader add the most time.
     fn lease_renewal(&self) -> LeaseRenewal {
         LeaseRenewal::Unconfirmed

@@ -37,6 +37,8 @@ pub struct Protocols {
     all: Vec<Arc<dyn Protocol>>,
     /// The ID and the optional tables of each, in the same order.
     known: Vec<(ProtocolId, BTreeSet<TableId>)>,
+    /// By [`TableId::group`]: see [`Protocol::serves_old_revisions`].
+    has_long_history: [bool; TableId::GROUPS],
 }
 
 impl Protocols {
@@ -47,7 +49,13 @@ impl Protocols {
             let tables = protocol.tables().iter().map(|table| table.id);
             (protocol.id(), tables.filter(|table| table.is_optional()).collect())
         };
-        Protocols { known: all.iter().map(known).collect(), all }
+        let mut has_long_history = [false; TableId::GROUPS];
+        for table in
+            all.iter().filter(|protocol| protocol.serves_old_revisions()).flat_map(|protocol| protocol.tables())
+        {
+            has_long_history[table.id.group()] = true;
+        }
+        Protocols { known: all.iter().map(known).collect(), has_long_history, all }
     }
 
     /// Whether a request is a small sign of life: see [`Protocol::is_urgent`]. A panic of the protocol is a no.
@@ -69,6 +77,11 @@ impl Protocols {
     pub(crate) fn optional_tables(&self, id: ProtocolId) -> &BTreeSet<TableId> {
         static NONE: BTreeSet<TableId> = BTreeSet::new();
         self.position(id).map_or(&NONE, |position| &self.known[position].1)
+    }
+
+    /// Whether clients read old revisions of this table's protocol.
+    pub(crate) fn has_long_history(&self, table: TableId) -> bool {
+        self.has_long_history[table.group()]
     }
 
     fn position(&self, id: ProtocolId) -> Option<usize> {

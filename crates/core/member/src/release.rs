@@ -21,6 +21,8 @@ pub const FIRST_VERSION: u16 = 3;
 pub const NEWEST_VERSION: u16 = 9;
 /// From this version on, members understand [questions](crate::PeerMessage::Question) and [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
 pub const QUESTIONS_VERSION: u16 = 9;
+/// From this version on, members understand [`PeerMessage::HistoryRoom`](crate::PeerMessage::HistoryRoom).
+pub(crate) const HISTORY_ROOM_VERSION: u16 = 9;
 /// From this version on, leaders write [decision tables](TableId::decision_table).
 pub const DECISIONS_VERSION: u16 = 8;
 /// From this version on, members understand announced deltas, the connection of a request, and failures after a panic or a step.

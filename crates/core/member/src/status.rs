@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{Histogram, NodeId, ProtocolId};
 
 /// A snapshot of the member's standing, replaced whole whenever something changed.
@@ -51,6 +53,10 @@ pub struct Status {
     pub scrub: ScrubStatus,
     /// How the continuous backup gets on, if this member keeps one.
     pub backup: Option<BackupStatus>,
+    /// Bytes of the log's entries in memory.
+    pub log_memory_bytes: u64,
+    /// What its files take, once that is measured.
+    pub disk: Option<DiskUsage>,
     /// Its disk is full.
     pub shortage: Option<ShortageStatus>,
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
@@ -165,6 +171,20 @@ pub struct SnapshotTransferStatus {
     pub total: u64,
     /// How often it went on after its connection had broken.
     pub resumed: u64,
+}
+
+/// The files of a member, and the space beside them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DiskUsage {
+    /// The segments of the log.
+    pub log_bytes: u64,
+    /// Empty segments: those for a full disk, and purged ones that wait to be used again.
+    pub reserve_bytes: u64,
+    /// The snapshots, with the file for the next one.
+    pub snapshot_bytes: u64,
+    /// The free space of the file system.
+    pub free_bytes: u64,
 }
 
 /// A member with a full disk.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use state::{State, TableSpec};
+use state::{History, State, TableSpec};
 
 use crate::{Limits, Protocol, ProtocolId};
 
@@ -30,6 +30,8 @@ pub struct ProtocolUsage {
     pub name: &'static str,
     /// Bytes of its live keys, rows and leases.
     pub bytes: u64,
+    /// Bytes of its history, which no quota counts.
+    pub history_bytes: u64,
     /// `NAME.quota_bytes`, if it is set.
     pub quota_bytes: Option<u64>,
 }
@@ -70,7 +72,9 @@ impl Usage {
             let stated = limits.protocol_quotas.iter().find(|quota| quota.protocol == protocol);
             let name = stated.map(|quota| quota.name).or(tables.first().map(|table| table.name)).unwrap_or("other");
             let quota_bytes = stated.and_then(|quota| quota.bytes);
-            ProtocolUsage { protocol, name, bytes: bytes_used(state, protocol, tables), quota_bytes }
+            let versioned = tables.iter().find(|table| table.history != History::Unversioned);
+            let history_bytes = versioned.map_or(0, |table| state.history_bytes_of(table.id));
+            ProtocolUsage { protocol, name, bytes: bytes_used(state, protocol, tables), history_bytes, quota_bytes }
         };
         Usage(protocols.iter().map(usage).collect())
     }

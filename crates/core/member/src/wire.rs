@@ -135,34 +135,20 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         PeerMessage::Digest { index, hash } => write_hash(writer, 5, *index, *hash),
         PeerMessage::Progress(report) => progress::write(writer, report),
         PeerMessage::BulkPing => writer.u8(progress::BULK_PING),
-        PeerMessage::Ping { number } => {
-            writer.u8(6);
-            writer.u64(*number);
-        }
-        PeerMessage::Pong { number } => {
-            writer.u8(7);
-            writer.u64(*number);
-        }
-        PeerMessage::WantState { above } => {
-            writer.u8(8);
-            writer.u64(*above);
-        }
+        PeerMessage::Ping { number } => write_number(writer, 6, *number),
+        PeerMessage::Pong { number } => write_number(writer, 7, *number),
+        PeerMessage::WantState { above } => write_number(writer, 8, *above),
         PeerMessage::Compare { index, hash } => write_hash(writer, 9, *index, *hash),
         PeerMessage::Compared { index, hash } => write_hash(writer, 10, *index, *hash),
         PeerMessage::Space { room } => write_disk_space(writer, *room),
-        PeerMessage::Held { index } => {
-            writer.u8(12);
-            writer.u64(*index);
-        }
+        PeerMessage::HistoryRoom { bytes } => write_number(writer, 18, *bytes),
+        PeerMessage::Held { index } => write_number(writer, 12, *index),
         PeerMessage::Announce { after, delta } => {
             writer.u8(13);
             writer.u64(*after);
             writer.payload(delta);
         }
-        PeerMessage::Branched { after } => {
-            writer.u8(14);
-            writer.u64(*after);
-        }
+        PeerMessage::Branched { after } => write_number(writer, 14, *after),
         PeerMessage::Question { topic, number, question } => write_topic(writer, 15, *topic, *number).payload(question),
         PeerMessage::Answer { topic, number, answer } => write_answer(write_topic(writer, 16, *topic, *number), answer),
         PeerMessage::Unfit { is_unfit } => {
@@ -170,6 +156,11 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.flag(*is_unfit);
         }
     }
+}
+
+fn write_number(writer: &mut Writer, kind: u8, number: u64) {
+    writer.u8(kind);
+    writer.u64(number);
 }
 
 fn write_disk_space(writer: &mut Writer, room: Option<DiskSpace>) {
@@ -255,6 +246,7 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         15 => PeerMessage::Question { topic: read_topic(reader)?, number: reader.u64()?, question: reader.payload()? },
         16 => PeerMessage::Answer { topic: read_topic(reader)?, number: reader.u64()?, answer: read_answer(reader)? },
         17 => PeerMessage::Unfit { is_unfit: reader.flag()? },
+        18 => PeerMessage::HistoryRoom { bytes: reader.u64()? },
         _ => return None,
     })
 }

@@ -46,7 +46,7 @@ pub use member::{
 };
 pub use member::{PeerAnswer, Topic};
 // Faults of members that still answer heartbeats.
-pub use member::{Finding, FindingKind};
+pub use member::{DiskUsage, Finding, FindingKind};
 // What each protocol uses of the quota.
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};

@@ -14,7 +14,7 @@ use tls::ValidityPeriod;
 use tokio::task::spawn_blocking;
 
 use crate::source::Source;
-use crate::{Admin, Report, Template, time_format};
+use crate::{Admin, MemoryReport, Report, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -169,7 +169,11 @@ impl Admin {
     }
 
     pub(crate) fn report_of(&self, member: &Handle) -> Report {
-        Report { host: Some(self.host.report(&Reading::of(member))), ..Report::of(&member.status()) }
+        Report {
+            host: Some(self.host.report(&Reading::of(member))),
+            memory: Some(MemoryReport::of(member)),
+            ..Report::of(&member.status())
+        }
     }
 
     /// The time at which the member began to start, in milliseconds since 1970.

@@ -33,6 +33,7 @@ mod connections;
 mod debug;
 mod diary;
 mod findings;
+mod footprint;
 mod host;
 mod host_check;
 mod import;
@@ -74,6 +75,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 
 pub use access::Role;
 pub use findings::FindingReport;
+pub use footprint::{MemoryReport, size};
 use host::Host;
 pub use host::{CertificateFile, HostOptions, HostReport};
 use host_check::Hosts;

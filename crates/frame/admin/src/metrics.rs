@@ -11,7 +11,7 @@ use frontend::metrics::label;
 use node::{MemberRole, Status};
 
 use crate::clients::{ClientsReport, Usage};
-use crate::{Shared, ViewReport, starting};
+use crate::{MemoryReport, Shared, ViewReport, starting};
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// A scrape waits this long for the summaries of the protocols.
@@ -21,12 +21,19 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let admin = &shared.admin;
     let Some(handle) = admin.handle.get() else { return starting(admin) };
     let view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
-    let text = text(&handle.status(), (admin.open_files)(), &ClientsReport::of(admin, handle), &view);
+    let (clients, memory) = (ClientsReport::of(admin, handle), MemoryReport::of(handle));
+    let text = text(&handle.status(), (admin.open_files)(), &clients, &memory, &view);
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }
 
 /// All metrics of the member. `open` and `limit` count its files.
-pub(crate) fn text(status: &Status, (open, limit): (u64, u64), clients: &ClientsReport, view: &ViewReport) -> String {
+pub(crate) fn text(
+    status: &Status,
+    (open, limit): (u64, u64),
+    clients: &ClientsReport,
+    memory: &MemoryReport,
+    view: &ViewReport,
+) -> String {
     let mut page = Families::default();
     let files = [
         ("open_files", "Open files and sockets", open),
@@ -35,6 +42,7 @@ pub(crate) fn text(status: &Status, (open, limit): (u64, u64), clients: &Clients
     page.singles(MetricType::Gauge, gauges(status).into_iter().chain(files));
     page.singles(MetricType::Counter, counters(status));
     usage(&mut page, status);
+    footprint(&mut page, status, memory);
     peers(&mut page, status);
     by_protocol(&mut page, clients);
     problems(&mut page, view);
@@ -75,8 +83,26 @@ fn usage(page: &mut Families, status: &Status) {
     let protocols = || status.usage.0.iter().map(|usage| (label("protocol", usage.name), usage));
     let bytes = protocols().map(|(labels, usage)| (labels, usage.bytes));
     page.add(MetricType::Gauge, "protocol_bytes", "Bytes of the data of each protocol", bytes);
+    let history = protocols().map(|(labels, usage)| (labels, usage.history_bytes));
+    page.add(MetricType::Gauge, "protocol_history_bytes", "Bytes of the history of each protocol", history);
     let quotas = protocols().filter_map(|(labels, usage)| Some((labels, usage.quota_bytes?)));
     page.add(MetricType::Gauge, "protocol_quota_bytes", "Maximum data size of each protocol that has one", quotas);
+}
+
+fn footprint(page: &mut Families, status: &Status, memory: &MemoryReport) {
+    let disk = status.disk;
+    let gauges = [
+        ("memory_resident_bytes", "Resident memory of the process", memory.resident_bytes),
+        ("memory_limit_bytes", "Maximum memory of the member, if it has one", memory.limit_bytes),
+        ("memory_log_bytes", "Bytes of log entries in memory", Some(memory.log_bytes)),
+        ("disk_log_bytes", "Bytes of the log files", disk.map(|disk| disk.log_bytes)),
+        ("disk_snapshot_bytes", "Bytes of the snapshot files", disk.map(|disk| disk.snapshot_bytes)),
+        ("disk_reserve_bytes", "Bytes of empty log files", disk.map(|disk| disk.reserve_bytes)),
+        ("disk_free_bytes", "Free space for the data folder", disk.map(|disk| disk.free_bytes)),
+    ];
+    for (name, help, bytes) in gauges {
+        page.add(MetricType::Gauge, name, help, bytes.map(|bytes| (String::new(), bytes)));
+    }
 }
 
 fn peers(page: &mut Families, status: &Status) {

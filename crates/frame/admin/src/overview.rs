@@ -8,10 +8,14 @@ use std::collections::BTreeSet;
 
 use frontend::FrontEnd;
 use frontend::view::{Fields, Problem, Severity};
+use node::DiskUsage;
 use serde::Serialize;
 
 use crate::source::{Source, of_report};
-use crate::{ADMIN, MIXED_VERSIONS, MemberReport, ProtocolReport, ProtocolState, Report, ViewReport, member_problems};
+use crate::{
+    ADMIN, MIXED_VERSIONS, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport,
+    member_problems,
+};
 
 /// The answers of one member.
 #[derive(Clone, Debug)]
@@ -62,6 +66,10 @@ pub struct MemberRow {
     pub entries_behind: Option<u64>,
     /// Bytes of all its data.
     pub state_bytes: Option<u64>,
+    /// The other holders of its memory.
+    pub memory: Option<MemoryReport>,
+    /// The sizes of its files.
+    pub disk: Option<DiskUsage>,
     /// The version of its program.
     pub version: Option<String>,
     /// The reason why its status or its summaries are missing.
@@ -79,6 +87,8 @@ pub struct ProtocolRow {
     pub connections: Option<u64>,
     /// Bytes of its data.
     pub bytes: Option<u64>,
+    /// Bytes of its history.
+    pub history_bytes: Option<u64>,
     /// The figures of the most current member that has some.
     pub figures: Fields,
 }
@@ -174,6 +184,8 @@ fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
             role: report.map_or_else(|| "unreachable".to_owned(), |report| report.role.clone()),
             entries_behind: has.map(|has| current.commit.saturating_sub(has)),
             state_bytes: report.map(|report| report.state_bytes),
+            memory: report.and_then(|report| report.memory),
+            disk: report.and_then(|report| report.disk),
             version: report.map(|report| report.version.clone()),
             error: answer.map_or_else(|| Some("no admin address".to_owned()), |answer| answer.view.clone().err()),
         }
@@ -204,6 +216,7 @@ fn protocols(current: &Report, ranked: &[(&Report, &Answer)], front_ends: &[&dyn
             state: best.map(|best| best.state),
             connections: best.map(|_| own().map(|report| report.connections).sum()),
             bytes: ranked.iter().find_map(|(report, _)| report.protocol_bytes.get(name).copied()),
+            history_bytes: ranked.iter().find_map(|(report, _)| report.protocol_history_bytes.get(name).copied()),
             figures: best.map(|best| best.summary.figures.clone()).unwrap_or_default(),
         }
     };

@@ -6,6 +6,7 @@ use frontend::view::Problem;
 use node::Status;
 
 use crate::Report;
+use crate::footprint::disk_advice;
 
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;
@@ -27,7 +28,10 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             Problem::critical("no_quorum", "members without a quorum for writes", "`/health` names the reason."),
             !report.can_commit,
         ),
-        own(Problem::critical("disk_full", "members with a full disk", "Free space."), report.shortage.is_some()),
+        own(
+            Problem::critical("disk_full", "members with a full disk", &disk_advice(report)),
+            report.shortage.is_some(),
+        ),
         own(
             Problem::warning("state_diverged", "members that repair a diverged state", "Test the machine's memory."),
             report.diverged,

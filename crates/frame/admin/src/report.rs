@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use node::{Finding, FindingKind, NodeId, SnapshotTransferStatus, Status};
+use node::{DiskUsage, Finding, FindingKind, NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::{FindingReport, HostReport, findings};
+use crate::{FindingReport, HostReport, MemoryReport, findings};
 
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +72,15 @@ pub struct Report {
     /// The part of `state_bytes` that each protocol holds.
     #[serde(default)]
     pub protocol_bytes: BTreeMap<String, u64>,
+    /// The history of each protocol.
+    #[serde(default)]
+    pub protocol_history_bytes: BTreeMap<String, u64>,
+    /// The holders of its memory, beside `state_bytes`. `/status/follow` and older versions leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoryReport>,
+    /// The sizes of its files, and the free space.
+    #[serde(default)]
+    pub disk: Option<DiskUsage>,
     /// `NAME.quota_bytes` of the protocols that have one.
     #[serde(default)]
     pub protocol_quota_bytes: BTreeMap<String, u64>,
@@ -220,13 +229,11 @@ impl Report {
             shortage: status.shortage.as_ref().map(shortage),
             quota_soft_bytes: status.quota_soft_bytes,
             quota_hard_bytes: status.quota_hard_bytes,
-            protocol_bytes: status.usage.0.iter().map(|usage| (usage.name.to_owned(), usage.bytes)).collect(),
-            protocol_quota_bytes: status
-                .usage
-                .0
-                .iter()
-                .filter_map(|usage| Some((usage.name.to_owned(), usage.quota_bytes?)))
-                .collect(),
+            protocol_bytes: by_protocol(status, |usage| Some(usage.bytes)),
+            protocol_history_bytes: by_protocol(status, |usage| Some(usage.history_bytes)),
+            memory: None,
+            disk: status.disk,
+            protocol_quota_bytes: by_protocol(status, |usage| usage.quota_bytes),
             members: status
                 .members
                 .iter()
@@ -256,6 +263,10 @@ impl Report {
             host: None,
         }
     }
+}
+
+fn by_protocol(status: &Status, bytes: fn(&node::ProtocolUsage) -> Option<u64>) -> BTreeMap<String, u64> {
+    status.usage.0.iter().filter_map(|usage| Some((usage.name.to_owned(), bytes(usage)?))).collect()
 }
 
 fn transfers(status: &Status) -> Vec<TransferReport> {

@@ -47,6 +47,7 @@ pub(crate) fn leading() -> Status {
             protocol: node::ProtocolId(1),
             name: "one",
             bytes: 123,
+            history_bytes: 45,
             quota_bytes: Some(300),
         }]),
         members: vec![member(1, false, Some(4)), member(2, true, None), member(3, true, Some(10))],
@@ -60,6 +61,8 @@ pub(crate) fn leading() -> Status {
         transfers: Vec::new(),
         scrub: node::ScrubStatus::default(),
         backup: None,
+        log_memory_bytes: 0,
+        disk: Some(node::DiskUsage { log_bytes: 1 << 20, reserve_bytes: 2, snapshot_bytes: 3 << 30, free_bytes: 4 }),
         shortage: None,
         election_allowance_milliseconds: 0,
         diverged: false,
@@ -129,7 +132,8 @@ fn metrics_are_open_metrics_text() {
         problems: member_problems(&Report::of(&leading())),
         protocols: Vec::new(),
     };
-    let text = metrics::text(&leading(), (12, 1024), &ClientsReport::default(), &view);
+    let memory = crate::MemoryReport { resident_bytes: Some(900), log_bytes: 6, ..crate::MemoryReport::default() };
+    let text = metrics::text(&leading(), (12, 1024), &ClientsReport::default(), &memory, &view);
     for line in [
         "conclave_open_files 12",
         "conclave_open_files_limit 1024",
@@ -146,6 +150,11 @@ fn metrics_are_open_metrics_text() {
         "conclave_protocol_bytes{protocol=\"one\"} 123",
         "conclave_protocol_quota_bytes{protocol=\"one\"} 300",
         "conclave_problems{protocol=\"\",kind=\"disconnected_members\",severity=\"warning\"} 1",
+        "conclave_protocol_history_bytes{protocol=\"one\"} 45",
+        "conclave_memory_resident_bytes 900",
+        "conclave_memory_log_bytes 6",
+        "conclave_disk_reserve_bytes 2",
+        "conclave_disk_free_bytes 4",
         "# EOF",
     ] {
         assert!(text.lines().any(|candidate| candidate == line), "{line:?} is missing in\n{text}");
@@ -180,4 +189,18 @@ fn each_trouble_in_a_status_is_an_open_problem() {
         status.members[1].release = Some(("0.1.0".to_owned(), 8));
     };
     assert_eq!(check(upgrade), "mixed_versions ");
+}
+
+#[test]
+fn the_problem_of_a_full_disk_names_what_takes_the_room() {
+    let full = node::ShortageStatus {
+        since_unix_milliseconds: 0,
+        bytes_left: 0,
+        reserve_bytes: 0,
+        waits: false,
+        why: String::new(),
+    };
+    let advice = member_problems(&Report::of(&Status { shortage: Some(full), ..leading() })).remove(0).advice;
+    assert!(advice.starts_with("m2 has snapshots 3.0 GiB, log 1.0 MiB, reserve 2 B, free 4 B."), "{advice}");
+    assert!(advice.contains("data 123 B and history 45 B"), "{advice}");
 }

@@ -127,6 +127,10 @@ impl Protocol for Faulty {
         self.0.tables()
     }
 
+    fn serves_old_revisions(&self) -> bool {
+        self.0.serves_old_revisions()
+    }
+
     fn lease_renewal(&self) -> LeaseRenewal {
         self.0.lease_renewal()
     }

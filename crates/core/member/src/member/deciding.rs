@@ -14,13 +14,15 @@ impl Member {
     /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
     /// a mass expiry delays no heartbeat.
     pub(super) fn expire_leases(&mut self, now: Now) {
-        if self.leading.is_some() {
-            self.count_lease_time();
+        if self.leading.is_none() {
+            return;
         }
+        self.count_lease_time();
+        let disk_bytes = self.room_for_history();
         self.with_context(now, |leading, context, _| {
             leading.expire(context);
             leading.checkpoint(context);
-            leading.bound_history(context);
+            leading.bound_history(context, disk_bytes);
         });
     }
 

@@ -6,6 +6,7 @@
 //! - A leader refuses what makes the state grow while its own disk is full, or while those whose disks have room are no
 //!   majority: what it takes would come out of reserves. Deletions, compaction and ends of leases go on; once half of the
 //!   reserve is gone only what makes the state smaller does, or puts nothing.
+//! - The leader gives up nearly all history while any disk is full: see `disk_budget`.
 //! - It writes a snapshot, and lets all of the log go that it covers: at once, again a while after one that failed, and
 //!   again when the state got smaller, for the file then is smaller than the one before.
 //! - When the reserve is used up the log waits (see the log thread in `conclave-node`): the member acknowledges nothing, and goes on from
@@ -19,8 +20,7 @@ use std::collections::BTreeMap;
 use raft::{Input, Membership, NodeId};
 
 use super::Member;
-use super::leading::LeaderState;
-use super::snapshots::SAVE_AGAIN_AFTER;
+use super::disk_budget::Disks;
 use crate::clock::MILLISECOND;
 use crate::message::{DiskSpace, PeerMessage};
 use crate::{DiaryKind, Now, ShortageStatus};
@@ -67,17 +67,21 @@ pub(super) struct Space {
     peers: BTreeMap<NodeId, DiskSpace>,
     /// When leadership is handed on next.
     hand_over_at: u64,
-    /// When the state is written down next, if it got smaller.
-    save_at: u64,
     /// How large the state was that was written down last.
     saved_bytes: u64,
     /// Election timeouts that it let pass.
     passed: u32,
+    pub(super) disks: Disks,
 }
 
 impl Space {
     pub(super) fn is_short(&self) -> bool {
         self.own.is_some()
+    }
+
+    /// Whether the disk of this member or of a peer is full.
+    pub(super) fn is_any_short(&self) -> bool {
+        self.is_short() || !self.peers.is_empty()
     }
 
     /// For people.
@@ -114,7 +118,8 @@ impl Member {
                 );
                 self.diary.note(DiaryKind::Space, line);
                 self.storage.space.since = (now.nanoseconds, now.unix_milliseconds);
-                self.save_to_make_room(now);
+                self.storage.space.saved_bytes = self.bytes_to_save();
+                self.storage.snapshots.order_and_let_go();
             }
             (Some(_), None) => {
                 let took = now.nanoseconds.saturating_sub(self.storage.space.since.0) / MILLISECOND;
@@ -172,6 +177,7 @@ impl Member {
 
     /// The connection to this peer is lost: it will say how it is with it when there is another.
     pub(super) fn forget_space_of(&mut self, peer: NodeId) {
+        self.storage.space.disks.peers.remove(&peer);
         if self.storage.space.peers.remove(&peer).is_some() {
             self.judge_peer(peer);
         }
@@ -184,22 +190,15 @@ impl Member {
         }
         self.leave_leading_to_others(now);
         let shrunk = self.bytes_to_save() < self.storage.space.saved_bytes - self.storage.space.saved_bytes / SHRUNK_BY;
-        if now.nanoseconds >= self.storage.space.save_at && shrunk && !self.storage.snapshots.is_under_way() {
-            self.save_to_make_room(now);
+        if shrunk && self.order_smaller_snapshot() {
+            self.storage.space.saved_bytes = self.bytes_to_save();
         }
     }
 
-    /// Orders a snapshot, behind which the log can be let go.
-    fn save_to_make_room(&mut self, now: Now) {
-        self.storage.snapshots.order_and_let_go();
-        self.storage.space.saved_bytes = self.bytes_to_save();
-        self.storage.space.save_at = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
-    }
-
     fn bytes_to_save(&self) -> u64 {
-        // What was compacted leaves the state of a leader before it leaves the committed one.
-        let state = self.leading.as_ref().map_or(&self.committed, LeaderState::newest);
-        state.bytes() + state.history_bytes() + state.decision_bytes()
+        let state = &self.committed;
+        let history: u64 = state.histories().map(|history| history.bytes() + history.bytes_at_point()).sum();
+        state.bytes() + history + state.decision_bytes()
     }
 
     /// Hands leadership to whoever has room and is the furthest of those.
@@ -262,7 +261,7 @@ impl Member {
     }
 
     /// Whether this member can be counted on to take what comes.
-    fn has_room(&self, id: NodeId) -> bool {
+    pub(super) fn has_room(&self, id: NodeId) -> bool {
         let there = id == self.options.id || self.ensemble.connected.contains(&id);
         there && !self.is_peer_short(id)
     }

@@ -16,7 +16,8 @@ use crate::message::PeerMessage;
 use crate::message::Remaining;
 use crate::release::{FeatureLevel, Release};
 use crate::{
-    Batch, DiaryEntry, Failure, MemberAddress, Members, MembershipChange, ProtocolId, Refused, Status, StreamId,
+    Batch, DiaryEntry, DiskUsage, Failure, MemberAddress, Members, MembershipChange, ProtocolId, Refused, Status,
+    StreamId,
 };
 
 /// The shell's mark on a client's request. The member hands it back and never looks into it.
@@ -176,6 +177,8 @@ pub enum Event {
     },
     /// The disk has no room for the log to grow, or has it again (`None`). Told again when much of the reserve is gone.
     DiskShort(Option<DiskShortage>),
+    /// The sizes of its files, and the free space. Told about twice a second.
+    DiskMeasured(DiskUsage),
     /// The log cannot be written any more: what the disk holds is unknown from here on.
     LogFailed {
         /// What the log said.

@@ -20,6 +20,7 @@ mod diary_sampling;
 mod diary_text;
 mod diary_writer;
 mod digests;
+mod disk_budget;
 mod disk_space;
 mod durability_gate;
 mod event;
@@ -305,6 +306,7 @@ impl Member {
             Event::Archived(archived) => self.archived(now, archived),
             Event::CorruptionGone { file } => self.corruption_gone(&file),
             Event::Scrubbed { files, bytes } => self.scrubbed(now, files, bytes),
+            Event::DiskMeasured(usage) => self.disk_measured(usage),
             Event::DiskShort(shortage) => self.disk_short(now, shortage),
             Event::LogFailed { why } => self.fail(DiaryKind::Fatal, format!("the log failed: {why}")),
             Event::Stop => {

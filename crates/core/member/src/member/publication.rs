@@ -65,11 +65,17 @@ impl Member {
         let added = state.history_steps().saturating_sub(self.publication.history_steps).min(RECLAIM_AT_MOST / 2);
         if state.is_reclaimed() {
             self.publication.history_steps = state.history_steps();
-            return;
+            // A leader commits states that it prepared before it gave their history back.
+            if self.committed.is_reclaimed() {
+                return;
+            }
+        } else {
+            self.publication.history_steps =
+                state.history_steps().min(self.publication.history_steps.saturating_add(added));
+            state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
+            // An idle member has few turns.
+            self.schedule.hurried |= !state.is_reclaimed();
         }
-        self.publication.history_steps =
-            state.history_steps().min(self.publication.history_steps.saturating_add(added));
-        state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
         match self.leading.as_ref().map(LeaderState::settled) {
             // It is shown with what is in flight.
             Some(None) => return,

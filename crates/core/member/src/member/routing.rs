@@ -57,6 +57,7 @@ impl Member {
             PeerMessage::Compare { index, hash } => self.handle_compare(now, from, index, hash),
             PeerMessage::Compared { index, hash } => self.handle_compared(now, from, index, hash),
             PeerMessage::Space { room } => self.peer_short(from, room),
+            PeerMessage::HistoryRoom { bytes } => self.peer_measured(from, bytes),
             PeerMessage::Unfit { is_unfit } => self.peer_unfit(from, is_unfit),
             // The transport hands these to the front ends.
             PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}

@@ -2,7 +2,8 @@
 //!
 //! A snapshot is due when so many bytes of the log were applied since the last one. The log is kept back to the snapshot before
 //! the newest, so that a slow follower can still be served from the log, and a start can fall back to the older
-//! snapshot if the newest is damaged. A member that catches up can keep it longer: see `catch_up`.
+//! snapshot if the newest is damaged. A member that catches up can keep it longer: see `catch_up`. A small disk keeps less:
+//! see `disk_budget`.
 
 use raft::{Body, Index, Input, Recovered, SnapshotMeta};
 use state::State;
@@ -10,6 +11,7 @@ use state::State;
 use super::diary_text::place;
 use super::{Member, SnapshotRequest};
 use crate::clock::MILLISECOND;
+use crate::diary::SNAPSHOT_FAILED;
 use crate::{Batch, DiaryKind, Now};
 
 /// After which a snapshot that is needed and could not be written is tried again.
@@ -25,6 +27,8 @@ pub(super) struct SnapshotPlan {
     begun: Index,
     /// Ordered as soon as this member's own disk holds everything that it covers.
     prepared: Option<SnapshotRequest>,
+    /// The next one on a full disk: the state when it got smaller. By then the log may have no room for the entries of a later state.
+    smaller: Option<(SnapshotMeta, State)>,
     /// Bytes of the log that were applied since the state was taken that was written down last.
     applied_bytes: u64,
     /// One is needed, however little was logged; it is begun at this moment or later.
@@ -63,11 +67,6 @@ impl SnapshotPlan {
         self.order_now();
     }
 
-    /// Whether one is being written, or about to be.
-    pub(super) fn is_under_way(&self) -> bool {
-        self.under_way
-    }
-
     /// The last entry of the snapshot that is under way. Its check may still show a memory error.
     pub(super) fn unchecked(&self) -> Option<Index> {
         self.under_way.then_some(self.begun)
@@ -75,6 +74,7 @@ impl SnapshotPlan {
 
     /// The state is not one to be written down.
     pub(super) fn abandon(&mut self) {
+        self.smaller = None;
         if self.prepared.take().is_some() {
             self.under_way = false;
         }
@@ -84,6 +84,7 @@ impl SnapshotPlan {
     pub(super) fn replaced_by(&mut self, meta: SnapshotMeta) {
         self.newest = Some(meta);
         self.prepared = None;
+        self.smaller = None;
         self.under_way = false;
         self.applied_bytes = 0;
     }
@@ -112,17 +113,17 @@ impl Member {
             self.effects.save_snapshot = Some(order);
         }
         let limits = &self.options.limits;
-        let alone = self.storage.space.is_short();
+        let (is_short, budget) = (self.storage.space.is_short(), self.storage.space.disks.budget);
         // On a full disk the log goes on in few segments, and is to be let go before they are full.
-        let at =
-            if alone { limits.snapshot_log_bytes.min(limits.segment_bytes / 2) } else { limits.snapshot_log_bytes };
+        let at = limits.snapshot_log_bytes.min(if is_short { limits.segment_bytes / 2 } else { budget.log_bytes });
         let needed = plan.needed_from.is_some_and(|from| from <= now.nanoseconds);
-        let due = needed || is_wanted || plan.applied_bytes >= at;
+        let due = needed || is_wanted || plan.smaller.is_some() || plan.applied_bytes >= at;
         // Behind a start the log may be long and nothing of it applied yet: there is no state to be written down.
         if plan.under_way || !due || self.integrity.repair.is_under_way() || self.applied == Index::ZERO {
             return;
         }
-        let Some(meta) = self.raft.meta_at(self.applied) else { return };
+        let (meta, smaller) = plan.smaller.take().unzip();
+        let Some(meta) = meta.or_else(|| self.raft.meta_at(self.applied)) else { return };
         if let Some(newest) = plan.newest.as_ref().filter(|newest| newest.last.index >= meta.last.index) {
             if std::mem::take(&mut plan.letting_go) {
                 let newest = newest.clone();
@@ -131,19 +132,32 @@ impl Member {
             return;
         }
         (plan.under_way, plan.begun) = (true, meta.last.index);
-        plan.needed = plan.needed_from.take().is_some();
-        plan.applied_bytes = 0;
-        plan.letting_go |= alone;
-        let mut state = self.committed.clone();
+        if meta.last.index == self.applied {
+            plan.needed = plan.needed_from.take().is_some();
+            plan.applied_bytes = 0;
+        }
+        plan.letting_go |= is_short;
+        let alone = is_short || budget.keeps_one_snapshot;
+        let mut state = smaller.unwrap_or_else(|| self.committed.clone());
         state.write_as(self.membership.level().formats());
         plan.prepared = Some(SnapshotRequest { meta, state, alone });
+    }
+
+    /// Takes the present state for the next snapshot, unless an earlier one waits for that. Says whether it did.
+    pub(super) fn order_smaller_snapshot(&mut self) -> bool {
+        let smaller = &mut self.storage.snapshots.smaller;
+        if smaller.is_some() || self.integrity.repair.is_under_way() {
+            return false;
+        }
+        *smaller = self.raft.meta_at(self.applied).map(|meta| (meta, self.committed.clone()));
+        smaller.is_some()
     }
 
     pub(super) fn snapshot_written(&mut self, meta: SnapshotMeta) {
         self.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
         self.storage.snapshots.under_way = false;
         let before = self.storage.snapshots.newest.replace(meta.clone());
-        if std::mem::take(&mut self.storage.snapshots.letting_go) {
+        if std::mem::take(&mut self.storage.snapshots.letting_go) || self.storage.space.disks.budget.is_tight {
             self.compact_now(meta);
         } else if let Some(covered) = before {
             self.compact_when_unneeded(covered);
@@ -152,7 +166,7 @@ impl Member {
     }
 
     pub(super) fn snapshot_failed(&mut self, now: Now, why: &str) {
-        self.diary.note(DiaryKind::Snapshot, format!("cannot write a snapshot: {why}"));
+        self.diary.note(DiaryKind::Snapshot, format!("{SNAPSHOT_FAILED}: {why}"));
         self.check_repair_from_disk(now);
         let plan = &mut self.storage.snapshots;
         plan.under_way = false;

@@ -64,6 +64,8 @@ impl Member {
             transfers: self.storage.transfers.values().copied().collect(),
             scrub: self.storage.scrub.status(),
             backup: self.reports.backup.clone(),
+            log_memory_bytes: 0,
+            disk: self.storage.space.disks.usage,
             shortage: self.storage.space.status(),
             diverged,
             election_allowance_milliseconds: self.ensemble.stalls.allowance_milliseconds(self.options.pacing()),

@@ -107,6 +107,7 @@ fn samples_of_front_ends() -> Vec<PeerMessage> {
         answer(PeerAnswer::NotServed),
         answer(PeerAnswer::Silent),
         PeerMessage::Unfit { is_unfit: true },
+        PeerMessage::HistoryRoom { bytes: 5 },
     ]
 }
 

@@ -101,11 +101,11 @@ impl Dispatcher {
 
     fn hand_out(&self, view: &State, large: LargeRevision, work: &mut usize) -> bool {
         let mut registry = self.lock();
+        let unguarded = Unguarded::new(self.guards.get().copied(), view);
         let from = registry.dispatched + 1;
         if view.revision() < from {
             return true;
         }
-        let unguarded = Unguarded::new(self.guards.get().copied(), view);
         let stopped_at = match view.changes_left_of(self.table, from) {
             Some(changes) => deliver(&mut registry, changes, unguarded, large, work),
             // The history was given back under the hub, or replaced by a snapshot: nobody's place is sure any more.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use raft::Write;
 use tokio::sync::watch;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::Fatal;
 use super::diary::DiarySender;
@@ -21,7 +21,7 @@ use crate::applied::AppliedQueue;
 use crate::handle::Shared;
 use crate::pending::{Answered, Completion};
 use crate::{Batch, Failure, Now, Reason, View};
-use member::{Answer, Event, Job, Member, MemberEffects, NumberMap, Published, RequestTag, RequestTrace};
+use member::{Answer, DiaryEntry, Event, Job, Member, MemberEffects, NumberMap, Published, RequestTag, RequestTrace};
 
 /// The machine's clocks, read once per turn.
 pub(super) struct Clock {
@@ -181,7 +181,7 @@ impl Core {
     /// Carries out one drain, in the order that the member relies on. False if the member has to stop.
     fn carry_out(&mut self, effects: MemberEffects, waiting: &mut Waiting) -> bool {
         for entry in effects.diary {
-            info!("{}", entry.text);
+            log_line(&entry);
             self.diary.write(entry);
         }
         if let Some(why) = effects.fatal {
@@ -282,6 +282,14 @@ impl Core {
             let progress = trace.map(|trace| self.clock.progress(trace, Instant::now()));
             waiter.complete(answer.map(|answer| (answer, view.clone())), progress);
         }
+    }
+}
+
+fn log_line(entry: &DiaryEntry) {
+    if entry.is_warning() {
+        warn!("{}", entry.text);
+    } else {
+        info!("{}", entry.text);
     }
 }
 

@@ -209,7 +209,7 @@ impl<S: Storage> LogWriter<S> {
             bytes_left: short.bytes_left.saturating_sub(self.kept_free()),
             reserve_bytes: short.reserve as u64 * self.segment_bytes,
             waits: !self.queue.is_empty(),
-            why: short.failure.to_string(),
+            why: format!("cannot create a log file: {}", short.failure.source),
         })
     }
 

@@ -6,6 +6,7 @@
 mod channel;
 mod core;
 pub(crate) mod diary;
+mod disk_usage;
 mod folder_lock;
 mod handshake;
 pub(crate) mod inbox;
@@ -235,6 +236,7 @@ pub async fn start_with(
     };
     let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();
+    disk_usage::start(&options.data, &shared)?;
     let threads = vec![
         spawn("scrub", scrub_thread)?,
         spawn("diary", diary_thread)?,

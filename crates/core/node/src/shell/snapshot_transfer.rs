@@ -336,6 +336,7 @@ impl Store {
         let store = self.clone();
         let work = move || {
             let (length, file) = (partial.length(), partial.into_file());
+            locked(&file).alone = store.shared.status.borrow().shortage.is_some();
             loop {
                 let kept = store.with_snapshots(|snapshots| snapshots.finish_a_piece(&mut locked(&file), length))?;
                 if let Some(kept) = kept {

@@ -67,6 +67,10 @@ impl Protocol for Etcd {
         TABLES
     }
 
+    fn serves_old_revisions(&self) -> bool {
+        true
+    }
+
     fn lease_renewal(&self) -> LeaseRenewal {
         LeaseRenewal::Confirmed
     }

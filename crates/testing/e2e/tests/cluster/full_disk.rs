@@ -138,7 +138,7 @@ async fn a_leader_on_a_full_disk_hands_over_and_goes_on_by_itself_when_there_is_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_deleted_and_compacted() {
+async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_deleted() {
     const LEFT: u64 = 256 << 10;
     let mount = tempfile::tempdir().unwrap();
     let disk = SmallDisk::over(mount.path(), 48 << 20).unwrap();
@@ -161,6 +161,10 @@ async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_delete
     };
     assert!(report["shortage"]["why"].as_str().unwrap().contains("No space left on device"), "{report}");
     assert!(report["can_read"] == true && report["can_commit"] == true, "{report}");
+    assert!(!report["shortage"]["why"].as_str().unwrap().contains("unfinished"), "{report}");
+    for (part, field) in [("disk", "log_bytes"), ("disk", "snapshot_bytes"), ("memory", "resident_bytes")] {
+        assert!(report[part][field].as_u64().unwrap() > 0, "{report}");
+    }
     assert!(alarms(&own).contains("NOSPACE"));
     writer.check().await;
 
@@ -169,16 +173,12 @@ async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_delete
     let options = DeleteOptions::new().with_range(until.clone());
     let deleted = writer.client.delete(from.clone(), Some(options)).await.unwrap();
     assert_eq!(deleted.deleted(), i64::try_from(writer.next / 2).unwrap());
-    assert!(!shortage(&own).is_null(), "that alone gives nothing back");
     let range = GetOptions::new().with_range(key(writer.next)).with_count_only();
     let left = writer.client.get(from, Some(range)).await.unwrap().count();
     assert_eq!(left, i64::try_from(writer.next - writer.next / 2).unwrap());
-    // The rest, but for one. The newest revision stays readable, with what it deleted: so that is little.
-    let options = DeleteOptions::new().with_range(key(writer.next - 2));
+    // The rest, but for one. The member gives up their history by itself.
+    let options = DeleteOptions::new().with_range(key(writer.next - 1));
     writer.client.delete(until, Some(options)).await.unwrap();
-    writer.client.delete(key(writer.next - 2), None).await.unwrap();
-    let revision = writer.client.get("none", None).await.unwrap().header().unwrap().revision();
-    writer.client.compact(revision, None).await.unwrap();
     admin::ask_until(&own.admin, "room", |report| report["shortage"].is_null()).unwrap();
     wait_for_words("the diary", || diary(&own), &["disk has space again"]);
     assert!(alarms(&own).trim().is_empty());
@@ -187,6 +187,22 @@ async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_delete
     assert!(writer.put().await, "writes go on by themselves");
     assert_eq!(admin::status(&own.admin).unwrap()["pid"], own.pid, "it was never gone");
     drop(ensemble);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_key_that_is_written_again_and_again_does_not_fill_a_small_disk() {
+    let mount = tempfile::tempdir().unwrap();
+    let _disk = SmallDisk::over(mount.path(), 16 << 20).unwrap();
+    let settings: Vec<_> = SETTINGS.into_iter().filter(|setting| !setting.contains("snapshot_log_bytes")).collect();
+    let ensemble = Ensemble::start_in(tempfile::tempdir_in(mount.path()).unwrap(), 1, &settings).unwrap();
+    let own = ensemble.members()[0].clone();
+    let mut client = Client::connect(ensemble.etcd(), None).await.unwrap();
+    // A put is refused for a moment if the machine gives a snapshot no time.
+    for number in 0..1_000 {
+        eventually("a put", async || client.put("key", value(number), None).await).await;
+    }
+    let history = admin::status(&own.admin).unwrap()["protocol_history_bytes"]["etcd"].as_u64().unwrap();
+    assert!(history < 2 << 20, "{history}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

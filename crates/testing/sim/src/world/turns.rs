@@ -182,7 +182,7 @@ impl World {
             PeerMessage::Progress(_) | PeerMessage::BulkPing | PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
             PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,
             PeerMessage::WantState { .. } => 6,
-            PeerMessage::Space { .. } => 7,
+            PeerMessage::Space { .. } | PeerMessage::HistoryRoom { .. } => 7,
             PeerMessage::Held { .. } => 8,
             PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,
             // Only front ends cause these.

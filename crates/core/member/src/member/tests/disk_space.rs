@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use raft::NodeId;
 
+use super::upgrade::introduce;
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits};
-use crate::Reason;
 use crate::member::DiskShortage;
+use crate::{DiskUsage, Reason};
 
 const RESERVE: u64 = 1000;
 
@@ -212,4 +213,92 @@ fn a_snapshot_makes_room_again_and_again_and_takes_all_of_the_log() {
     ensemble.done(own, &Ask::Delete(b"b"));
     ensemble.pass(Duration::from_secs(10));
     assert_eq!(ensemble.seat(own).ordered.len(), tried + 2, "there is no hurry any more");
+}
+
+const SEGMENT: u64 = 160_000;
+
+fn with_small_segments(members: u64) -> Ensemble {
+    let limits = Limits { segment_bytes: SEGMENT, upgrade_settle: Duration::ZERO, ..Limits::default() };
+    let mut ensemble = Ensemble::new(members, limits);
+    introduce(&mut ensemble, None);
+    ensemble.pass(Duration::from_secs(1));
+    ensemble
+}
+
+/// A disk with the reserve, and with these numbers of segments beside it.
+fn measured(log: u64, free: u64) -> Event {
+    Event::DiskMeasured(DiskUsage {
+        log_bytes: log * SEGMENT,
+        reserve_bytes: SEGMENT,
+        snapshot_bytes: 0,
+        free_bytes: free * SEGMENT,
+    })
+}
+
+/// Writes one row again for five segments of log, and gives the bytes of history.
+fn rewrite(ensemble: &mut Ensemble) -> u64 {
+    let leader = ensemble.leader();
+    for _ in 0..200 {
+        ensemble.done(leader, &Ask::Put(b"a", 4_000));
+    }
+    ensemble.seat(leader).member.committed.history_bytes()
+}
+
+#[test]
+fn the_smallest_disk_limits_the_history_and_has_earlier_snapshots() {
+    let mut ensemble = with_small_segments(3);
+    let (leader, small) = (ensemble.leader(), ensemble.follower());
+    ensemble.step(leader, measured(1, 1_000_000));
+    ensemble.step(small, measured(1, 13));
+    assert!((SEGMENT / 3..=SEGMENT).contains(&rewrite(&mut ensemble)));
+    assert_eq!([leader, small].map(|id| ensemble.seat(id).ordered.len()), [0, 3]);
+    let purged_and_saved = |ensemble: &Ensemble| {
+        let seat = ensemble.seat(small);
+        (seat.member.raft().status().base.index, seat.ordered.last().expect("it has one").last.index)
+    };
+    let (purged, saved) = purged_and_saved(&ensemble);
+    assert!(purged < saved, "a start can fall back to the snapshot before");
+    ensemble.step(small, measured(12, 2));
+    rewrite(&mut ensemble);
+    let (purged, saved) = purged_and_saved(&ensemble);
+    assert_eq!(purged, saved, "the disk is nearly full");
+    ensemble.step(small, measured(1, 1_000_000));
+    ensemble.step(small, measured(1, 0));
+    assert!(rewrite(&mut ensemble) > 5 * SEGMENT, "the disk has grown, and one low measurement costs no history");
+}
+
+#[test]
+fn a_follower_with_a_full_disk_saves_the_state_without_its_history_although_its_log_stops() {
+    let mut ensemble = with_small_segments(3);
+    let (leader, full) = (ensemble.leader(), ensemble.follower());
+    rewrite(&mut ensemble);
+    // Its first snapshot has all history, and fails only when the reserve is used up.
+    let member = &mut ensemble.seats.get_mut(&full).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    assert!((0..2).any(|_| member.drain(ensemble.now).save_snapshot.is_some()));
+    ensemble.step(full, short(900));
+    ensemble.pass(Duration::from_millis(200));
+    ensemble.waiting.insert(full);
+    ensemble.step(full, short(0));
+    ensemble.done(leader, &Ask::Put(b"b", 100));
+    ensemble.pass(Duration::from_millis(200));
+    ensemble.step(full, Event::SnapshotFailed { why: "no space left".into() });
+    ensemble.pass(Duration::from_millis(200));
+    let (_, saved) = ensemble.seat(full).snapshot.as_ref().expect("it has saved a state");
+    assert!((1..=SEGMENT / 16).contains(&saved.history_bytes()));
+    for line in ["disk full", "cannot write a snapshot"] {
+        assert!(ensemble.seat(full).diary.iter().any(|entry| entry.is_warning() && entry.text.starts_with(line)));
+    }
+}
+
+#[test]
+fn a_deletion_on_a_full_disk_makes_room_without_a_further_request() {
+    let mut ensemble = with_small_segments(1);
+    let own = ensemble.leader();
+    ensemble.done(own, &Ask::Put(b"a", 50_000));
+    ensemble.step(own, short(900));
+    ensemble.done(own, &Ask::Delete(b"a"));
+    ensemble.pass(Duration::from_secs(1));
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it has saved a state");
+    assert!(saved.snapshot().map(|block| block.len()).sum::<usize>() < 1_000);
 }

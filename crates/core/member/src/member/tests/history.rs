@@ -128,3 +128,64 @@ fn the_limit_of_revisions_counts_only_those_of_the_protocol() {
     }
     assert_eq!(ensemble.seat(own).member.committed.compacted_of(ANNEX_TABLE), revisions[5], "the newest five stay");
 }
+
+#[test]
+fn only_a_protocol_that_serves_old_revisions_keeps_a_long_history() {
+    let mut ensemble = Ensemble::new(1, Limits { short_history_bytes: 1_000, ..Limits::default() });
+    let own = ensemble.leader();
+    for _ in 0..10 {
+        annex(&mut ensemble, own);
+        fill(&mut ensemble, own, 2);
+    }
+    let state = &ensemble.seat(own).member.committed;
+    assert!((1..=1_000).contains(&state.history_bytes_of(ANNEX_TABLE)));
+    assert_eq!(state.compacted_of(TABLE), 0);
+}
+
+#[test]
+fn the_limit_of_all_histories_compacts_the_large_ones() {
+    let mut ensemble = Ensemble::new(1, Limits { total_history_bytes: 10_000, ..Limits::default() });
+    let own = ensemble.leader();
+    for _ in 0..15 {
+        annex(&mut ensemble, own);
+    }
+    for _ in 0..100 {
+        fill(&mut ensemble, own, 1);
+        let state = &ensemble.seat(own).member.committed;
+        assert!(state.history_bytes() <= 10_000 && state.history_bytes_of(TABLE) > 0);
+        assert_eq!(state.compacted_of(ANNEX_TABLE), 0);
+    }
+}
+
+#[test]
+fn compacted_history_is_freed_at_once_on_all_members_although_no_write_follows() {
+    for (ask, writes) in [(Ask::Put(b"a", 50_000), 5), (Ask::Fill(1_000), 41)] {
+        let mut ensemble = Ensemble::new(3, Limits { history_revisions: writes - 1, ..Limits::default() });
+        let leader = ensemble.leader();
+        for _ in 0..writes {
+            ensemble.done(leader, &ask);
+        }
+        ensemble.pass(Duration::from_millis(300));
+        for (id, seat) in &ensemble.seats {
+            let shown = &seat.published.as_ref().expect("it was published").state;
+            assert!(shown.compacted() > 0 && shown.is_reclaimed(), "{id} shows {shown:?}");
+        }
+    }
+}
+
+#[test]
+fn a_burst_is_not_compacted_before_watchers_can_see_it() {
+    let mut ensemble = Ensemble::new(1, Limits { history_bytes: 1_000, entries_in_flight: 16, ..Limits::default() });
+    let own = ensemble.leader();
+    let next = ensemble.seat(own).member.committed.revision() + 1;
+    ensemble.waiting.insert(own);
+    for _ in 0..5 {
+        assert!(ensemble.ask(own, &Ask::Fill(10)).is_none());
+    }
+    ensemble.waiting.clear();
+    while ensemble.seat(own).member.committed.revision() < next {
+        assert!(ensemble.take_turns());
+    }
+    let shown = &ensemble.seat(own).published.as_ref().expect("it was published").state;
+    assert!(shown.has_changes_from(TABLE, next));
+}

@@ -225,6 +225,10 @@ impl Protocol for Shelf {
         LeaseRenewal::Confirmed
     }
 
+    fn serves_old_revisions(&self) -> bool {
+        true
+    }
+
     fn is_urgent(&self, request: &[u8]) -> bool {
         request[0] == b'b'
     }

@@ -19,6 +19,8 @@ pub struct IncomingSnapshot<F> {
     file: F,
     written: u64,
     stage: Stage,
+    /// The disk is full, so no other snapshot stays beside it.
+    pub(in crate::shell) alone: bool,
 }
 
 enum Stage {
@@ -64,7 +66,7 @@ impl<S: Storage> Snapshots<S> {
     pub fn begin_receiving(&mut self) -> io::Result<IncomingSnapshot<S::File>> {
         let file = self.create(&received_name())?;
         crash_site("transfer.receive.after-create");
-        Ok(IncomingSnapshot { file, written: 0, stage: Stage::Loading(None) })
+        Ok(IncomingSnapshot { file, written: 0, stage: Stage::Loading(None), alone: false })
     }
 
     /// Writes down the next piece of it and reads on. What is found wrong by that is told when all is across.
@@ -138,7 +140,8 @@ impl<S: Storage> Snapshots<S> {
                     return Ok(None);
                 }
                 let (_, meta, state) = *under_way;
-                self.finish(&receiving.file, &received_name(), &name_of(meta.last.index), KEEP)?;
+                let keep = if receiving.alone { 1 } else { KEEP };
+                self.finish(&receiving.file, &received_name(), &name_of(meta.last.index), keep)?;
                 Ok(Some((meta, state)))
             }
             Stage::Over => Err(io::Error::other("it was kept or refused already")),

@@ -448,3 +448,18 @@ fn on_a_full_disk_one_snapshot_stays_and_on_one_with_room_two() {
     snapshots.save(&order(40, 10)).expect("saves");
     assert_eq!(storage.names(), [30, 40].map(|index| name_of(Index(index))));
 }
+
+#[test]
+fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    for index in [10, 20, 30] {
+        snapshots.save(&order(index, 100)).expect("saves");
+    }
+    let file = snapshot_pieces(&meta(40), &state(1)).collect::<Vec<_>>().concat();
+    let mut receiving = snapshots.begin_receiving().expect("begins");
+    snapshots.receive(&mut receiving, &file).expect("writes");
+    receiving.alone = true;
+    snapshots.finish_receiving(receiving, file.len() as u64).expect("it is whole");
+    assert_eq!(storage.names(), [name_of(Index(40))]);
+}

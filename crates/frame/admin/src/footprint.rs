@@ -1,0 +1,65 @@
+//! Holders of a member's memory and disk, for `/status`, `/metrics` and `conclave status`. Nothing is counted here.
+
+use node::Handle;
+use serde::{Deserialize, Serialize};
+
+use crate::Report;
+
+/// The part `memory` of `/status`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemoryReport {
+    /// The resident memory of the process, if the system tells it.
+    pub resident_bytes: Option<u64>,
+    /// `limits.memory_bytes`, if it is set.
+    pub limit_bytes: Option<u64>,
+    /// The history of all protocols.
+    pub history_bytes: u64,
+    /// Entries of the log.
+    pub log_bytes: u64,
+    /// Requests, answers and watches of all clients.
+    pub client_bytes: u64,
+}
+
+impl MemoryReport {
+    pub(crate) fn of(member: &Handle) -> MemoryReport {
+        let status = member.status();
+        MemoryReport {
+            resident_bytes: resident_bytes(),
+            limit_bytes: member.limits().memory_bytes,
+            history_bytes: status.usage.0.iter().map(|usage| usage.history_bytes).sum(),
+            log_bytes: status.log_memory_bytes,
+            client_bytes: member.memory().uses().values().map(|used| used.bytes as u64).sum(),
+        }
+    }
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+/// The advice for a full disk, with what takes the room.
+pub(crate) fn disk_advice(report: &Report) -> String {
+    let Some(disk) = report.disk else { return "Free space.".to_owned() };
+    let history = report.protocol_history_bytes.values().copied().fold(0, u64::saturating_add);
+    let [snapshots, log, reserve, free, data, history] =
+        [disk.snapshot_bytes, disk.log_bytes, disk.reserve_bytes, disk.free_bytes, report.state_bytes, history]
+            .map(size);
+    format!(
+        "{} has snapshots {snapshots}, log {log}, reserve {reserve}, free {free}. The next snapshot needs room for data {data} and \
+         history {history}. Remove other files, enlarge the disk, or delete data.",
+        report.name
+    )
+}
+
+/// Bytes for people, rounded down to a tenth of their unit.
+#[must_use]
+pub fn size(bytes: u64) -> String {
+    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    match units.into_iter().find(|(unit, _)| bytes >= *unit) {
+        Some((unit, name)) => format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit),
+        None => format!("{bytes} B"),
+    }
+}
