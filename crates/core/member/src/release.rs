@@ -104,7 +104,8 @@ impl FeatureLevel {
             ..=FIRST_VERSION => Formats::First,
             LARGE_ROWS_VERSION => Formats::Third,
             SEPARATE_HISTORIES_VERSION => Formats::Fourth,
-            DECISIONS_VERSION.. => Formats::Fifth,
+            DECISIONS_VERSION => Formats::Fifth,
+            QUESTIONS_VERSION.. => Formats::Sixth,
             _ => Formats::Second,
         }
     }
@@ -147,14 +148,14 @@ fn read_tables(reader: &mut Reader) -> Option<BTreeSet<TableId>> {
 
 #[cfg(test)]
 mod tests {
-    use state::Formats::{Fifth, First, Fourth, Second, Third};
+    use state::Formats::{Fifth, First, Fourth, Second, Sixth, Third};
 
     use super::*;
 
     #[test]
     fn newer_formats_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6, 7, 8].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth]);
+        let formats = [3, 4, 5, 6, 7, 8, 9].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth, Sixth]);
     }
 
     #[test]

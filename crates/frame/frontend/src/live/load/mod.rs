@@ -26,7 +26,7 @@ mod send;
 mod tests;
 
 use node::ProtocolId;
-use state::{State, TableId, TableSpec, Transaction};
+use state::{Formats, State, TableId, TableSpec, Transaction};
 
 pub use driver::{finish_in_backup, finish_loads};
 pub use guard::Guarded;
@@ -56,6 +56,11 @@ pub trait LoadRules: Send + Sync {
 
     /// Changes the state of a backup before its rows are sent.
     fn adapt(&self, _backup: &mut State) {}
+
+    /// The formats from which on all members can read a row. An ensemble that writes older ones refuses the load.
+    fn formats_of(&self, _table: TableId, _key: &[u8]) -> Formats {
+        Formats::First
+    }
 
     /// The value to load in place of the backup's, given the ensemble's value of the same key: for numbers that must never fall.
     /// `None` leaves the backup as it is.
