@@ -198,12 +198,7 @@ impl LeaderState {
         })
     }
 
-    /// The state after all that was decided: for whoever wants to know how large it is, and nothing else.
-    pub(super) fn newest(&self) -> &State {
-        &self.working
-    }
-
-    /// The same, for whoever gives back memory of it.
+    /// The state after all that was decided, to give back memory of it.
     pub(super) fn newest_mut(&mut self) -> &mut State {
         &mut self.working
     }
