@@ -57,9 +57,15 @@ impl Holds {
 
     /// Any member that serves the protocol and has a leader can carry it out.
     async fn order(self, members: Arc<dyn AdminClient>) -> CommandResult {
-        let mut failures = Vec::new();
+        let (mut failures, mut may_have_ended) = (Vec::new(), false);
         for member in members.members() {
             match members.request(&member, self.path, Some("{}".to_owned())).await {
+                Ok(count) if count == "0" && may_have_ended => {
+                    let failures = failures.join("\n");
+                    return Ok(format!(
+                        "No instance is held now. An unconfirmed request may have ended a hold:\n{failures}\n"
+                    ));
+                }
                 Ok(count) if count == "0" => return Ok("No instance is held.\n".to_owned()),
                 Ok(count) => {
                     return Ok(format!("The hold has ended. Silent clients whose instances expire: {count}.\n"));
@@ -67,9 +73,57 @@ impl Holds {
                 Err(error) if error.status == Some(404) => {
                     failures.push(format!("{member} does not serve {}", self.path));
                 }
-                Err(error) => failures.push(format!("{member}: {error}")),
+                Err(error) => {
+                    may_have_ended |= error.status.is_none_or(|status| status >= 500);
+                    failures.push(format!("{member}: {error}"));
+                }
             }
         }
-        Err(CommandError::Remote(format!("cannot end the hold:\n{}", failures.join("\n"))))
+        let outcome = if may_have_ended { "cannot confirm the end of the hold" } else { "cannot end the hold" };
+        Err(CommandError::Remote(format!("{outcome}:\n{}", failures.join("\n"))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    use frontend::{AdminError, BoxFuture};
+
+    use super::*;
+
+    /// The first member fails with this status, and the second counts no client.
+    struct FirstFails(Option<u16>);
+
+    impl AdminClient for FirstFails {
+        fn members(&self) -> Vec<String> {
+            vec!["m1".to_owned(), "m2".to_owned()]
+        }
+
+        fn request<'a>(
+            &'a self,
+            member: &'a str,
+            _: &'a str,
+            _: Option<String>,
+        ) -> BoxFuture<'a, Result<String, AdminError>> {
+            let error = AdminError { status: self.0, message: "failed".to_owned() };
+            Box::pin(ready(if member == "m1" { Err(error) } else { Ok("0".to_owned()) }))
+        }
+
+        fn progress(&self, _: &str) {}
+    }
+
+    #[test]
+    fn the_command_names_a_request_that_may_have_ended_the_hold() {
+        let holds = Holds { protocol: "one", path: "/one/end-hold", clients: &[] };
+        let certain = "No instance is held.\n";
+        let uncertain = "No instance is held now. An unconfirmed request may have ended a hold:\nm1: failed\n";
+        for (status, text) in [(None, uncertain), (Some(503), uncertain), (Some(403), certain), (Some(404), certain)] {
+            let order = pin!(holds.order(Arc::new(FirstFails(status))));
+            let printed = order.poll(&mut Context::from_waker(Waker::noop())).map(Result::unwrap);
+            assert_eq!(printed, Poll::Ready(text.to_owned()));
+        }
     }
 }
