@@ -6,18 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node::StreamId;
+use registry::Refusal;
 use registry::eureka::{self, Register, Scope, application_name};
 use state::State;
 
 use super::Shared;
-use super::instances::{decide, has_leader};
+use super::instances::has_leader;
 use super::lists::{fingerprint, lock};
+use crate::error::Error;
 
 /// The memory of a registration beside its texts, and that of one entry of its metadata.
 const REGISTRATION_BYTES: usize = 4096;
 const METADATA_ENTRY_BYTES: usize = 128;
 /// The registry remembers a cancellation for this time. An older registration could undo it.
 const LONGEST_LEASE_SECONDS: u32 = 180;
+/// A batch ends at this memory, so that it leaves room for the requests of clients.
+const BATCH_BYTES: usize = 64 * REGISTRATION_BYTES;
 const TICK: Duration = Duration::from_millis(100);
 
 /// The application in upper case, and the ID.
@@ -95,6 +100,22 @@ impl Pending {
         self.is_last_resort && fingerprint(&self.delta_requests.to_string()).is_multiple_of(2)
     }
 
+    /// The registrations to submit next. The last one may exceed [`BATCH_BYTES`].
+    fn batch(&self) -> Vec<Arc<Register>> {
+        let mut bytes = 0;
+        let first = self.kept.values().take_while(|kept| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += kept.bytes;
+            has_room
+        });
+        first.map(|kept| Arc::clone(&kept.register)).collect()
+    }
+
+    /// Removes a decided batch. A registration that has replaced one of it stays.
+    fn remove(&mut self, batch: &[Arc<Register>]) {
+        self.retain(|kept| !batch.iter().any(|decided| Arc::ptr_eq(decided, &kept.register)));
+    }
+
     pub(super) fn all(&self) -> Vec<Arc<Register>> {
         self.kept.values().map(|kept| Arc::clone(&kept.register)).collect()
     }
@@ -147,17 +168,58 @@ pub(super) async fn settle(shared: Arc<Shared>) {
 /// Returns whether none is left. Each registration stays listed until the leader has decided it.
 async fn submit_all(shared: &Shared) -> bool {
     while let Ok(newest) = shared.member.barrier().await {
-        let first = lock(&shared.pending).kept.values().next().map(|kept| Arc::clone(&kept.register));
-        let Some(first) = first else { return true };
-        let register = newer(&newest, &shared.scope, std::slice::from_ref(&first)).pop();
+        let mut batch = lock(&shared.pending).batch();
+        if batch.is_empty() {
+            return true;
+        }
+        let submit = |register: Register| {
+            (register.clone(), registry::submit(&shared.member, StreamId::NONE, shared.settings.limits(), register))
+        };
+        // All are queued before the first wait, so they share commits.
+        let replies: Vec<_> = newer(&newest, &shared.scope, &batch).into_iter().map(submit).collect();
         drop(newest);
-        if let Some(register) = register
-            && let Err(error) = decide(&shared.member, &shared.settings, register.into()).await
-            && error.is_unavailable()
-        {
+        let count = batch.len();
+        for (register, reply) in replies {
+            if reply.await.is_err_and(is_undecided) {
+                batch.retain(|other| **other != register);
+            }
+        }
+        lock(&shared.pending).remove(&batch);
+        if batch.len() < count {
             break;
         }
-        lock(&shared.pending).retain(|kept| !Arc::ptr_eq(&kept.register, &first));
     }
     false
+}
+
+fn is_undecided(error: registry::Error) -> bool {
+    match error {
+        registry::Error::Refused(refusal) => matches!(refusal, Refusal::Unavailable(_)),
+        registry::Error::Failed(failure) => Error::from(failure).is_unavailable(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_is_bounded_and_its_end_keeps_a_newer_registration() {
+        let keep = |pending: &mut Pending, id: u32, dirty, body_bytes| {
+            let mut register = Register { dirty_milliseconds: Some(dirty), ..Register::default() };
+            register.registration.id = id.to_string();
+            pending.keep(register, body_bytes, usize::MAX, Instant::now());
+        };
+        let mut pending = Pending::default();
+        for id in 0..100 {
+            keep(&mut pending, id, 1, 0);
+        }
+        let mut batch = pending.batch();
+        keep(&mut pending, 0, 2, BATCH_BYTES);
+        for count in [64, 1, 36, 0] {
+            assert_eq!(batch.len(), count);
+            pending.remove(&batch);
+            batch = pending.batch();
+        }
+    }
 }
