@@ -10,7 +10,7 @@ use frontend::{ConnectionId, MetricsPage, ProtocolView};
 use registry::eureka::{self, Entry, Scope, Status};
 use state::State;
 
-use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD};
+use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD, PENDING_LIMIT};
 use crate::front_end::HOLDS;
 use crate::serve::Shared;
 
@@ -58,6 +58,7 @@ impl ProtocolView for Shared {
             .figure("registered_instances", eureka::registered_count(&view, scope))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(full.with_count(u64::from(is_full)).local())
+            .problem(PENDING_LIMIT.warning().with_count(self.has_pending_overflowed().into()).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

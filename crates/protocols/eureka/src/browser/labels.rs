@@ -20,6 +20,15 @@ pub(crate) const INSTANCES_HELD: ProblemLabel = ProblemLabel {
     ),
 };
 
+pub(crate) const PENDING_LIMIT: ProblemLabel = ProblemLabel {
+    kind: "pending_limit",
+    text: Text::new("members that cannot list all pending registrations", "无法列出全部待提交注册的节点"),
+    advice: Text::new(
+        "Restore their quorum. Raise eureka.pending_bytes only afterwards, since it needs a restart.",
+        "请先恢复其多数派，再调大 eureka.pending_bytes，因为修改后需要重启。",
+    ),
+};
+
 pub(crate) const LABELS: Labels = Labels {
     fields: &[
         ("connected_seconds", Text::new("Connected for", "连接时长")),
@@ -43,5 +52,5 @@ pub(crate) const LABELS: Labels = Labels {
         ("updated_unix_milliseconds", Text::new("Changed", "修改时间")),
         ("vip_address", Text::new("Virtual address", "虚拟地址")),
     ],
-    problems: &[CONNECTION_LIMIT, INSTANCES_HELD],
+    problems: &[CONNECTION_LIMIT, INSTANCES_HELD, PENDING_LIMIT],
 };

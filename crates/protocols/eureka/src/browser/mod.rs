@@ -18,7 +18,7 @@ use frontend::view::browser::{
 use frontend::view::{Browser, Text};
 use node::View;
 
-pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS};
+pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, PENDING_LIMIT};
 use crate::auth;
 use crate::error::Error;
 use crate::serve::Shared;

@@ -45,6 +45,8 @@ pub(super) struct Pending {
     pub(super) changes: u64,
     /// Whether a refused client has come back since the loss of the leader. It has probably found no better member.
     is_last_resort: bool,
+    /// Whether a registration has found no room since the loss of the leader.
+    has_overflowed: bool,
     delta_requests: u64,
 }
 
@@ -64,6 +66,8 @@ impl Pending {
         if !is_known && other_bytes + bytes <= limit_bytes {
             self.kept.insert(name, Kept { register: Arc::new(register), bytes, heard: now });
             self.changes += 1;
+        } else if !is_known {
+            self.has_overflowed = true;
         }
     }
 
@@ -121,6 +125,12 @@ impl Pending {
     }
 }
 
+impl Shared {
+    pub(crate) fn has_pending_overflowed(&self) -> bool {
+        lock(&self.pending).has_overflowed
+    }
+}
+
 /// The registrations that are newer than the stored instance, and newer than a recently removed one.
 fn newer(state: &State, scope: &Scope, pending: &[Arc<Register>]) -> Vec<Register> {
     let applications: BTreeSet<_> = pending.iter().map(|register| &register.registration.application).collect();
@@ -161,7 +171,8 @@ pub(super) async fn settle(shared: Arc<Shared>) {
                 break;
             }
         }
-        lock(&shared.pending).is_last_resort = false;
+        let mut pending = lock(&shared.pending);
+        (pending.is_last_resort, pending.has_overflowed) = (false, false);
     }
 }
 

@@ -296,8 +296,10 @@ async fn without_a_quorum_a_refused_registration_is_listed_and_stored_later() {
     let stopped = (second.stop().await, third.stop().await);
     member.until_alone().await;
 
-    for (id, dirty) in [("gone", "1"), ("out", "2"), ("new", "1"), ("left", "1"), ("surplus", "1")] {
+    let is_full = || member.view.summary().count("pending_limit") == 1;
+    for (id, dirty) in [("gone", "1"), ("out", "2"), ("new", "1"), ("left", "1"), ("left", "1"), ("surplus", "1")] {
         assert_eq!(member.post(&order(id, dirty)).await.status, 503);
+        assert_eq!(is_full(), id == "surplus");
     }
     let listed = ["ORDERS/left UP", "ORDERS/new UP", "ORDERS/out OUT_OF_SERVICE"];
     assert_eq!(lines(&member.json("apps").await, "status"), listed);
@@ -323,6 +325,7 @@ async fn without_a_quorum_a_refused_registration_is_listed_and_stored_later() {
         answer.status == 200 && lines(&answer.json(), "lastDirtyTimestamp") == ["ORDERS/new 1", "ORDERS/out 2"]
     })
     .await;
+    eventually("the end of the problem", async || !is_full()).await;
 }
 
 #[tokio::test]
