@@ -88,8 +88,11 @@ fn members_of_an_older_version_show_their_own_problems() {
         assert!(mixed.contains(part), "{part:?} is missing in\n{mixed}");
     }
     let cut_off = screen(&[older(1, &[1]), older(2, &[2]), silent(3)]);
-    for part in ["no quorum for writes in term 5. The figures are from m2", "without a quorum for writes: 2, on m1, m2"]
-    {
+    for part in [
+        "no quorum for writes in term 5. The figures are from m2",
+        "members that cannot commit writes: 2, on m1, m2",
+        "Other members may still have a quorum.",
+    ] {
         assert!(cut_off.contains(part), "{part:?} is missing in\n{cut_off}");
     }
     assert!(Overview::of(&[silent(1)], FRONT_ENDS).is_none());

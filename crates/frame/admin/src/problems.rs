@@ -25,7 +25,11 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     }
     let mut problems = vec![
         own(
-            Problem::critical("no_quorum", "members without a quorum for writes", "`/health` names the reason."),
+            Problem::critical(
+                "no_quorum",
+                "members that cannot commit writes",
+                "Other members may still have a quorum. `/health` of each affected member names the reason.",
+            ),
             !report.can_commit,
         ),
         own(

@@ -66,7 +66,7 @@ async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
     ensemble.kill("m2").unwrap();
     wait_for_screen(
         &ensemble,
-        &["no quorum for writes in term", "keys 2", "critical  members without a quorum for writes: 1, on m1"],
+        &["no quorum for writes in term", "keys 2", "critical  members that cannot commit writes: 1, on m1"],
     );
     let lost =
         wait_for_json(&ensemble, |status| column(&status["problems"], "kind") == ["no_quorum", "disconnected_members"]);
