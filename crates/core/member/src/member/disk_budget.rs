@@ -2,11 +2,12 @@
 //!
 //! The *room* of a member is its own files and the free space. Three snapshots of the live data, the log's reserve and two segments
 //! come first. History and log share the rest. Every snapshot holds the history, so the leader keeps only as much as the smallest
-//! disk takes. `disk_space` has the rules for a disk that is full all the same.
+//! disk of a voter takes. `disk_space` has the rules for a disk that is full all the same.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::NodeId;
+use state::State;
 
 use super::Member;
 use super::disk_space::is_majority;
@@ -15,7 +16,8 @@ use crate::{DiaryKind, DiskUsage, Limits, PeerMessage};
 
 /// The largest room of this many measurements counts. A file that is just removed is in neither sum, and a compaction is for good.
 const MEASUREMENTS: usize = 16;
-/// The history's part of the rest. Three snapshots hold it, and the log grows while they are written.
+/// The history's part of the rest. Three snapshots hold it, and the log grows while they are written. What is beyond four times
+/// `limits.snapshot_log_bytes` counts twice.
 const HISTORY_PART: u64 = 12;
 /// The part of the rest that is logged between two snapshots. The log reaches back over two of these.
 const LOG_PART: u64 = 8;
@@ -46,7 +48,7 @@ pub(super) struct Budget {
     pub(super) log_bytes: u64,
     /// The disk is too small to keep the snapshot before the newest.
     pub(super) keeps_one_snapshot: bool,
-    /// The log can grow only a little, so all of it goes that a snapshot covers.
+    /// The log can grow only a little, so all of it goes that a snapshot covers and no member catches up from.
     pub(super) is_tight: bool,
 }
 
@@ -57,7 +59,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    fn of(usage: DiskUsage, room: u64, live_bytes: u64, limits: &Limits) -> Budget {
+    fn of(usage: DiskUsage, room: u64, state: &State, limits: &Limits) -> Budget {
+        let live_bytes = state.bytes() + state.decision_bytes();
         let segment = limits.segment_bytes;
         let reserve = segment.saturating_mul(limits.reserve_segments as u64);
         let rest = room.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
@@ -65,10 +68,13 @@ impl Budget {
         let is_tight = for_log < (room / 4).min(4 * segment);
         // More snapshots would free no segment, or would write large data again and again.
         let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
+        let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
+        // The log keeps purged segments, so no snapshot gets their room.
+        let for_snapshots = usage.free_bytes.saturating_add(usage.snapshot_bytes);
         Budget {
-            history_bytes: (rest / HISTORY_PART).max(least_history_bytes(limits)),
+            history_bytes: (rest.saturating_add(ample) / HISTORY_PART).max(least_history_bytes(limits)),
             log_bytes: if is_tight { least } else { least.max(rest / LOG_PART) },
-            keeps_one_snapshot: rest < least,
+            keeps_one_snapshot: rest < least || for_snapshots < 3 * (live_bytes + state.history_bytes()),
             is_tight,
         }
     }
@@ -90,7 +96,7 @@ impl Member {
             .rooms
             .push_back(usage.free_bytes.saturating_add(usage.log_bytes + usage.reserve_bytes + usage.snapshot_bytes));
         let room = disks.rooms.iter().copied().max().unwrap_or_default();
-        disks.budget = Budget::of(usage, room, state.bytes() + state.decision_bytes(), limits);
+        disks.budget = Budget::of(usage, room, state, limits);
         disks.usage = Some(usage);
         let bytes = disks.budget.history_bytes;
         let is_near = state.history_bytes() > bytes / 2;
@@ -116,13 +122,14 @@ impl Member {
         }
     }
 
-    /// Bytes of history of all protocols that the disks of all members take.
+    /// Bytes of history of all protocols that the disks of all voters take. No write needs a learner.
     pub(super) fn room_for_history(&self) -> u64 {
-        let space = &self.storage.space;
-        if !space.is_any_short() {
-            return space.disks.peers.values().copied().fold(space.disks.budget.history_bytes, u64::min);
+        let (space, membership) = (&self.storage.space, self.raft.membership());
+        if !space.is_any_voter_short(membership) {
+            let voters = space.disks.peers.iter().filter(|(id, _)| membership.is_voter(**id));
+            return voters.map(|(_, bytes)| *bytes).fold(space.disks.budget.history_bytes, u64::min);
         }
         let least = least_history_bytes(&self.options.limits);
-        if is_majority(self.raft.membership(), |id| self.has_room(id)) { least } else { least.min(LAST_HISTORY_BYTES) }
+        if is_majority(membership, |id| self.has_room(id)) { least } else { least.min(LAST_HISTORY_BYTES) }
     }
 }

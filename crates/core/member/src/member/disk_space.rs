@@ -6,7 +6,7 @@
 //! - A leader refuses what makes the state grow while its own disk is full, or while those whose disks have room are no
 //!   majority: what it takes would come out of reserves. Deletions, compaction and ends of leases go on; once half of the
 //!   reserve is gone only what makes the state smaller does, or puts nothing.
-//! - The leader gives up nearly all history while any disk is full: see `disk_budget`.
+//! - The leader gives up nearly all history while a voter's disk is full: see `disk_budget`.
 //! - It writes a snapshot, and lets all of the log go that it covers: at once, again a while after one that failed, and
 //!   again when the state got smaller, for the file then is smaller than the one before.
 //! - When the reserve is used up the log waits (see the log thread in `conclave-node`): the member acknowledges nothing, and goes on from
@@ -79,9 +79,9 @@ impl Space {
         self.own.is_some()
     }
 
-    /// Whether the disk of this member or of a peer is full.
-    pub(super) fn is_any_short(&self) -> bool {
-        self.is_short() || !self.peers.is_empty()
+    /// Whether the disk of this member or of a voter is full.
+    pub(super) fn is_any_voter_short(&self, membership: &Membership) -> bool {
+        self.is_short() || self.peers.keys().any(|id| membership.is_voter(*id))
     }
 
     /// For people.
@@ -158,6 +158,11 @@ impl Member {
         };
         if is_short != was_short {
             self.judge_peer(peer);
+        }
+        if is_short && !was_short && self.leading.is_some() && self.raft.membership().is_voter(peer) {
+            let (bytes, name) = (self.room_for_history(), self.diary.name(peer));
+            let line = format!("limits the history to {bytes} bytes, because the disk of {name} is full");
+            self.diary.note(DiaryKind::Space, line);
         }
     }
 

@@ -23,8 +23,6 @@ pub(super) struct SnapshotPlan {
     /// The newest durable snapshot.
     newest: Option<SnapshotMeta>,
     under_way: bool,
-    /// The last entry of the one that is under way, or was under way last.
-    begun: Index,
     /// Ordered as soon as this member's own disk holds everything that it covers.
     prepared: Option<SnapshotRequest>,
     /// The next one on a full disk: the state when it got smaller. By then the log may have no room for the entries of a later state.
@@ -65,11 +63,6 @@ impl SnapshotPlan {
             self.newest = None;
         }
         self.order_now();
-    }
-
-    /// The last entry of the snapshot that is under way. Its check may still show a memory error.
-    pub(super) fn unchecked(&self) -> Option<Index> {
-        self.under_way.then_some(self.begun)
     }
 
     /// The state is not one to be written down.
@@ -131,7 +124,7 @@ impl Member {
             }
             return;
         }
-        (plan.under_way, plan.begun) = (true, meta.last.index);
+        plan.under_way = true;
         if meta.last.index == self.applied {
             plan.needed = plan.needed_from.take().is_some();
             plan.applied_bytes = 0;
@@ -157,8 +150,10 @@ impl Member {
         self.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
         self.storage.snapshots.under_way = false;
         let before = self.storage.snapshots.newest.replace(meta.clone());
-        if std::mem::take(&mut self.storage.snapshots.letting_go) || self.storage.space.disks.budget.is_tight {
+        if std::mem::take(&mut self.storage.snapshots.letting_go) {
             self.compact_now(meta);
+        } else if self.storage.space.disks.budget.is_tight {
+            self.compact_when_unneeded(meta);
         } else if let Some(covered) = before {
             self.compact_when_unneeded(covered);
         }

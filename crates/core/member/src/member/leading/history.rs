@@ -10,7 +10,7 @@ impl LeaderState {
     /// How often the age of the history is looked at, in nanoseconds.
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
-    /// Compacts the older half of each history that outgrew its limits, and what is too old. The disks of all members have room for
+    /// Compacts the older half of each history that outgrew its limits, and what is too old. The disks of all voters have room for
     /// `disk_bytes` of history.
     pub(in crate::member) fn bound_history(&mut self, context: &DecisionContext<'_>, disk_bytes: u64) {
         if self.has_branch() {

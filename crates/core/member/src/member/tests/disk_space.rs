@@ -7,7 +7,7 @@ use raft::NodeId;
 use super::upgrade::introduce;
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits};
 use crate::member::DiskShortage;
-use crate::{DiskUsage, Reason};
+use crate::{DiskSpace, DiskUsage, PeerMessage, Reason};
 
 const RESERVE: u64 = 1000;
 
@@ -301,4 +301,30 @@ fn a_deletion_on_a_full_disk_makes_room_without_a_further_request() {
     ensemble.pass(Duration::from_secs(1));
     let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it has saved a state");
     assert!(saved.snapshot().map(|block| block.len()).sum::<usize>() < 1_000);
+}
+
+#[test]
+fn the_disk_of_a_member_without_a_vote_costs_no_history() {
+    let mut ensemble = with_small_segments(1);
+    let (own, from) = (ensemble.leader(), NodeId(9));
+    ensemble.step(own, Event::Connected(from));
+    let room = Some(DiskSpace { bytes_left: 0, reserve_bytes: RESERVE, waits: true });
+    for message in [PeerMessage::HistoryRoom { bytes: 1 }, PeerMessage::Space { room }] {
+        ensemble.step(own, Event::Peer { from, message });
+    }
+    assert!(rewrite(&mut ensemble) > 5 * SEGMENT);
+}
+
+#[test]
+fn purged_segments_are_no_room_for_snapshots() {
+    let mut ensemble = with_small_segments(1);
+    let own = ensemble.leader();
+    ensemble.done(own, &Ask::Put(b"a", 50_000));
+    for (free_bytes, keeps_one) in [(160_000, false), (140_000, true)] {
+        ensemble.step(
+            own,
+            Event::DiskMeasured(DiskUsage { reserve_bytes: 5 * SEGMENT, free_bytes, ..DiskUsage::default() }),
+        );
+        assert_eq!(ensemble.seat(own).member.storage.space.disks.budget.keeps_one_snapshot, keeps_one);
+    }
 }
