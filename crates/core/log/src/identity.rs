@@ -18,7 +18,7 @@ use std::fmt;
 use crate::disk::Disk;
 use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, segment_name};
-use crate::log::{Log, Record, Sequence};
+use crate::log::{Log, Sequence};
 use crate::options::LogOptions;
 use crate::recovery::RecoveryReport;
 use crate::replace;
@@ -168,14 +168,14 @@ pub fn open_log<S: Storage>(
     mut storage: S,
     expected: &Identity,
     mut options: LogOptions,
-) -> Result<(Log<S>, Vec<Record>, RecoveryReport), LogRefused<S>> {
+) -> Result<(Log<S>, RecoveryReport), LogRefused<S>> {
     let found = match whose(&mut storage, expected) {
         Ok(found) => found,
         Err(error) => return Err(LogRefused { error, storage: Some(storage) }),
     };
     options.must_exist = found.is_some();
     let opened = Log::open_or_return(storage, options);
-    let (mut log, records, mut report) =
+    let (mut log, mut report) =
         opened.map_err(|refused| LogRefused { error: refused.error.into(), storage: refused.storage })?;
     if found.is_none() {
         claim(&mut log, expected).map_err(|error| LogRefused { error, storage: None })?;
@@ -183,7 +183,7 @@ pub fn open_log<S: Storage>(
     report.created = found.is_none();
     report.identity_mended = found == Some(IdentityFound::Repaired);
     report.ignored.retain(|name| name != FILE && *name != unfinished());
-    Ok((log, records, report))
+    Ok((log, report))
 }
 
 /// A member's log that was not opened.

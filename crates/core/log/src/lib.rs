@@ -46,7 +46,7 @@
 //! # Caveats
 //!
 //! - A batch is not atomic: after a crash a prefix of an unacknowledged batch may be there.
-//! - Recovery reads a whole segment into memory at a time, and returns all records in memory.
+//! - Recovery, salvage and [`read_records`] hold one record in memory at a time. The inspector holds up to three segments.
 //! - Space is reserved when a segment is made, so that appending cannot find the disk full. Where the file system
 //!   copies on write it can all the same, and then that is a failure like any other.
 //! - Damage is found and refused here, not repaired: that needs peers, which this crate does not know. What can still
@@ -65,6 +65,7 @@ mod load;
 mod log;
 pub mod memory;
 mod options;
+mod reading;
 mod recovery;
 pub mod replace;
 pub mod salvage;
@@ -78,6 +79,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod walk;
+mod window;
 mod zeros;
 
 pub use batch::Append;
@@ -87,6 +89,7 @@ pub use format::{Fault, NOTE_MAX, RecordHeader, RecordKind, SegmentHeader};
 pub use identity::open_identity;
 pub use log::{Log, LogStatus, Record, Sequence};
 pub use options::LogOptions;
+pub use reading::{Place, read_records};
 pub use recovery::{Cut, NotOpened, Opened, RecoveryReport};
 pub use salvage::{Salvage, salvage};
 pub use sites::crash_site;

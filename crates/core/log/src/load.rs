@@ -1,4 +1,4 @@
-//! A segment file, read whole and checked as far as its own header goes. Shared by recovery and the inspector.
+//! A segment file, checked as far as its own header goes. Shared by recovery and the inspector.
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
@@ -51,18 +51,16 @@ pub(crate) fn load_header<S: Storage>(
     Ok(Err(first_problem.unwrap_or(Unreadable::Fault(Fault::Length { found: length }))))
 }
 
-/// The same, if the disk may have lost the block in which both stand. Uses the buffer.
+/// The same, if the disk may have lost the block in which both stand.
 pub(crate) fn load_header_if_there<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,
     generation: u64,
     length: u64,
-    buffer: &mut Vec<u8>,
 ) -> Result<Result<Head, Unreadable>, StorageError> {
     load_header(disk, file, generation, length).or_else(|_| {
-        let bounded = length.min(LogOptions::SEGMENT_SIZE_MAX);
-        zeros::resize(buffer, usize::try_from(bounded).expect("at most SEGMENT_SIZE_MAX"));
-        match read_what_is_there(disk, file, buffer)?.from(0) {
+        let mut block = vec![0; usize::try_from(length.min(HEADER_BLOCK)).expect("at most a block")];
+        match read_what_is_there(disk, file, 0, &mut block)?.from(0) {
             Some(0) => Ok(Err(Unreadable::Fault(Fault::Lost { from: 0 }))),
             _ => load_header(disk, file, generation, length),
         }
@@ -77,8 +75,22 @@ pub(crate) fn load<S: Storage>(
     generation: u64,
     buffer: &mut Vec<u8>,
 ) -> Result<Result<(Head, Lost), Unreadable>, StorageError> {
+    let head = match load_head(disk, file, generation)? {
+        Ok(head) => head,
+        Err(problem) => return Ok(Err(problem)),
+    };
+    zeros::resize(buffer, usize::try_from(head.header.size).expect("at most SEGMENT_SIZE_MAX"));
+    Ok(Ok((head, read_what_is_there(disk, file, 0, buffer)?)))
+}
+
+/// Reads the header, and checks it against the file's length.
+pub(crate) fn load_head<S: Storage>(
+    disk: &mut Disk<S>,
+    file: &Named<S::File>,
+    generation: u64,
+) -> Result<Result<Head, Unreadable>, StorageError> {
     let length = disk.length(file)?;
-    let head = match load_header_if_there(disk, file, generation, length, buffer)? {
+    let head = match load_header_if_there(disk, file, generation, length)? {
         Ok(head) => head,
         Err(problem) => return Ok(Err(problem)),
     };
@@ -90,7 +102,5 @@ pub(crate) fn load<S: Storage>(
     if !header.is_possible() {
         return Ok(Err(Unreadable::Fault(Fault::Impossible)));
     }
-    zeros::resize(buffer, usize::try_from(length).expect("at most SEGMENT_SIZE_MAX"));
-    let lost = read_what_is_there(disk, file, buffer)?;
-    Ok(Ok((head, lost)))
+    Ok(Ok(head))
 }

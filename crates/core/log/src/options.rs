@@ -24,7 +24,7 @@ pub struct LogOptions {
 impl LogOptions {
     /// The least segment size, in bytes.
     pub const SEGMENT_SIZE_MIN: u64 = 16 << 10;
-    /// The greatest segment size, in bytes: recovery holds one segment in memory.
+    /// The greatest segment size, in bytes: the inspector holds whole segments in memory.
     pub const SEGMENT_SIZE_MAX: u64 = 1 << 30;
 
     /// The most bytes a record may have: what fits in an empty segment. 67,104,616 with the default size.

@@ -5,12 +5,10 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io::IoSlice;
 
-use bytes::Bytes;
-
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
-use crate::format::{FileKind, HEADER_BLOCK, RecordKind, SegmentHeader, VERSION, segment_name};
-use crate::load::{Unreadable, load};
+use crate::format::{FileKind, HEADER_BLOCK, SegmentHeader, VERSION, segment_name};
+use crate::load::{Unreadable, load_head};
 use crate::log::{Log, Record, Sequence};
 use crate::options::LogOptions;
 use crate::segment::{Active, Sealed, make_segment, write_header};
@@ -18,8 +16,8 @@ use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::tail::{Extent, Outline, SegmentScan, verdict};
 use crate::unreadable::Lost;
-use crate::walk::{Link, Stop, note_at};
-use crate::zeros;
+use crate::walk::{Stop, note_in, record_at};
+use crate::window::{Content, PIECE, Window};
 
 /// What opening found and did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,8 +61,8 @@ impl fmt::Display for Cut {
     }
 }
 
-/// A log that was opened: itself, the records it holds, and what was found and done.
-pub type Opened<S> = (Log<S>, Vec<Record>, RecoveryReport);
+/// A log that was opened: itself, and what was found and done. [`Log::replay`] shows its records.
+pub type Opened<S> = (Log<S>, RecoveryReport);
 
 /// A log that was not opened.
 #[derive(Debug)]
@@ -88,9 +86,6 @@ struct Listing {
 struct Segment<F> {
     file: Named<F>,
     survey: SegmentScan,
-    records: Vec<Record>,
-    /// Behind this there are only zeros.
-    written: u64,
     /// The note in the mark at its end.
     note: Vec<u8>,
     /// The header is damaged and was read from its copy.
@@ -100,15 +95,17 @@ struct Segment<F> {
 }
 
 impl<S: Storage> Log<S> {
-    /// Opens the log in a folder, creates it if there is none, and returns what it holds.
+    /// Opens the log in a folder, creates it if there is none, and returns all that it holds in memory.
     ///
     /// All returned records are durable. Records below the last purged sequence may be among them.
-    pub fn open(storage: S, options: LogOptions) -> Result<Opened<S>, OpenError> {
-        Log::open_or_return(storage, options).map_err(|refused| refused.error)
+    pub fn open(storage: S, options: LogOptions) -> Result<(Log<S>, Vec<Record>, RecoveryReport), OpenError> {
+        let (mut log, report) = Log::open_or_return(storage, options).map_err(|refused| refused.error)?;
+        let records = log.records()?;
+        Ok((log, records, report))
     }
 
-    /// As [`open`](Log::open), but a log that was refused for what it holds gives the storage back, untouched, for
-    /// [`salvage`](mod@crate::salvage).
+    /// As [`open`](Log::open), but the records stay on the disk. A log that was refused for what it holds gives the storage
+    /// back, untouched, for [`salvage`](mod@crate::salvage).
     ///
     /// # Errors
     /// As [`open`](Log::open).
@@ -193,11 +190,10 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
     };
     log.make_reserve()?;
     let report = RecoveryReport { created: true, segments: 1, ignored: listing.ignored, ..RecoveryReport::default() };
-    Ok((log, Vec::new(), report))
+    Ok((log, report))
 }
 
 fn read_all<S: Storage>(disk: &mut Disk<S>, generations: &[u64]) -> Result<Vec<Segment<S::File>>, OpenError> {
-    let mut buffer = Vec::new();
     let mut segments = Vec::with_capacity(generations.len());
     for (position, &generation) in generations.iter().enumerate() {
         let file = disk.open(segment_name(generation))?;
@@ -207,7 +203,7 @@ fn read_all<S: Storage>(disk: &mut Disk<S>, generations: &[u64]) -> Result<Vec<S
         if position + 2 >= generations.len() {
             disk.drop_cache(&file)?;
         }
-        segments.push(read_segment(disk, file, generation, &mut buffer)?);
+        segments.push(read_segment(disk, file, generation)?);
     }
     Ok(segments)
 }
@@ -216,40 +212,27 @@ fn read_segment<S: Storage>(
     disk: &mut Disk<S>,
     file: Named<S::File>,
     generation: u64,
-    buffer: &mut Vec<u8>,
 ) -> Result<Segment<S::File>, OpenError> {
-    let mut records = Vec::new();
-    let mut written = 0;
     let mut from_copy = false;
     let mut note = Vec::new();
     let mut lost = Lost::default();
-    let outline = match load(disk, &file, generation, buffer)? {
+    let outline = match load_head(disk, &file, generation)? {
         Err(Unreadable::Fault(fault)) => Err(fault),
         Err(Unreadable::NotOurs) => return Err(OpenError::NotOurs { file: file.name }),
         Err(Unreadable::Version(version)) => {
             return Err(OpenError::UnknownVersion { file: file.name, version, known: VERSION });
         }
-        Ok((head, lost_here)) => {
+        Ok(head) => {
             let header = head.header;
-            (from_copy, lost) = (head.from_copy, lost_here);
-            let outline = Outline::of(buffer, &lost, header, |link| records.extend(record(link)));
-            note = note_at(buffer, &header, outline.position).unwrap_or_default();
-            if outline.stop != Stop::Sealed {
-                written = (zeros::used(buffer) as u64).next_multiple_of(HEADER_BLOCK);
-            }
+            let mut window = Window::new(disk, &file, header.size);
+            let outline = Outline::read(&mut window, header, &mut |_| {})?;
+            note = note_in(record_at(&mut window, &header, outline.position)?, &header).unwrap_or_default();
+            (from_copy, lost) = (head.from_copy, window.lost().clone());
             Ok(outline)
         }
     };
     let survey = SegmentScan { file: file.name.clone(), generation, outline };
-    Ok(Segment { file, survey, records, written, note, from_copy, lost })
-}
-
-fn record(link: &Link<'_>) -> Option<Record> {
-    (link.header.kind == RecordKind::Data).then(|| Record {
-        group: link.header.group,
-        sequence: Sequence(link.header.sequence),
-        bytes: Bytes::copy_from_slice(link.body),
-    })
+    Ok(Segment { file, survey, note, from_copy, lost })
 }
 
 /// Brings the folder in order and starts the log. A crash anywhere in here leaves work for the next open, no harm.
@@ -292,7 +275,7 @@ fn mend<S: Storage>(
         file: last.file,
         header: outline.header,
         position: outline.position as u64,
-        written: last.written,
+        written: (outline.written as u64).next_multiple_of(HEADER_BLOCK),
         chain: outline.chain,
     };
     let (next, note) = (outline.next, last.note);
@@ -303,8 +286,7 @@ fn mend<S: Storage>(
     log.mark()?;
     log.make_reserve()?;
     crash_site("recovery.mended");
-    let records = segments.into_iter().map(|segment| segment.records).chain([last.records]);
-    Ok((log, records.flatten().collect(), report))
+    Ok((log, report))
 }
 
 /// Writes headers anew that were read from their copies.
@@ -337,9 +319,11 @@ fn erase_tail<S: Storage>(
     if evidence.records == 0 {
         return Ok(None);
     }
-    let zeros = vec![0; evidence.end - position];
+    let zeros = vec![0; PIECE];
+    let piece = |start: usize| IoSlice::new(&zeros[..PIECE.min(evidence.end - start)]);
+    let pieces: Vec<IoSlice<'_>> = (*position..evidence.end).step_by(PIECE).map(piece).collect();
     crash_site("recovery.tail.before-write");
-    disk.write_at(file, *position as u64, &[IoSlice::new(&zeros)])?;
+    disk.write_at(file, *position as u64, &pieces)?;
     crash_site("recovery.tail.before-sync");
     disk.sync(file)?;
     crash_site("recovery.tail.after-sync");

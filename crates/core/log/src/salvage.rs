@@ -7,6 +7,7 @@
 //! chain: the next salvage finds those as damage once more and comes to the same end.
 
 use std::io::IoSlice;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
@@ -14,18 +15,18 @@ use crate::batch::{Append, BatchPosition, Encoded};
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
 use crate::format::{
-    ALIGNMENT, FileKind, HEADER_BLOCK_LENGTH, PURGE_RECORD, RECORD_HEADER, RecordHeader, RecordKind, SegmentHeader,
-    body_checksum, record_size, segment_name, unfinished_name,
+    ALIGNMENT, FileKind, HEADER_BLOCK, HEADER_BLOCK_LENGTH, PURGE_RECORD, RECORD_HEADER, RECORD_HEADER_LENGTH,
+    RecordHeader, RecordKind, SegmentHeader, body_checksum, record_size, segment_name, unfinished_name,
 };
 use crate::load::load_header_if_there;
 use crate::log::{Record, Sequence};
 use crate::options::LogOptions;
+use crate::reading::{Place, read_records, record_of};
 use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::tail::Outline;
-use crate::unreadable::{Lost, read_what_is_there};
-use crate::walk::{Link, Stop, note_at};
-use crate::zeros;
+use crate::walk::{Link, Stop, note_in, record_at};
+use crate::window::{Content, PIECE, Window};
 
 /// How many records a salvaged log can be continued with.
 const NEW_RECORDS_MAX: u64 = 8;
@@ -33,12 +34,10 @@ const NEW_RECORDS_MAX: u64 = 8;
 /// What is left of a damaged log.
 #[derive(Clone, Debug)]
 pub struct Salvage {
-    /// The records before the first damage, in order and without a gap.
-    pub before: Vec<Record>,
-    /// Intact records behind it. Between any two of them others may be lost.
-    pub behind: Vec<Record>,
-    /// Whether anything that was acknowledged may have stood behind the last of all these records.
+    /// Whether anything that was acknowledged may have stood behind the last record that can be read.
     pub end: KnownEnd,
+    /// Where the log begins, if that is before the damage.
+    first: Option<Place>,
     /// Where the log will be cut, if anything of it can stay.
     place: Option<CutPoint>,
     /// The oldest generation that is part of the log.
@@ -71,21 +70,21 @@ struct CutPoint {
 }
 
 /// A segment as far as it can be read at all.
-struct Piece {
+struct Piece<'a, S: Storage> {
     header: SegmentHeader,
     /// Shorter than the header says if the file is.
-    bytes: Vec<u8>,
-    /// What the disk does not give back of them.
-    lost: Lost,
+    window: Window<'a, S>,
 }
 
-/// Reads what can be read. The log is to be continued with records of `room` bytes at most, headers not counted:
+/// Shows every intact record, in order. Behind the first damage, others may be lost between any two of them.
+///
+/// The log is to be continued with records of `room` bytes at most, headers not counted:
 /// records that leave no room for them in their segment count as lost. It is meant for a log that
 /// [`Log::open`](crate::Log::open) refuses as damaged; of a sound one everything is read as well.
 ///
 /// # Errors
 /// The storage fails, or a segment is of another program or version.
-pub fn salvage<S: Storage>(storage: &mut S, room: u64) -> Result<Salvage, OpenError> {
+pub fn salvage<S: Storage>(storage: &mut S, room: u64, mut show: impl FnMut(Record)) -> Result<Salvage, OpenError> {
     let mut disk = Disk { storage };
     let mut generations: Vec<u64> = disk.list()?.iter().filter_map(|name| generation_of(name)).collect();
     generations.sort_unstable();
@@ -96,12 +95,13 @@ pub fn salvage<S: Storage>(storage: &mut S, room: u64) -> Result<Salvage, OpenEr
         disk.drop_cache(&file)?;
     }
     let oldest = oldest_live(&mut disk, &generations)?;
-    let mut reading = Reading { oldest, ..Reading::default() };
+    let needed = room + PURGE_RECORD + NEW_RECORDS_MAX * (RECORD_HEADER + 8) + RECORD_HEADER;
+    let mut reading = Reading { oldest, needed, ..Reading::default() };
     for generation in generations.into_iter().filter(|&generation| generation >= oldest) {
-        let piece = read(&mut disk, generation)?;
-        reading.take(generation, piece);
+        let file = disk.open(segment_name(generation))?;
+        reading.take(generation, read(&mut disk, &file, generation)?, &mut show)?;
     }
-    Ok(reading.finish(room))
+    Ok(reading.finish())
 }
 
 fn generation_of(name: &str) -> Option<u64> {
@@ -115,36 +115,39 @@ fn generation_of(name: &str) -> Option<u64> {
 fn oldest_live<S: Storage>(disk: &mut Disk<S>, generations: &[u64]) -> Result<u64, OpenError> {
     let mut oldest = 1;
     for &generation in generations {
-        if let Some(Piece { header, bytes, lost }) = read(disk, generation)? {
-            oldest = oldest.max(Outline::of(&bytes, &lost, header, |_| {}).oldest());
+        let file = disk.open(segment_name(generation))?;
+        if let Some(Piece { header, mut window }) = read(disk, &file, generation)? {
+            oldest = oldest.max(Outline::read(&mut window, header, &mut |_| {})?.oldest());
         }
     }
     Ok(oldest)
 }
 
 /// The segment, or `None` if not even its header can be read.
-fn read<S: Storage>(disk: &mut Disk<S>, generation: u64) -> Result<Option<Piece>, OpenError> {
-    let file = disk.open(segment_name(generation))?;
-    let length = disk.length(&file)?;
-    let mut bytes = Vec::new();
-    let Ok(head) = load_header_if_there(disk, &file, generation, length, &mut bytes)? else { return Ok(None) };
+fn read<'a, S: Storage>(
+    disk: &'a mut Disk<S>,
+    file: &'a Named<S::File>,
+    generation: u64,
+) -> Result<Option<Piece<'a, S>>, OpenError> {
+    let length = disk.length(file)?;
+    let Ok(head) = load_header_if_there(disk, file, generation, length)? else { return Ok(None) };
     let header = head.header;
     if !header.is_possible() || header.size > LogOptions::SEGMENT_SIZE_MAX || header.size < LogOptions::SEGMENT_SIZE_MIN
     {
         return Ok(None);
     }
-    zeros::resize(&mut bytes, usize::try_from(header.size.min(length)).expect("at most SEGMENT_SIZE_MAX"));
-    let lost = read_what_is_there(disk, &file, &mut bytes)?;
-    Ok(Some(Piece { header, bytes, lost }))
+    Ok(Some(Piece { header, window: Window::new(disk, file, header.size.min(length)) }))
 }
 
 /// How far the log was read.
 #[derive(Default)]
 struct Reading {
     oldest: u64,
-    before: Vec<Record>,
-    behind: Vec<Record>,
-    places: Vec<CutPoint>,
+    /// Bytes that the cut must leave free in its segment.
+    needed: u64,
+    first: Option<Place>,
+    /// The last place before the damage that leaves them.
+    place: Option<CutPoint>,
     /// What the next segment must begin with, while there is no damage: generation, first sequence, chain.
     due: Option<(u64, u64, u32)>,
     damaged: bool,
@@ -168,22 +171,25 @@ struct Reading {
 }
 
 impl Reading {
-    fn take(&mut self, generation: u64, piece: Option<Piece>) {
+    fn take<S: Storage>(
+        &mut self,
+        generation: u64,
+        piece: Option<Piece<'_, S>>,
+        show: &mut dyn FnMut(Record),
+    ) -> Result<(), StorageError> {
         self.highest_generation = generation;
         self.unused = None;
-        let Some(Piece { header, bytes, lost }) = piece else {
+        let Some(Piece { header, mut window }) = piece else {
             self.damage();
             self.ended = false;
-            return;
+            return Ok(());
         };
         self.salt.get_or_insert(header.salt);
         self.durable = self.durable.max(header.durable());
-        let mut links = Vec::new();
-        let outline =
-            Outline::of(&bytes, &lost, header, |link| links.push((link.offset, link.header, record_of(link))));
+        let outline = Outline::read(&mut window, header, &mut |_| {})?;
         self.unused = (!outline.is_used()).then_some(header);
         if self.is_premature(&outline) {
-            return;
+            return Ok(());
         }
         let expected = match self.due {
             Some(due) => due == (generation, header.first, header.previous),
@@ -195,12 +201,14 @@ impl Reading {
         }
         self.durable = self.durable.max(outline.durable());
         if !self.damaged {
-            self.places.clear();
+            self.place = None;
+            self.first.get_or_insert(Place { generation, offset: HEADER_BLOCK, sequence: Sequence(header.first) });
         }
-        for (offset, record, data) in links {
-            self.cut_place(header, offset, record.sequence, record.previous);
-            self.file(record.sequence, data);
-        }
+        // A failing disk may give less than just now: the outline of the records that were shown counts.
+        let outline = Outline::read(&mut window, header, &mut |link| {
+            self.cut_place(header, link.offset, link.header.sequence, link.header.previous);
+            self.file(link, show);
+        })?;
         if outline.stop != Stop::Sealed {
             self.cut_place(header, outline.position, outline.next, outline.chain);
         }
@@ -210,14 +218,17 @@ impl Reading {
         self.mark = None;
         match outline.stop {
             Stop::Sealed => {}
-            Stop::Marked if outline.evidence.durable < outline.next => self.end(&bytes, &header, outline.position),
+            Stop::Marked if outline.evidence.durable < outline.next => {
+                self.end(record_at(&mut window, &header, outline.position)?, &header);
+            }
             // The mark of an earlier end: what should have taken its place never reached the disk.
-            Stop::Marked | Stop::Broken(_) => self.search(&bytes, &lost, &header, outline.position),
+            Stop::Marked | Stop::Broken(_) => self.search(&mut window, &header, outline.position, show)?,
         }
         // A shorter file than there should be has lost its end, unless the mark was before that.
-        if (bytes.len() as u64) < header.size && !self.ended {
+        if (window.length() as u64) < header.size && !self.ended {
             self.damage();
         }
+        Ok(())
     }
 
     /// What a roll leaves that died before its seal: nothing was ever written there, and the log ends in the segment
@@ -234,39 +245,47 @@ impl Reading {
     }
 
     fn cut_place(&mut self, header: SegmentHeader, position: usize, next: u64, chain: u32) {
-        if !self.damaged {
-            self.places.push(CutPoint { header, position, next, chain });
+        if !self.damaged && position as u64 + self.needed <= header.size {
+            self.place = Some(CutPoint { header, position, next, chain });
         }
     }
 
-    fn file(&mut self, sequence: u64, data: Option<Record>) {
-        self.highest_sequence = self.highest_sequence.max(sequence);
-        if let Some(record) = data {
+    fn file(&mut self, link: &Link<'_>, show: &mut dyn FnMut(Record)) {
+        self.highest_sequence = self.highest_sequence.max(link.header.sequence);
+        if let Some(record) = record_of(link) {
             self.gap_at_end = false;
-            self.last_data = sequence;
-            if self.damaged { self.behind.push(record) } else { self.before.push(record) }
+            self.last_data = link.header.sequence;
+            show(record);
         }
     }
 
-    fn end(&mut self, bytes: &[u8], header: &SegmentHeader, position: usize) {
+    /// The bytes begin with a mark.
+    fn end(&mut self, bytes: &[u8], header: &SegmentHeader) {
         self.ended = true;
-        let mark = RecordHeader::decode(bytes, position, header.generation, header.salt);
-        self.mark = mark.and_then(|(mark, _)| Some((mark.sequence, note_at(bytes, header, position)?)));
+        let mark = RecordHeader::decode(bytes, 0, header.generation, header.salt);
+        self.mark = mark.and_then(|(mark, _)| Some((mark.sequence, note_in(bytes, header)?)));
     }
 
     /// Looks behind a break of the chain for records that are whole.
-    fn search(&mut self, bytes: &[u8], lost: &Lost, header: &SegmentHeader, from: usize) {
+    fn search(
+        &mut self,
+        content: &mut dyn Content,
+        header: &SegmentHeader,
+        from: usize,
+        show: &mut dyn FnMut(Record),
+    ) -> Result<(), StorageError> {
         let mut position = from;
         let mut read_to = from;
         let mut found_any = false;
-        while position + usize::try_from(RECORD_HEADER).expect("48") <= bytes.len() {
-            let Some((found, checksum, end)) = intact(bytes, header, position) else {
-                position += ALIGNMENT;
+        while position + RECORD_HEADER_LENGTH <= content.length() {
+            let bytes = record_at(content, header, position)?;
+            let Some((found, checksum, size)) = intact(bytes, header) else {
+                position += next_candidate(bytes, header);
                 continue;
             };
             self.durable = self.durable.max(found.durable);
             if found.kind == RecordKind::Mark {
-                self.end(bytes, header, position);
+                self.end(bytes, header);
             } else if found.sequence > self.highest_sequence {
                 if !found_any {
                     self.damage();
@@ -276,31 +295,21 @@ impl Reading {
                 // What is damaged lies before this: the next segment may follow it without a gap, and must if it is a seal.
                 self.due = Some((header.generation + 1, found.sequence + 1, checksum));
                 self.sealed = found.kind == RecordKind::Seal;
-                let body = &bytes[position + usize::try_from(RECORD_HEADER).expect("48")..][..found.length as usize];
-                self.file(found.sequence, record_of(&Link { offset: position, header: found, body }));
+                let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
+                self.file(&Link { offset: position, header: found, body }, show);
             }
-            (position, read_to) = (end, end);
+            position += size;
+            read_to = position;
         }
         // What is lost behind all that could be read may have been the end, unless a mark says that there is nothing.
-        let end_lost = !self.ended && !self.sealed && lost.from(read_to).is_some();
+        let end_lost = !self.ended && !self.sealed && content.lost().from(read_to).is_some();
         if self.durable > self.highest_sequence || end_lost {
             self.damage();
         }
+        Ok(())
     }
 
-    /// Chooses the last place before the damage that leaves so much room.
-    fn choose_place(&mut self, room: u64) -> Option<CutPoint> {
-        let needed = room + PURGE_RECORD + NEW_RECORDS_MAX * (RECORD_HEADER + 8) + RECORD_HEADER;
-        let fits = |place: &&CutPoint| place.position as u64 + needed <= place.header.size;
-        let place = self.places.iter().rev().find(fits).copied()?;
-        let kept = self.before.partition_point(|record| record.sequence.0 < place.next);
-        let dropped = self.before.split_off(kept);
-        self.behind.splice(0..0, dropped);
-        Some(place)
-    }
-
-    fn finish(mut self, room: u64) -> Salvage {
-        let place = self.choose_place(room);
+    fn finish(mut self) -> Salvage {
         let marked = self.mark.take().filter(|(sequence, _)| *sequence >= self.durable);
         // A segment that says that another follows, and none does: whatever stood there is gone.
         let shown = !self.gap_at_end && !self.sealed && self.durable <= self.highest_sequence;
@@ -310,10 +319,9 @@ impl Reading {
             _ => KnownEnd::Unknown,
         };
         Salvage {
-            before: self.before,
-            behind: self.behind,
             end,
-            place,
+            first: self.first,
+            place: self.place,
             oldest: self.oldest,
             highest_generation: self.highest_generation,
             highest_sequence: self.highest_sequence.max(self.durable),
@@ -323,24 +331,36 @@ impl Reading {
     }
 }
 
-/// The record at this place if it is whole, the checksum of its header, and where it ends.
-fn intact(bytes: &[u8], header: &SegmentHeader, position: usize) -> Option<(RecordHeader, u32, usize)> {
-    let (found, checksum) = RecordHeader::decode(bytes, position, header.generation, header.salt)?;
-    let begin = position + usize::try_from(RECORD_HEADER).expect("48");
-    let end = position.checked_add(usize::try_from(record_size(u64::from(found.length))).ok()?)?;
-    let body = bytes.get(begin..end)?;
-    (found.body == body_checksum(header.salt, &[body])).then_some((found, checksum, end))
+/// The record with which the bytes begin if it is whole, the checksum of its header, and its size.
+fn intact(bytes: &[u8], header: &SegmentHeader) -> Option<(RecordHeader, u32, usize)> {
+    let (found, checksum) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;
+    let size = usize::try_from(record_size(u64::from(found.length))).ok()?;
+    let body = bytes.get(RECORD_HEADER_LENGTH..size)?;
+    (found.body == body_checksum(header.salt, &[body])).then_some((found, checksum, size))
 }
 
-fn record_of(link: &Link<'_>) -> Option<Record> {
-    (link.header.kind == RecordKind::Data).then(|| Record {
-        group: link.header.group,
-        sequence: Sequence(link.header.sequence),
-        bytes: Bytes::copy_from_slice(link.body),
-    })
+/// The next offset at which an intact header stands, or at which the bytes are too short to tell.
+fn next_candidate(bytes: &[u8], header: &SegmentHeader) -> usize {
+    let mut offset = ALIGNMENT;
+    while offset + RECORD_HEADER_LENGTH <= bytes.len()
+        && RecordHeader::decode(bytes, offset, header.generation, header.salt).is_none()
+    {
+        offset += ALIGNMENT;
+    }
+    offset
 }
 
 impl Salvage {
+    /// Shows the records that can stay, in order and without a gap, as [`read_records`] does.
+    pub fn replay<S: Storage, B>(
+        &self,
+        storage: &mut S,
+        show: impl FnMut(Place, Record) -> ControlFlow<B>,
+    ) -> Result<Option<B>, OpenError> {
+        let Some((first, cut)) = self.first.zip(self.place) else { return Ok(None) };
+        read_records(storage, first, Sequence(cut.next - 1), show)
+    }
+
     /// Whether the records before the damage stay when the log is cut. If the damage begins in the oldest segment's
     /// header, nothing is left to stay.
     #[must_use]
@@ -411,14 +431,6 @@ fn write_anew<S: Storage>(
     mark: &[u8],
 ) -> Result<(), StorageError> {
     let header = place.header;
-    let mut content = header.block().to_vec();
-    if place.position > HEADER_BLOCK_LENGTH {
-        let old = disk.open(segment_name(header.generation))?;
-        content.resize(place.position, 0);
-        disk.read_at(&old, HEADER_BLOCK_LENGTH as u64, &mut content[HEADER_BLOCK_LENGTH..])?;
-    }
-    records.iter().for_each(|part| content.extend_from_slice(part));
-    content.extend_from_slice(mark);
     let unfinished = unfinished_name(header.generation);
     if disk.list()?.contains(&unfinished) {
         disk.remove(&unfinished)?;
@@ -426,7 +438,16 @@ fn write_anew<S: Storage>(
     let file: Named<S::File> = disk.create(unfinished)?;
     disk.allocate(&file, header.size)?;
     crash_site("salvage.before-write");
-    disk.write_at(&file, 0, &[IoSlice::new(&content)])?;
+    disk.write_at(&file, 0, &[IoSlice::new(&header.block())])?;
+    if place.position > HEADER_BLOCK_LENGTH {
+        let (old, mut buffer) = (disk.open(segment_name(header.generation))?, vec![0; PIECE]);
+        for start in (HEADER_BLOCK_LENGTH..place.position).step_by(PIECE) {
+            let piece = &mut buffer[..PIECE.min(place.position - start)];
+            disk.read_at(&old, start as u64, piece)?;
+            disk.write_at(&file, start as u64, &[IoSlice::new(piece)])?;
+        }
+    }
+    disk.write_at(&file, place.position as u64, &[records, &[IoSlice::new(mark)]].concat())?;
     crash_site("salvage.before-sync");
     disk.sync(&file)?;
     crash_site("salvage.before-rename");

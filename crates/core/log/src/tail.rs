@@ -1,11 +1,12 @@
-//! Tail check: finds the end of the log, and tells a torn write from corruption. Pure; recovery acts on it, the inspector reports
+//! Tail check: finds the end of the log, and tells a torn write from corruption. Recovery acts on it, the inspector reports
 //! it. The rule is told in the crate's head.
 
-use crate::error::OpenError;
+use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, SegmentHeader, segment_name};
 use crate::log::Sequence;
 use crate::unreadable::Lost;
-use crate::walk::{Evidence, Link, Stop, Walk, purged_before};
+use crate::walk::{Cursor, Evidence, Link, Stop, purged_before};
+use crate::window::Content;
 
 /// What of a segment's content matters for the verdict.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +22,8 @@ pub(crate) struct Outline {
     pub(crate) stop: Stop,
     /// What stands behind the end. Nothing is looked for behind a seal.
     pub(crate) evidence: Evidence,
+    /// Behind this place there are only zeros. Not known of a sealed segment.
+    pub(crate) written: usize,
     /// The highest sequence that anything in this segment says was durable.
     durable: u64,
     /// The oldest live generation, as far as this segment knows.
@@ -30,25 +33,35 @@ pub(crate) struct Outline {
 impl Outline {
     /// Reads a whole segment, showing each record of its chain. Of what is lost of it nobody knows what it was: a chain that ends
     /// before that ends there.
-    pub(crate) fn of(bytes: &[u8], lost: &Lost, header: SegmentHeader, mut show: impl FnMut(&Link<'_>)) -> Outline {
+    pub(crate) fn read(
+        content: &mut dyn Content,
+        header: SegmentHeader,
+        show: &mut dyn FnMut(&Link<'_>),
+    ) -> Result<Outline, StorageError> {
         let (mut durable, mut oldest) = (header.durable(), header.oldest);
-        let mut walk = Walk::new(bytes, header);
-        for link in walk.by_ref() {
+        let mut cursor = Cursor::new(&header);
+        let stop = cursor.follow(content, &header, &mut |link| {
             durable = durable.max(link.header.durable);
-            oldest = oldest.max(purged_before(&link).unwrap_or(0));
-            show(&link);
-        }
-        let stop = match (walk.stop.expect("a walk ends with a reason"), lost.from(walk.position)) {
+            oldest = oldest.max(purged_before(link).unwrap_or(0));
+            show(link);
+            true
+        })?;
+        let (Cursor { position, next, chain }, stop) = (cursor, stop.expect("a walk ends with a reason"));
+        let (evidence, written) = match stop {
+            Stop::Sealed => (Evidence::default(), 0),
+            Stop::Marked | Stop::Broken(_) => Evidence::behind(content, &header, position)?,
+        };
+        let stop = match (stop, content.lost().from(position)) {
             (Stop::Broken(_), Some(from)) => Stop::Broken(Fault::Lost { from: from as u64 }),
             (stop, _) => stop,
         };
-        let evidence = match stop {
-            Stop::Sealed => Evidence::default(),
-            Stop::Marked | Stop::Broken(_) => Evidence::behind(bytes, &header, walk.position),
-        };
         let durable = durable.max(evidence.durable);
-        let (position, next, chain) = (walk.position, walk.next, walk.chain);
-        Outline { header, position, next, chain, stop, evidence, durable, oldest }
+        Ok(Outline { header, position, next, chain, stop, evidence, written, durable, oldest })
+    }
+
+    /// The same for a segment in memory.
+    pub(crate) fn of(bytes: &[u8], lost: &Lost, header: SegmentHeader, mut show: impl FnMut(&Link<'_>)) -> Outline {
+        Outline::read(&mut (bytes, lost), header, &mut show).expect("no storage is read")
     }
 
     /// The highest sequence that anything in this segment says was durable.

@@ -7,6 +7,7 @@ use crate::format::{
     Fault, FileKind, HEADER_BLOCK_LENGTH, HeaderError, RecordHeader, RecordKind, SegmentHeader, body_checksum,
     segment_name, spare_name, u32_at, unfinished_name,
 };
+use crate::unreadable::Lost;
 use crate::walk::{Evidence, Stop, Walk};
 
 const SALT: u32 = 77;
@@ -41,6 +42,10 @@ fn walk(bytes: &[u8]) -> (usize, Stop) {
     let mut walk = Walk::new(bytes, segment());
     let records = walk.by_ref().count();
     (records, walk.stop.expect("it ends"))
+}
+
+fn evidence(bytes: &[u8], header: &SegmentHeader, from: usize) -> Evidence {
+    Evidence::behind(&mut (bytes, &Lost::default()), header, from).expect("no storage is read").0
 }
 
 /// Puts another header in place of the second record's, with a checksum of its own.
@@ -100,13 +105,13 @@ fn what_stands_behind_a_break_is_found_wherever_it_stands() {
     let header = segment();
     let end = HEADER_BLOCK_LENGTH + 3 * 56;
     let all = Evidence { durable: 99, intact: Some(100), records: 3, end };
-    assert_eq!(Evidence::behind(&bytes, &header, HEADER_BLOCK_LENGTH), all);
+    assert_eq!(evidence(&bytes, &header, HEADER_BLOCK_LENGTH), all);
     bytes[HEADER_BLOCK_LENGTH] ^= 1;
     let rest = Evidence { intact: Some(101), records: 2, ..all };
-    assert_eq!(Evidence::behind(&bytes, &header, HEADER_BLOCK_LENGTH), rest);
-    assert_eq!(Evidence::behind(&bytes, &header, end), Evidence { end, ..Evidence::default() });
+    assert_eq!(evidence(&bytes, &header, HEADER_BLOCK_LENGTH), rest);
+    assert_eq!(evidence(&bytes, &header, end), Evidence { end, ..Evidence::default() });
     let stranger = SegmentHeader { salt: SALT + 1, ..header };
-    assert_eq!(Evidence::behind(&bytes, &stranger, HEADER_BLOCK_LENGTH).records, 0);
+    assert_eq!(evidence(&bytes, &stranger, HEADER_BLOCK_LENGTH).records, 0);
 }
 
 #[test]

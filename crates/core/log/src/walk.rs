@@ -1,10 +1,13 @@
 //! Reading one segment's bytes: the chain of its records, and what stands behind the place where the chain breaks.
-//! Pure; shared by recovery, which decides, and the inspector, which only tells.
+//! Shared by recovery, which decides, and the inspector, which only tells.
 
+use crate::error::StorageError;
 use crate::format::{
     ALIGNMENT, Fault, HEADER_BLOCK_LENGTH, NOTE_MAX, RECORD_HEADER_LENGTH, RecordHeader, RecordKind, SegmentHeader,
-    body_checksum, record_size, u64_at,
+    body_checksum, record_size, u32_at, u64_at,
 };
+use crate::window::Content;
+use crate::zeros;
 
 /// How the chain of a segment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +43,7 @@ pub(crate) struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// Begins at the first record of a segment given whole, header block included.
+    #[cfg(test)]
     pub(crate) fn new(bytes: &'a [u8], header: SegmentHeader) -> Walk<'a> {
         Walk { bytes, header, position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain(), stop: None }
     }
@@ -107,11 +111,55 @@ impl<'a> Iterator for Walk<'a> {
     }
 }
 
-/// The note in the mark at this place, if an intact mark stands there.
-pub(crate) fn note_at(bytes: &[u8], header: &SegmentHeader, position: usize) -> Option<Vec<u8>> {
-    let (mark, _) = RecordHeader::decode(bytes, position, header.generation, header.salt)?;
-    let length = mark.length as usize;
-    let begin = position + RECORD_HEADER_LENGTH;
+/// A place in the chain of a segment that need not be in memory. The fields mean what those of [`Walk`] do.
+pub(crate) struct Cursor {
+    pub(crate) position: usize,
+    pub(crate) next: u64,
+    pub(crate) chain: u32,
+}
+
+impl Cursor {
+    /// At the first record.
+    pub(crate) fn new(header: &SegmentHeader) -> Cursor {
+        Cursor { position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain() }
+    }
+
+    /// Shows records as long as `show` returns true. Gives the end of the chain, if it was reached.
+    pub(crate) fn follow(
+        &mut self,
+        content: &mut dyn Content,
+        header: &SegmentHeader,
+        show: &mut dyn FnMut(&Link<'_>) -> bool,
+    ) -> Result<Option<Stop>, StorageError> {
+        loop {
+            let mut walk = Walk::resume(record_at(content, header, self.position)?, *header, self.next, self.chain);
+            let goes_on = walk.next().is_some_and(|link| show(&Link { offset: self.position, ..link }));
+            *self = Cursor { position: self.position + walk.position, next: walk.next, chain: walk.chain };
+            if !goes_on || walk.stop.is_some() {
+                return Ok(walk.stop);
+            }
+        }
+    }
+}
+
+/// The bytes from this place on, with the whole record if an intact header stands there.
+pub(crate) fn record_at<'a>(
+    content: &'a mut dyn Content,
+    header: &SegmentHeader,
+    position: usize,
+) -> Result<&'a [u8], StorageError> {
+    let bytes = content.at(position, RECORD_HEADER_LENGTH)?;
+    let claimed = if bytes.len() < RECORD_HEADER_LENGTH { 0 } else { record_size(u64::from(u32_at(bytes, 4))) };
+    // Only a length with a valid checksum may take memory.
+    let lacks =
+        claimed > bytes.len() as u64 && RecordHeader::decode(bytes, 0, header.generation, header.salt).is_some();
+    content.at(position, if lacks { usize::try_from(claimed).unwrap_or(usize::MAX) } else { RECORD_HEADER_LENGTH })
+}
+
+/// The note in the mark, if the bytes begin with an intact mark.
+pub(crate) fn note_in(bytes: &[u8], header: &SegmentHeader) -> Option<Vec<u8>> {
+    let (mark, _) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;
+    let (begin, length) = (RECORD_HEADER_LENGTH, mark.length as usize);
     let padded = bytes.get(begin..begin.checked_add(length.checked_next_multiple_of(ALIGNMENT)?)?)?;
     let intact =
         mark.kind == RecordKind::Mark && length <= NOTE_MAX && mark.body == body_checksum(header.salt, &[padded]);
@@ -137,21 +185,35 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// Looks at every place from `from` on where a record could stand.
-    pub(crate) fn behind(bytes: &[u8], header: &SegmentHeader, from: usize) -> Evidence {
+    /// Looks at every place from `from` on where a record could stand. Also gives the place behind which there are only zeros.
+    pub(crate) fn behind(
+        content: &mut dyn Content,
+        header: &SegmentHeader,
+        from: usize,
+    ) -> Result<(Evidence, usize), StorageError> {
         let mut evidence = Evidence { end: from, ..Evidence::default() };
-        for offset in (from..bytes.len()).step_by(ALIGNMENT) {
-            let Some((found, _)) = RecordHeader::decode(bytes, offset, header.generation, header.salt) else {
-                continue;
-            };
-            evidence.durable = evidence.durable.max(found.durable);
-            let size = usize::try_from(record_size(u64::from(found.length))).unwrap_or(usize::MAX);
-            evidence.end = evidence.end.max(offset.saturating_add(size).min(bytes.len()));
-            if found.kind != RecordKind::Mark {
-                evidence.records += 1;
-                evidence.intact = Some(evidence.intact.map_or(found.sequence, |least| least.min(found.sequence)));
+        let (length, mut start, mut written) = (content.length(), from, from);
+        while start + RECORD_HEADER_LENGTH <= length {
+            let bytes = content.at(start, RECORD_HEADER_LENGTH)?;
+            let (used, places) = (zeros::used(bytes), bytes.len() - RECORD_HEADER_LENGTH + 1);
+            for offset in (0..places.min(used)).step_by(ALIGNMENT) {
+                if let Some((found, _)) = RecordHeader::decode(bytes, offset, header.generation, header.salt) {
+                    evidence.add(&found, start + offset, length);
+                }
             }
+            written = if used > 0 { start + used } else { written };
+            start += places.next_multiple_of(ALIGNMENT);
         }
-        evidence
+        Ok((evidence, written))
+    }
+
+    fn add(&mut self, found: &RecordHeader, offset: usize, segment_length: usize) {
+        self.durable = self.durable.max(found.durable);
+        let size = usize::try_from(record_size(u64::from(found.length))).unwrap_or(usize::MAX);
+        self.end = self.end.max(offset.saturating_add(size).min(segment_length));
+        if found.kind != RecordKind::Mark {
+            self.records += 1;
+            self.intact = Some(self.intact.map_or(found.sequence, |least| least.min(found.sequence)));
+        }
     }
 }

@@ -62,6 +62,12 @@ impl Batch {
         Ok(batch)
     }
 
+    /// A copy that shares no buffer with other data.
+    #[must_use]
+    pub fn detached(&self) -> Batch {
+        Batch(Bytes::copy_from_slice(&self.0))
+    }
+
     /// The sealed bytes.
     #[must_use]
     pub fn bytes(&self) -> &Bytes {

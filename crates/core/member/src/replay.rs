@@ -1,6 +1,6 @@
 //! Replay of the log's records into the persistent state that Raft starts with. It may not know files.
 
-use raft::{Inconsistent, LogId, Membership, Recovered, Write};
+use raft::{Entry, Inconsistent, LogId, Membership, Recovered, Write};
 
 use crate::Batch;
 
@@ -17,6 +17,9 @@ use crate::Batch;
 pub struct LogReplay {
     recovered: Recovered<Batch>,
     begin: Begin,
+    /// Bytes of the newest entries that stay in memory, and bytes that were added since the last eviction.
+    kept_bytes: usize,
+    added_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +47,18 @@ impl LogReplay {
     /// A log of a member that was founded with this membership.
     #[must_use]
     pub fn new(initial: Membership) -> LogReplay {
-        LogReplay { recovered: Recovered::empty(initial), begin: Begin::Unknown }
+        LogReplay {
+            recovered: Recovered::empty(initial),
+            begin: Begin::Unknown,
+            kept_bytes: usize::MAX,
+            added_bytes: 0,
+        }
+    }
+
+    /// Keeps only about this many bytes of the newest entries. Of the others, terms and memberships stay.
+    #[must_use]
+    pub fn keeping(self, bytes: u64) -> LogReplay {
+        LogReplay { kept_bytes: usize::try_from(bytes).unwrap_or(usize::MAX), ..self }
     }
 
     /// Lets the next record take effect.
@@ -67,7 +81,13 @@ impl LogReplay {
             Some(_) => self.begin = Begin::Known,
             None => {}
         }
-        Ok(self.recovered.absorb(write)?)
+        self.added_bytes += write.append.iter().map(Entry::weight).sum::<usize>();
+        self.recovered.absorb(write)?;
+        if self.added_bytes >= self.kept_bytes {
+            self.added_bytes = 0;
+            self.recovered.evict(self.kept_bytes);
+        }
+        Ok(())
     }
 
     /// Where the log ends, as far as it was read.
@@ -90,7 +110,8 @@ impl LogReplay {
     /// Forgets the entries read so far: the log begins behind what this record follows.
     fn start_behind(&mut self, write: &mut Write<Batch>) {
         write.cut = None;
-        self.recovered.entries.clear();
+        let membership = std::mem::take(&mut self.recovered.base.membership);
+        self.recovered = Recovered { ballot: self.recovered.ballot, ..Recovered::empty(membership) };
         self.recovered.base.last = write.previous;
     }
 }

@@ -58,13 +58,15 @@ pub use port::BoundPort;
 pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;
 pub use shell::questions::{Answers, QUESTION_BYTES_MAX};
-pub use shell::{Fatal, RecoveryError, Running, StartError, lower_priority, random, start, start_with};
+pub use shell::{
+    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, random, start, start_with,
+};
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
 // read with it.
 pub use shell::{
-    DIARY_FOLDER, DamagedSegments, IncomingSnapshot, LOG_FOLDER, LogWriter, PEERS_FOLDER, PartialSnapshot, Recovery,
-    SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots, TransferAttempts, copy_diary, load_stream,
-    recover_from, snapshot_head, snapshot_pieces, unfinished_recovery,
+    DIARY_FOLDER, DamagedSegments, IncomingSnapshot, LOG_FOLDER, LogIndex, LogWriter, PEERS_FOLDER, PartialSnapshot,
+    Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots, TransferAttempts, copy_diary,
+    load_stream, recover_from, snapshot_head, snapshot_pieces, unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
 pub use throttle::LogThrottle;

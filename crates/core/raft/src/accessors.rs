@@ -30,7 +30,7 @@ impl<P: Payload> Raft<P> {
         LogPositions {
             ballot: self.ballot,
             leads: matches!(self.role_state, RoleState::Leader(_)),
-            base: self.log.covered(),
+            base: self.log.base(),
             applied: self.applied,
             commit: self.commit,
             last: self.log.last(),
@@ -65,7 +65,7 @@ impl<P: Payload> Raft<P> {
     /// Behind which entry the log is in memory: where its disk begins, or later; see [`Input::Forget`](crate::Input::Forget).
     #[must_use]
     pub fn held_from(&self) -> Index {
-        self.log.base().index
+        self.log.held_from().index
     }
 
     /// Up to where the disks of all members hold the log, as far as this leader knows. `None` if it does not lead.
@@ -89,7 +89,7 @@ impl<P: Payload> Raft<P> {
 
     /// The entries behind `index`, with their places, as far as they are in memory.
     pub fn entries_after(&self, index: Index) -> impl Iterator<Item = (Index, &Entry<P>)> {
-        let first = index.max(self.log.base().index).next();
+        let first = index.max(self.held_from()).next();
         (first.0..=self.log.last().index.0).filter_map(|place| Some((Index(place), self.log.get(Index(place))?)))
     }
 

@@ -14,6 +14,7 @@ impl<P: Payload> Raft<P> {
     pub fn check(&self) {
         self.log.check();
         self.check_order();
+        self.check_fetches();
         match &self.role_state {
             RoleState::Follower(follower) => {
                 assert!(follower.leader != Some(self.config.id), "it follows itself");

@@ -6,6 +6,9 @@
 use std::fmt::{self, Display, Formatter};
 
 use crate::effects::Write;
+use crate::entries::Entries;
+use crate::evicted::Evicted;
+use crate::fetch::Fetch;
 use crate::membership::Membership;
 use crate::types::{Ballot, Body, Entry, Index, LogId, Payload, SnapshotMeta, Term};
 
@@ -16,7 +19,11 @@ pub struct Recovered<P> {
     pub ballot: Ballot,
     /// Where the log starts.
     pub base: SnapshotMeta,
-    /// The entries behind the base.
+    /// The first entries behind the base, which stay on the disk.
+    pub evicted: Evicted,
+    /// The memberships among those, by place.
+    pub evicted_memberships: Vec<(Index, Membership)>,
+    /// The entries behind the evicted ones.
     pub entries: Vec<Entry<P>>,
     /// The snapshot that the driver loaded its state from, if any; the core hands out what comes behind it.
     /// It may be ahead of the base, even of the whole log, but not behind the base.
@@ -70,6 +77,8 @@ impl<P> Recovered<P> {
         Self {
             ballot: Ballot::default(),
             base: SnapshotMeta { last: LogId::default(), membership: initial },
+            evicted: Evicted::default(),
+            evicted_memberships: Vec::new(),
             entries: Vec::new(),
             loaded: None,
             missing: None,
@@ -81,8 +90,35 @@ impl<P: Payload> Recovered<P> {
     /// The last entry.
     #[must_use]
     pub fn last(&self) -> LogId {
-        let index = Index(self.base.last.index.0 + self.entries.len() as u64);
-        LogId::new(self.entries.last().map_or(self.base.last.term, |entry| entry.term), index)
+        let start = self.held_from();
+        let index = Index(start.index.0 + self.entries.len() as u64);
+        LogId::new(self.entries.last().map_or(start.term, |entry| entry.term), index)
+    }
+
+    /// Evicts the oldest entries, as long as the others weigh `kept` or more.
+    pub fn evict(&mut self, kept: usize) {
+        let mut left: usize = self.entries.iter().map(Entry::weight).sum();
+        let going = self.entries.iter().take_while(|entry| {
+            left -= entry.weight();
+            left >= kept
+        });
+        let count = going.count();
+        for (place, entry) in (self.held_from().index.0 + 1..).zip(self.entries.drain(..count)) {
+            self.evicted.push(LogId::new(entry.term, Index(place)));
+            if let Body::Membership(membership) = entry.body {
+                self.evicted_memberships.push((Index(place), *membership));
+            }
+        }
+    }
+
+    /// The answer to a read, for a driver whose disk is this value. It is empty if `entries` lacks the first entry.
+    #[must_use]
+    pub fn read(&self, fetch: &Fetch) -> Entries<P> {
+        if fetch.first.index <= self.held_from().index {
+            return Entries::none();
+        }
+        let wanted = &self.entries[self.count_to(fetch.first.index.previous())..self.count_to(fetch.last)];
+        wanted[..crate::log::fitting(wanted.iter(), fetch.weight).0].iter().cloned().collect()
     }
 
     /// The membership in force at the end of the log.
@@ -91,7 +127,7 @@ impl<P: Payload> Recovered<P> {
         let of_entry = |entry: &'_ Entry<P>| matches!(entry.body, Body::Membership(_));
         match self.entries.iter().rev().find(|entry| of_entry(entry)).map(|entry| &entry.body) {
             Some(Body::Membership(membership)) => membership,
-            _ => &self.base.membership,
+            _ => self.evicted_memberships.last().map_or(&self.base.membership, |(_, membership)| membership),
         }
     }
 
@@ -104,15 +140,17 @@ impl<P: Payload> Recovered<P> {
         if let Some(ballot) = write.ballot {
             self.ballot = ballot;
         }
-        let mut kept = self.kept_after(write.cut);
+        if write.cut.is_some() || write.base.is_some() {
+            // The log ends at `previous`. That is the new base if nothing stays.
+            let (base, last) = (write.base.as_ref().unwrap_or(&self.base).last.index, write.previous.index);
+            self.entries.truncate(self.count_to(last));
+            self.entries.drain(..self.count_to(base));
+            self.evicted.keep(base, last);
+            self.evicted_memberships.retain(|(place, _)| base < *place && *place <= last);
+        }
         if let Some(base) = write.base {
-            let skipped = self.skipped_by(base.last, kept).unwrap_or(kept);
-            self.entries.truncate(kept);
-            self.entries.drain(..skipped);
-            kept -= skipped;
             self.base = base;
         }
-        self.entries.truncate(kept);
         self.entries.extend_from_slice(&write.append);
         Ok(())
     }
@@ -128,13 +166,12 @@ impl<P: Payload> Recovered<P> {
         if let Some(cut) = write.cut.filter(|&cut| cut <= self.base.last.index) {
             return Err(Inconsistent::CutBelowBase { base: self.base.last, cut });
         }
-        let kept = self.kept_after(write.cut);
-        let mut end = self.id_behind(kept);
+        let mut end = write.cut.map_or(self.last(), |cut| self.id_upto(cut.previous()));
         if let Some(base) = &write.base {
             if base.last.index < self.base.last.index {
                 return Err(Inconsistent::BaseWentBack { from: self.base.last, to: base.last });
             }
-            if self.skipped_by(base.last, kept).is_none() {
+            if self.id_upto(base.last.index.min(end.index)) != base.last {
                 end = base.last;
             }
         }
@@ -153,25 +190,24 @@ impl<P: Payload> Recovered<P> {
         Ok(())
     }
 
-    /// How many entries a cut leaves.
-    fn kept_after(&self, cut: Option<Index>) -> usize {
-        let Some(cut) = cut else {
-            return self.entries.len();
-        };
-        let kept = usize::try_from(cut.previous().ahead_of(self.base.last.index)).unwrap_or(usize::MAX);
-        kept.min(self.entries.len())
+    /// The entry before `entries`.
+    fn held_from(&self) -> LogId {
+        self.evicted.last().unwrap_or(self.base.last)
     }
 
-    /// How many of the first `kept` entries a new base makes superfluous; `None` if it is not among them.
-    fn skipped_by(&self, base: LogId, kept: usize) -> Option<usize> {
-        let skipped = usize::try_from(base.index.0.checked_sub(self.base.last.index.0)?).ok()?;
-        (skipped <= kept && self.id_behind(skipped) == base).then_some(skipped)
+    /// How many of `entries` stand at `index` or before.
+    fn count_to(&self, index: Index) -> usize {
+        usize::try_from(index.ahead_of(self.held_from().index)).unwrap_or(usize::MAX).min(self.entries.len())
     }
 
-    /// The id of the last of the first `count` entries.
-    fn id_behind(&self, count: usize) -> LogId {
-        let term = count.checked_sub(1).map_or(self.base.last.term, |last| self.entries[last].term);
-        LogId::new(term, Index(self.base.last.index.0 + count as u64))
+    /// The id of the last entry at `index` or before, or of the base.
+    fn id_upto(&self, index: Index) -> LogId {
+        let index = index.min(self.last().index);
+        if index <= self.base.last.index {
+            return self.base.last;
+        }
+        let evicted = self.evicted.end_of_term(index);
+        LogId::new(evicted.map_or_else(|| self.entries[self.count_to(index) - 1].term, |end| end.term), index)
     }
 }
 

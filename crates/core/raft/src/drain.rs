@@ -8,7 +8,7 @@ use crate::entries::Entries;
 use crate::message::{Envelope, Message};
 use crate::raft::Raft;
 use crate::roles::RoleState;
-use crate::types::{Body, Index, LogId, Payload, Tag, Ticket};
+use crate::types::{Body, LogId, Payload, Tag, Ticket};
 
 /// For how many entries there is room at first where more are to be applied.
 const APPLIED_AT_ONCE: usize = 1024;
@@ -59,6 +59,7 @@ impl<P: Payload> Raft<P> {
         self.queue_responses();
         let write = self.take_write();
         let apply = self.take_committed(most);
+        self.queue_fetches();
         let mut effects = std::mem::take(&mut self.outbox.effects);
         effects.write = write;
         effects.apply = apply;
@@ -113,23 +114,23 @@ impl<P: Payload> Raft<P> {
     }
 
     /// What became committed, with the tags of those who proposed it here: as much as weighs at most `most`, but one entry at
-    /// least unless that is nothing.
+    /// least unless that is nothing. Evicted entries wait for their read.
     fn take_committed(&mut self, most: usize) -> Vec<Committed<P>> {
-        let count =
-            usize::try_from(self.commit.ahead_of(self.applied)).expect("no more than there are entries in memory");
+        let count = usize::try_from(self.commit.ahead_of(self.applied)).unwrap_or(usize::MAX);
         if count == 0 || most == 0 {
             return Vec::new();
         }
         let (mut apply, mut weight) = (Vec::with_capacity(count.min(APPLIED_AT_ONCE)), 0usize);
-        for (place, entry) in (self.applied.0 + 1..=self.commit.0).zip(self.log.behind(self.applied)) {
+        for (index, entry) in self.unapplied().take(count) {
             weight = weight.saturating_add(entry.weight());
             if weight > most && !apply.is_empty() {
                 break;
             }
-            apply.push(Committed { index: Index(place), term: entry.term, body: entry.body.clone(), tag: None });
+            apply.push(Committed { index, term: entry.term, body: entry.body.clone(), tag: None });
         }
-        assert!(apply.len() == count || weight > most, "what is committed and not applied is in the log");
-        self.applied = apply.last().expect("what is committed and not applied is in the log").index;
+        self.applied = apply.last().map_or(self.applied, |last| last.index);
+        let waits = weight > most || self.applied < self.held_from();
+        assert!(apply.len() == count || waits, "what is committed and not applied is in the log");
         for committed in &mut apply {
             let tag = self.decided(LogId::new(committed.term, committed.index));
             committed.tag = match &committed.body {

@@ -13,6 +13,7 @@ use std::fmt::{self, Display, Formatter};
 
 use crate::entries::Entries;
 use crate::events::{Cause, RaftEvent};
+use crate::fetch::Fetch;
 use crate::membership::InvalidMembership;
 use crate::message::Envelope;
 use crate::types::{Ballot, Body, Index, LogId, NodeId, SnapshotMeta, Tag, Term, Ticket};
@@ -38,8 +39,10 @@ pub struct Effects<P> {
     pub refused: Vec<(Tag, RaftRefusal)>,
     /// Transfers that succeeded: the new leader asked for this member's vote, or was heard.
     pub handed_over: Vec<(Tag, NodeId)>,
-    /// Peers that need a snapshot: send one that reaches [`Raft::held_from`](crate::Raft::held_from), out of band, and report by
-    /// [`Input::SnapshotSent`](crate::Input::SnapshotSent).
+    /// Reads of the log on the disk. Report each exactly once, in any order, by [`Input::Fetched`](crate::Input::Fetched).
+    pub fetch: Vec<Fetch>,
+    /// Peers that need a snapshot: send one that reaches [`Raft::sendable_from`](crate::Raft::sendable_from), out of band, and
+    /// report by [`Input::SnapshotSent`](crate::Input::SnapshotSent).
     pub snapshots: Vec<NodeId>,
     /// The newest role, term and leader, if any of them changed.
     pub soft_state: Option<SoftState>,
@@ -189,6 +192,7 @@ impl<P> Default for Effects<P> {
             reads: Vec::new(),
             refused: Vec::new(),
             handed_over: Vec::new(),
+            fetch: Vec::new(),
             snapshots: Vec::new(),
             soft_state: None,
             timer: None,
@@ -201,12 +205,12 @@ impl<P> Effects<P> {
     /// Whether nothing at all is owed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        let Self { write, send, installed, apply, proposed, reads, .. } = self;
+        let Self { write, send, installed, apply, proposed, reads, fetch, .. } = self;
         let Self { refused, handed_over, snapshots, soft_state, timer, events, .. } = self;
         let nothing_done = write.is_none() && send.is_empty() && installed.is_none() && apply.is_empty();
         let nothing_answered = proposed.is_empty() && reads.is_empty() && refused.is_empty() && handed_over.is_empty();
         let nothing_else = snapshots.is_empty() && soft_state.is_none() && timer.is_none() && events.is_empty();
-        nothing_done && nothing_answered && nothing_else
+        nothing_done && nothing_answered && nothing_else && fetch.is_empty()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Inputs: every event that the driver gives to the core.
 
+use crate::entries::Entries;
+use crate::fetch::Fetch;
 use crate::membership::Membership;
 use crate::message::Envelope;
 use crate::types::{Index, LogId, NodeId, SnapshotMeta, Tag, Ticket};
@@ -44,9 +46,12 @@ pub enum Input<P> {
     /// This durable snapshot of the state covers the beginning of the log; forget those entries, in memory and on the disk.
     /// Ignored beyond what was handed out to apply.
     Compact(SnapshotMeta),
-    /// The disks of all members hold the log up to here: forget those entries in memory. A peer that turns out to need them gets a
-    /// snapshot. Ignored beyond what was handed out to apply and is durable here.
+    /// Evict the entries up to here from memory; they are fetched when they are needed. Ignored beyond what is durable here, and
+    /// on a leader beyond what was handed out to apply.
     Forget(Index),
+    /// The result of a read that [`Effects::fetch`](crate::Effects::fetch) asked for; no entries if it failed. A peer gets a
+    /// snapshot then. Entries that are not applied yet are asked for again: if they stay unreadable, the driver must stop.
+    Fetched(Fetch, Entries<P>),
     /// A snapshot from the leader is received, verified and durable; continue from it. Ignored if this much
     /// is committed here already.
     InstallSnapshot(SnapshotMeta),

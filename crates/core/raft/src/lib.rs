@@ -43,8 +43,8 @@
 //! **Leadership transfer** (§3.10). A leader that is asked to, whose disk has stalled, or that knows a caught-up member of
 //! higher priority, stops taking proposals, brings the successor up to date and tells it to campaign at once.
 //!
-//! **Snapshots** (chapter 5). The log is kept from its last compaction on: on the disk, and in memory as far as a member may
-//! need it. A peer that needs older entries gets a snapshot of the state, which the driver makes, moves and loads.
+//! **Snapshots** (chapter 5). The log is kept from its last compaction on. Its newest entries are in memory, and the driver reads
+//! the others from the disk on request. A peer that needs compacted entries gets a snapshot, which the driver makes, moves and loads.
 //!
 //! # Files
 //!
@@ -60,6 +60,7 @@
 //! | `step`, term checks, role changes | `raft`, `roles` |
 //! | the interface: `Ready` is [`Effects`] | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
 //! | the log in memory | `log`, `runs`, `entries`, `proposals` |
+//! | entries on the disk alone | `fetch`, `evicted` |
 //! | persistent state: `HardState` is [`Ballot`] | `disk`, `durable` |
 //! | election and heartbeat timers, outside of [`Raft`] | `timers` |
 //! | all invariants at once | `check` |
@@ -87,6 +88,8 @@ mod effects;
 mod election;
 mod entries;
 mod events;
+mod evicted;
+mod fetch;
 mod follower;
 mod input;
 mod leader_transfer;
@@ -116,6 +119,8 @@ pub use disk::{Inconsistent, Recovered};
 pub use effects::{Committed, Effects, Outgoing, RaftRefusal, Role, SoftState, TimerReset, Write};
 pub use entries::Entries;
 pub use events::{Cause, ElectionKind, RaftEvent, TallyEnd, TransferCause, Trigger};
+pub use evicted::Evicted;
+pub use fetch::{Fetch, Reader};
 pub use input::Input;
 pub use membership::{InvalidMembership, Learner, Membership};
 pub use message::{Envelope, Lane, Message, VoteRefusal};

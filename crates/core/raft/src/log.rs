@@ -1,4 +1,4 @@
-//! The log in memory: everything since the last compaction that some member may still need, and the memberships that stand in it.
+//! The log since the last compaction: all its terms and memberships, and its newest entries. Older entries are on the disk alone.
 //!
 //! Invariants, asserted where they could break:
 //! - places are contiguous: the entry at `base.index + 1` is the first, and there is no gap;
@@ -11,8 +11,10 @@
 
 use std::collections::VecDeque;
 
+use crate::disk::Recovered;
 use crate::effects::Write;
 use crate::entries::Entries;
+use crate::evicted::Evicted;
 use crate::membership::Membership;
 use crate::runs::Runs;
 use crate::types::{Body, Entry, Index, LogId, Payload, SnapshotMeta, Term, Ticket};
@@ -20,11 +22,12 @@ use crate::types::{Body, Entry, Index, LogId, Payload, SnapshotMeta, Term, Ticke
 /// See the file's head.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Log<P> {
-    /// Behind this entry the log starts, as far as it is in memory.
+    /// Behind this entry the log starts.
     base: LogId,
-    /// Behind this entry the log on the disk will start, once the writes handed out so far are done. Never ahead of the base.
-    covered: LogId,
+    evicted: Evicted,
+    /// The entries behind the evicted ones, and their weight.
     runs: Runs<P>,
+    weight: usize,
     /// The term of the last entry, or of the base.
     last_term: Term,
     /// Memberships by place, ascending. The first stands at or before the base and is always there.
@@ -54,12 +57,13 @@ pub(crate) struct Spliced {
 
 impl<P: Payload> Log<P> {
     /// The log that a disk held.
-    pub(crate) fn restore(base: SnapshotMeta, entries: Vec<Entry<P>>) -> Self {
-        let start = base.last;
+    pub(crate) fn restore(recovered: Recovered<P>) -> Self {
+        let Recovered { base, evicted, evicted_memberships, entries, .. } = recovered;
+        let start = evicted.last().unwrap_or(base.last);
         let outbox = Unstable { agreed: start.index, end: start.index, base: None };
-        let memberships = VecDeque::from([(start.index, base.membership)]);
+        let memberships = [(base.last.index, base.membership)].into_iter().chain(evicted_memberships).collect();
         let runs = Runs::behind_base(start.index);
-        let mut log = Self { base: start, covered: start, runs, last_term: start.term, memberships, outbox };
+        let mut log = Self { base: base.last, evicted, runs, weight: 0, last_term: start.term, memberships, outbox };
         for entry in entries {
             log.append(entry);
         }
@@ -67,14 +71,24 @@ impl<P: Payload> Log<P> {
         log
     }
 
-    /// The entry behind which the log starts in memory. What stands there and before is committed.
+    /// The entry behind which the log starts. What stands there and before is committed.
     pub(crate) fn base(&self) -> LogId {
         self.base
     }
 
-    /// The entry behind which the log starts on the disk.
-    pub(crate) fn covered(&self) -> LogId {
-        self.covered
+    /// The entry behind which the log is in memory.
+    pub(crate) fn held_from(&self) -> LogId {
+        self.evicted.last().unwrap_or(self.base)
+    }
+
+    /// The weight of the entries in memory.
+    pub(crate) fn weight(&self) -> usize {
+        self.weight
+    }
+
+    /// If the entry at `index` is evicted: the last evicted entry of its term.
+    pub(crate) fn end_of_evicted_term(&self, index: Index) -> Option<LogId> {
+        self.evicted.end_of_term(index).filter(|_| index > self.base.index)
     }
 
     /// The last entry.
@@ -91,7 +105,7 @@ impl<P: Payload> Log<P> {
         if index == self.base.index {
             return Some(self.base.term);
         }
-        self.get(index).map(|entry| entry.term)
+        self.get(index).map(|entry| entry.term).or_else(|| self.end_of_evicted_term(index).map(|end| end.term))
     }
 
     /// The id of the entry at `index`, if the log reaches there; the base's own included.
@@ -104,23 +118,15 @@ impl<P: Payload> Log<P> {
         self.term_at(id.index) == Some(id.term)
     }
 
-    /// The entry at `index`.
+    /// The entry at `index`, if it is in memory.
     pub(crate) fn get(&self, index: Index) -> Option<&Entry<P>> {
         if index > self.base.index { self.runs.get(index) } else { None }
     }
 
     /// Entries from `from` on, as many as weigh at most `most`, but one at least if there is one.
     pub(crate) fn slice(&self, from: Index, most: usize) -> (Entries<P>, usize) {
-        assert!(from > self.base.index, "entries at {from} are gone, the log starts behind {}", self.base);
-        let (mut count, mut weight) = (0, 0usize);
-        for entry in self.runs.from(from) {
-            let heavier = weight.saturating_add(entry.weight());
-            if count > 0 && heavier > most {
-                break;
-            }
-            weight = heavier;
-            count += 1;
-        }
+        assert!(from > self.held_from().index, "entries at {from} are not in memory");
+        let (count, weight) = fitting(self.runs.from(from), most);
         (self.runs.lend(from, count), weight)
     }
 
@@ -173,6 +179,7 @@ impl<P: Payload> Log<P> {
         if let Body::Membership(membership) = &entry.body {
             self.memberships.push_back((id.index, (**membership).clone()));
         }
+        self.weight += entry.weight();
         self.runs.push(entry);
         self.last_term = id.term;
         id
@@ -204,6 +211,7 @@ impl<P: Payload> Log<P> {
         let (Some(first), Some(newest), last) = (entries.first(), entries.last(), self.last()) else { return };
         assert!(first.term >= last.term, "an entry of term {} behind {last}", first.term);
         for (place, entry) in (last.index.0 + 1..).zip(&entries) {
+            self.weight += entry.weight();
             if let Body::Membership(membership) = &entry.body {
                 self.memberships.push_back((Index(place), (**membership).clone()));
             }
@@ -228,7 +236,13 @@ impl<P: Payload> Log<P> {
     fn cut(&mut self, index: Index) {
         assert!(index > self.base.index, "a cut at {index} would go below the base {}", self.base);
         self.last_term = self.term_at(index.previous()).expect("a cut is within the log");
-        self.runs.cut(index);
+        self.weight -= self.runs.from(index).map(Entry::weight).sum::<usize>();
+        if index > self.held_from().index {
+            self.runs.cut(index);
+        } else {
+            self.evicted.keep(self.base.index, index.previous());
+            self.runs = Runs::behind_base(index.previous());
+        }
         while self.memberships.back().is_some_and(|(place, _)| *place >= index) {
             self.memberships.pop_back();
         }
@@ -245,32 +259,33 @@ impl<P: Payload> Log<P> {
     /// Forgets the entries up to `index` in memory alone. The log must reach there, and the disk must have been given them.
     pub(crate) fn forget(&mut self, index: Index) {
         assert!(index <= self.outbox.agreed, "{index} is forgotten before the disk has it");
-        let membership = self.membership_at(index).clone();
-        self.base = self.id_at(index).expect("only what is there is forgotten");
-        self.runs.forget(index);
-        self.begin_memberships(index, membership);
+        self.evict(index);
     }
 
-    /// The disk forgets what this snapshot covers, as memory did before.
-    pub(crate) fn compact_disk(&mut self, meta: SnapshotMeta) {
-        assert!(meta.last.index <= self.base.index, "{} is still in memory", meta.last);
-        self.covered = meta.last;
-        self.outbox.base = Some(Box::new(meta));
+    fn evict(&mut self, index: Index) {
+        let first = self.held_from().index.next();
+        for (place, entry) in (first.0..=index.0).zip(self.runs.from(first)) {
+            self.evicted.push(LogId::new(entry.term, Index(place)));
+            self.weight -= entry.weight();
+        }
+        self.runs.forget(index);
     }
 
     /// Continues behind a snapshot. What follows the very entry at which it stands is kept; else all goes.
     pub(crate) fn rebase(&mut self, meta: SnapshotMeta) {
         assert!(meta.last.index >= self.base.index, "the base would go back to {}", meta.last);
         if self.holds(meta.last) {
-            self.runs.forget(meta.last.index);
+            self.evict(meta.last.index);
+            self.evicted.keep(meta.last.index, self.runs.last());
         } else {
+            (self.evicted, self.weight) = (Evicted::default(), 0);
             self.runs = Runs::behind_base(meta.last.index);
             self.last_term = meta.last.term;
             self.memberships.clear();
             // Nothing behind the old base is vouched for any more: what the disk holds there will be cut.
             self.outbox.agreed = self.outbox.agreed.min(self.base.index);
         }
-        (self.base, self.covered) = (meta.last, meta.last);
+        self.base = meta.last;
         self.outbox.base = Some(Box::new(meta.clone()));
         self.begin_memberships(meta.last.index, meta.membership);
     }
@@ -306,12 +321,15 @@ impl<P: Payload> Log<P> {
 
     /// Asserts the invariants of the file's head.
     pub(crate) fn check(&self) {
-        let mut term = self.base.term;
-        let mut memberships = vec![self.memberships.front().expect("the base's").clone()];
+        let LogId { mut term, index: held_from } = self.held_from();
+        let mut memberships: Vec<_> =
+            self.memberships.iter().filter(|(place, _)| *place <= held_from).cloned().collect();
         assert!(memberships[0].0 <= self.base.index, "the first membership stands behind the base");
-        assert!(self.covered <= self.base, "memory begins at {}, before the disk at {}", self.base, self.covered);
-        self.runs.check(self.base.index);
-        for (place, entry) in (self.base.index.0 + 1..).zip(self.behind(self.base.index)) {
+        assert!(self.evicted.last().is_none_or(|last| last > self.base), "evicted entries stand before the base");
+        let weight: usize = self.behind(held_from).map(Entry::weight).sum();
+        assert!(weight == self.weight, "the entries in memory weigh {weight}, not {}", self.weight);
+        self.runs.check(held_from);
+        for (place, entry) in (held_from.0 + 1..).zip(self.behind(held_from)) {
             assert!(entry.term >= term, "terms fall behind {}", self.base);
             term = entry.term;
             if let Body::Membership(membership) = &entry.body {
@@ -322,6 +340,20 @@ impl<P: Payload> Log<P> {
         assert!(self.memberships == memberships, "the memberships noted are not those in the log");
         assert!(self.outbox.agreed <= self.last().index, "the disk agrees beyond the end of the log");
     }
+}
+
+/// The number and the weight of the first entries that weigh at most `most`. The first one always fits.
+pub(crate) fn fitting<'a, P: Payload + 'a>(entries: impl Iterator<Item = &'a Entry<P>>, most: usize) -> (usize, usize) {
+    let (mut count, mut weight) = (0, 0usize);
+    for entry in entries {
+        let heavier = weight.saturating_add(entry.weight());
+        if count > 0 && heavier > most {
+            break;
+        }
+        weight = heavier;
+        count += 1;
+    }
+    (count, weight)
 }
 
 #[cfg(test)]

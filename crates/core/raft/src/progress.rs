@@ -183,7 +183,9 @@ impl Progress {
 
     /// Whatever was under way to it is lost, and nothing should be sent before a sign of life.
     pub(crate) fn interrupt(&mut self) {
-        self.flow = ProgressState::Probe { next: self.matched.next(), waiting: true, again: true };
+        // A probe keeps its guess. `matched` may still be zero, and the whole log would be sent again from there.
+        let next = if let ProgressState::Probe { next, .. } = self.flow { next } else { self.matched.next() };
+        self.flow = ProgressState::Probe { next, waiting: true, again: true };
     }
 
     /// A snapshot up to `at` was delivered to it, or none was.
@@ -249,6 +251,11 @@ impl Inflight {
     /// Whether another append may be sent.
     pub(crate) fn has_room(&self, weight: usize, messages: usize) -> bool {
         self.weight < weight && self.sent.len() < messages
+    }
+
+    /// The weight of all of them.
+    pub(crate) fn weight(&self) -> usize {
+        self.weight
     }
 
     /// An append through `last` was sent.

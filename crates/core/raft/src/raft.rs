@@ -8,6 +8,7 @@ use crate::drain::{Outbox, SendCondition};
 use crate::durable::Durable;
 use crate::effects::{RaftRefusal, Role, SoftState, TimerReset};
 use crate::events::{Cause, RaftEvent};
+use crate::fetch::Fetches;
 use crate::input::Input;
 use crate::log::Log;
 use crate::membership::Membership;
@@ -29,6 +30,7 @@ pub struct Raft<P> {
     pub(crate) config: Config,
     pub(crate) ballot: Ballot,
     pub(crate) log: Log<P>,
+    pub(crate) fetches: Fetches<P>,
     pub(crate) durable: Durable,
     /// What the disk lost and no leader has brought back yet.
     pub(crate) missing: Option<LogId>,
@@ -48,12 +50,12 @@ impl<P: Payload> Raft<P> {
     ///
     /// A snapshot that ends before the log starts cannot be continued from: the driver must not come with one.
     #[must_use]
-    pub fn restore(config: Config, recovered: Recovered<P>) -> Self {
-        let Recovered { ballot, mut base, entries, loaded, missing } = recovered;
-        if base.last.index == Index::ZERO {
-            base.membership = config.initial.clone();
+    pub fn restore(config: Config, mut recovered: Recovered<P>) -> Self {
+        let (ballot, loaded, missing) = (recovered.ballot, recovered.loaded.take(), recovered.missing);
+        if recovered.base.last.index == Index::ZERO {
+            recovered.base.membership = config.initial.clone();
         }
-        let mut log = Log::restore(base, entries);
+        let mut log = Log::restore(recovered);
         let mut durable = Durable::restore(ballot, log.last().index);
         let mut commit = log.base().index;
         if let Some(loaded) = loaded.filter(|loaded| loaded.last.index > commit) {
@@ -69,6 +71,7 @@ impl<P: Payload> Raft<P> {
         let mut raft = Self {
             ballot: if term > ballot.term { Ballot::unvoted(term) } else { ballot },
             log,
+            fetches: Fetches::default(),
             durable,
             missing,
             commit,
@@ -109,8 +112,9 @@ impl<P: Payload> Raft<P> {
             Input::TransferLeader(tag, to) => self.transfer(tag, to),
             Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
             Input::ReplicationStalled => self.replication_stalled(),
-            Input::Compact(meta) => self.compact(meta),
+            Input::Compact(meta) => self.compact(meta.last.index),
             Input::Forget(index) => self.forget(index),
+            Input::Fetched(fetch, entries) => self.fetched(&fetch, &entries),
             Input::InstallSnapshot(meta) => self.install(meta),
             Input::SnapshotSent { to, at, delivered } => self.snapshot_sent(to, at, delivered),
         }
@@ -238,7 +242,8 @@ impl<P: Payload> Raft<P> {
         assert!(index >= self.commit, "the commit index would go back from {} to {index}", self.commit);
         assert!(index <= self.log.last().index, "{index} is beyond the log's end {}", self.log.last());
         if let RoleState::Leader(leader) = &mut self.role_state {
-            let count = usize::try_from(index.ahead_of(self.commit)).expect("no more than there are entries in memory");
+            let held = index.ahead_of(self.commit.max(self.log.held_from().index));
+            let count = usize::try_from(held).expect("no more than there are entries in memory");
             let weight: usize = self.log.behind(self.commit).take(count).map(Entry::weight).sum();
             leader.uncommitted_weight = leader.uncommitted_weight.saturating_sub(weight);
         }

@@ -24,6 +24,7 @@ impl<P: Payload> Raft<P> {
     /// much of the log is committed.
     pub(crate) fn become_leader(&mut self, cause: Cause) {
         assert!(self.durable.ballot() == self.ballot, "a leader's own vote is durable");
+        self.fetches.unreadable = Index::ZERO;
         let uncommitted = self.log.behind(self.commit);
         let leader = Leader {
             peers: BTreeMap::new(),
@@ -94,7 +95,7 @@ impl<P: Payload> Raft<P> {
 
     /// A peer's log equals this one up to `matched`.
     pub(crate) fn appended(&mut self, from: NodeId, matched: Index) {
-        let (base, last) = (self.log.base().index, self.log.last().index);
+        let (base, last) = (self.sendable_from(), self.log.last().index);
         let Some(peer) = self.leading().and_then(|leader| leader.peers.get_mut(&from)) else {
             return;
         };
@@ -181,11 +182,11 @@ impl<P: Payload> Raft<P> {
         if self.leading().is_none() {
             return;
         }
-        let commit = self.commit_id();
+        let (commit, base) = (self.commit_id(), self.sendable_from());
         let Self { role_state: RoleState::Leader(leader), config, log, ballot, outbox, .. } = self else {
             return;
         };
-        let mut context = AppendContext { config, log, term: ballot.term, commit, outbox, newest: None };
+        let mut context = AppendContext { config, log, base, term: ballot.term, commit, outbox, newest: None };
         for (&id, peer) in &mut leader.peers {
             context.serve(id, peer);
         }
@@ -197,6 +198,8 @@ impl<P: Payload> Raft<P> {
 struct AppendContext<'a, P> {
     config: &'a Config,
     log: &'a Log<P>,
+    /// See [`Raft::sendable_from`].
+    base: Index,
     term: Term,
     commit: LogId,
     outbox: &'a mut Outbox<P>,
@@ -215,12 +218,14 @@ struct AppendBatch<P> {
 
 impl<P: Payload> AppendContext<'_, P> {
     fn serve(&mut self, id: NodeId, peer: &mut Progress) {
-        let (base, matched) = (self.log.base().index, peer.matched());
+        let (base, matched) = (self.base, peer.matched());
         match &mut peer.flow {
             ProgressState::Probe { waiting: true, .. } | ProgressState::Snapshot => {}
             ProgressState::Probe { next, waiting, again } if *again || next.previous() >= base => {
                 let from = (*next).max(base.next());
-                let cut = if *again { self.no_entries(from) } else { self.cut(from) };
+                // The disk is read only for a peer whose place is known.
+                let is_evicted = from <= self.log.held_from().index;
+                let cut = if *again || is_evicted { self.no_entries(from) } else { self.cut(from) };
                 (*next, *waiting) = (from, true);
                 self.send_append(id, cut);
             }
@@ -233,13 +238,13 @@ impl<P: Payload> AppendContext<'_, P> {
         }
     }
 
-    /// Fills the window; if there is nothing to send, tells what is newly committed.
+    /// Fills the window; if there is nothing to send, tells what is newly committed. Evicted entries are sent by `fetch`.
     fn stream(&mut self, id: NodeId, peer: &mut Progress) {
         let ProgressState::Stream { next, inflight, .. } = &mut peer.flow else {
             return;
         };
-        let last = self.log.last().index;
-        while *next <= last && inflight.has_room(self.config.window_weight, self.config.window_messages) {
+        let held = self.log.held_from().index.next()..=self.log.last().index;
+        while held.contains(next) && inflight.has_room(self.config.window_weight, self.config.window_messages) {
             let cut = self.cut(*next);
             *next = Index(next.0 + cut.entries.len() as u64);
             inflight.sent(next.previous(), cut.weight);

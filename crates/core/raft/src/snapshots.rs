@@ -11,22 +11,9 @@ use crate::types::{Index, LogId, NodeId, Payload, SnapshotMeta, Term};
 
 impl<P: Payload> Raft<P> {
     /// Forgets what a snapshot of the state covers.
-    pub(crate) fn compact(&mut self, meta: SnapshotMeta) {
-        let (index, base) = (meta.last.index, self.log.base());
-        if index > base.index {
-            if index <= self.applied {
-                self.log.compact(index);
-            }
-        } else if index > self.log.covered().index && meta.last <= base {
-            self.log.compact_disk(meta);
-        }
-    }
-
-    /// Forgets in memory what all members have on their disks.
-    pub(crate) fn forget(&mut self, index: Index) {
-        let index = index.min(self.applied).min(self.durable.to());
-        if index > self.log.base().index {
-            self.log.forget(index);
+    pub(crate) fn compact(&mut self, index: Index) {
+        if index > self.log.base().index && index <= self.applied {
+            self.log.compact(index);
         }
     }
 

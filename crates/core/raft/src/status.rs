@@ -105,7 +105,7 @@ impl<P: Payload> Raft<P> {
             role: self.role(),
             leader: self.leader(),
             cause: self.soft_state.cause,
-            base: self.log.covered(),
+            base: self.log.base(),
             last: self.log.last(),
             durable: self.durable.to(),
             commit: self.commit,

@@ -45,6 +45,8 @@ const ESSENTIAL: &[&str] = &[
     "log failures",
     "messages that waited for the way back",
     "reads answered",
+    "reads of the log for peers",
+    "reads of the log to apply",
     "registers found linearizable by search",
     "requests acknowledged",
     "requests not applied",

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use log::Operation;
 use log::memory::{MemoryFile, MemoryStorage};
 use node::{Batch, LogWriter, Options, Protocol, Recovery, SnapshotFile, Snapshots, encode_records, recover_from};
-use node::{DiskShortage, SnapshotRequest};
-use raft::{Recovered, SnapshotMeta, Ticket, Write};
+use node::{DiskShortage, LogIndex, SnapshotRequest};
+use raft::{Entries, Evicted, Fetch, LogId, Reader, Recovered, SnapshotMeta, Ticket, Write};
 use state::State;
 
 use crate::rng::Rng;
@@ -71,6 +71,8 @@ pub enum Written {
 /// What a start found.
 pub struct Found {
     /// What consensus begins with.
+    pub restored: Recovered<Batch>,
+    /// The same with all entries, as they are read back.
     pub consensus: Recovered<Batch>,
     /// The state that goes with it.
     pub state: State,
@@ -151,6 +153,14 @@ impl Disk {
         }
         let count = self.under_way.iter().take_while(|write| write.ticket <= ticket).count();
         Written::Durable(ticket, self.under_way.drain(..count).collect(), purge_error)
+    }
+
+    /// Reads entries, as the member's thread for that does.
+    ///
+    /// # Errors
+    /// Why the first one cannot be read.
+    pub fn fetch(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        self.writer.as_ref().ok_or("no process runs")?.index().read(&mut self.log_folder.clone(), fetch)
     }
 
     /// What the log thread tells of a full disk.
@@ -288,10 +298,11 @@ impl Disk {
     pub fn recover(&mut self, options: &Options, protocols: &[Arc<dyn Protocol>], salt: u32) -> Result<Found, String> {
         let Recovery { writer, snapshots, consensus, state, findings } =
             recover(&self.log_folder, &self.snapshot_folder, options, protocols, salt)?;
+        let whole = read_back(&consensus, &writer.index(), &self.log_folder)?;
         self.started(writer.place(), !findings.is_empty());
         self.writer = Some(writer);
         self.snapshots = Some(snapshots);
-        Ok(Found { consensus, state, findings })
+        Ok(Found { restored: consensus, consensus: whole, state, findings })
     }
 
     /// What a start may find beyond what was acknowledged, in order: any first part of it. From now on there is
@@ -310,6 +321,20 @@ fn recover(
 ) -> Result<Recovery<MemoryStorage>, String> {
     let name = format!("m{}", options.id.0);
     recover_from(log.clone(), snapshots.clone(), options, &name, protocols, salt).map_err(|why| why.to_string())
+}
+
+/// A log with its evicted entries.
+fn read_back(log: &Recovered<Batch>, index: &LogIndex, folder: &MemoryStorage) -> Result<Recovered<Batch>, String> {
+    let (mut entries, mut next) = (Vec::new(), log.base.last.index.next());
+    while let Some(end) = log.evicted.end_of_term(next) {
+        let fetch =
+            Fetch { reader: Reader::Driver, first: LogId::new(end.term, next), last: end.index, weight: usize::MAX };
+        let read = index.read(&mut folder.clone(), &fetch)?;
+        next.0 += read.len() as u64;
+        entries.extend_from_slice(&read);
+    }
+    entries.extend_from_slice(&log.entries);
+    Ok(Recovered { evicted: Evicted::default(), evicted_memberships: Vec::new(), entries, ..log.clone() })
 }
 
 /// The writes as records cut them.

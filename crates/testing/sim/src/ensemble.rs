@@ -209,8 +209,7 @@ impl Ensemble {
         let salt = u32::try_from(self.rng.below(1 << 32)).expect("below 2^32");
         let found = machine.disk.recover(&machine.options, &self.protocols, salt).expect("a member starts again");
         let (options, protocols) = (machine.options.of_member(false), self.protocols.clone());
-        let member =
-            Member::restore(options, protocols, found.consensus, found.state, clock(self.now), self.rng.next());
+        let member = Member::restore(options, protocols, found.restored, found.state, clock(self.now), self.rng.next());
         let (published, inbox, peers) = (member.published(), Vec::new(), BTreeSet::new());
         machine.process = Some(Process { member, inbox, published, led_term: None, peers, deadline: self.now });
         self.connect(id);
@@ -247,6 +246,7 @@ impl Ensemble {
         }
         let mut events: Vec<Event> = effects.jobs.into_iter().map(node::Job::run).collect();
         let disk = &mut self.machine(id).disk;
+        events.extend(effects.fetch.into_iter().map(|fetch| Event::Fetched { fetch, entries: disk.fetch(&fetch) }));
         if let Some(order) = effects.save_snapshot {
             disk.begin_snapshot(order);
             events.push(Event::SnapshotWritten { meta: disk.finish_snapshot().expect("the disk has room") });

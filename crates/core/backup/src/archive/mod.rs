@@ -76,10 +76,10 @@ fn encode_entries(previous: u64, entries: &[Entry<Batch>]) -> Bytes {
     writer.u8(FORMAT);
     writer.u64(previous);
     writer.entries(entries);
-    let mut bytes = writer.finish().concat();
-    let checksum = crc32c::crc32c(&bytes);
-    bytes.extend_from_slice(&checksum.to_le_bytes());
-    bytes.into()
+    let mut parts = writer.finish();
+    let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
+    parts.push(Bytes::copy_from_slice(&checksum.to_le_bytes()));
+    parts.concat().into()
 }
 
 /// The index of the entry before, and the entries.

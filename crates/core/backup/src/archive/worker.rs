@@ -1,5 +1,5 @@
 //! Keeps an archive up to date: takes the entries that were committed here, and has them put there every few seconds. It has a
-//! thread of its own, and nobody waits for it: what does not fit its queue is left out, and a state takes its place. Where
+//! thread of its own, and nobody waits for it: entries wait in the log, and a state takes the place of purged ones. Where
 //! they cannot be put it tries again: with entries every few seconds, with states after pauses that grow.
 
 use std::io;
@@ -82,6 +82,17 @@ impl ArchiveWorker {
         lower_priority();
         let mut due = Instant::now() + self.flush_interval;
         loop {
+            // While the archive fails, further entries wait in the log.
+            if self.problem.is_some() && self.writer.is_full() {
+                let ends = self.waiting.stops_within(due.saturating_duration_since(Instant::now()));
+                self.bring_up_to_date();
+                due = Instant::now() + self.flush_interval;
+                if ends && self.writer.is_full() {
+                    return;
+                }
+                continue;
+            }
+            self.waiting.skip_to(self.writer.taken());
             let taken = self.waiting.next(due.saturating_duration_since(Instant::now()));
             let ends = matches!(taken, Err(RecvTimeoutError::Disconnected));
             if let Ok(applied) = taken {

@@ -15,9 +15,9 @@ use member::Archived;
 use node::{AppliedEntry as Applied, Batch, View};
 
 /// Bytes that make an object worth putting before its time.
-const OBJECT_BYTES: usize = 8 << 20;
-/// Bytes that wait while the archive cannot be written; what comes then is left out.
-const WAITING_BYTES_MAX: usize = 32 << 20;
+const OBJECT_BYTES: usize = 4 << 20;
+/// Bytes that wait at most; what comes then is left out.
+const WAITING_BYTES_MAX: usize = 2 * OBJECT_BYTES;
 
 /// Puts together what goes into an archive.
 pub(super) struct ArchiveWriter {
@@ -63,7 +63,17 @@ impl ArchiveWriter {
     /// Whether something should be put there before its time: much waits, or every moment until then is one that cannot be
     /// restored.
     pub(super) fn is_pressing(&self) -> bool {
-        self.waiting_bytes >= OBJECT_BYTES || self.left_out || self.progress.is_none()
+        self.is_full() || self.left_out || self.progress.is_none()
+    }
+
+    /// Entries up to this one are of no use any more.
+    pub(super) fn taken(&self) -> u64 {
+        self.taken
+    }
+
+    /// Whether the entries that wait fill an object.
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting_bytes >= OBJECT_BYTES
     }
 
     /// What was put there since this was last asked.

@@ -321,7 +321,9 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let told = diary(&handle).await;
     let (_, repaired) = told.split_once("from a snapshot of entry ").unwrap();
     let read_to: u64 = repaired.split(',').next().unwrap().parse().unwrap();
-    assert!(read_to > damaged_at, "the log behind the last good snapshot is read from the disk: {told}");
+    assert!(read_to <= damaged_at, "it goes on from the last good snapshot: {told}");
+    let is_there = |number: u32| handle.view().state.get(TABLE, &number.to_be_bytes()).is_some();
+    assert!((0..=100).all(is_there), "the log behind that snapshot is read from the disk");
     running.stop().await;
     let running = alone(&options, None).await;
     assert_eq!(running.handle().view().state.hash(), hash, "its disk never held anything else");

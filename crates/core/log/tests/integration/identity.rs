@@ -140,10 +140,11 @@ fn a_folder_within_counts_as_content_but_for_that_of_the_file_system() {
 #[test]
 fn a_members_log_opens_for_that_member_only() {
     let storage = MemoryStorage::new();
-    let (mut log, _, report) = open_log(storage.clone(), &member(1), options()).unwrap();
+    let (mut log, report) = open_log(storage.clone(), &member(1), options()).unwrap();
     assert!(report.created && report.ignored.is_empty());
     log.append(&[Append { group: 1, parts: &[b"a vote"] }]).unwrap();
-    let (_, records, report) = open_log(storage.crash(1), &member(1), options()).unwrap();
+    let (mut log, report) = open_log(storage.crash(1), &member(1), options()).unwrap();
+    let records = log.records().unwrap();
     assert!(records.len() == 1 && !report.created && report.ignored.is_empty());
 
     let refused = open_log(storage.kill(), &member(2), options()).err().unwrap();
@@ -164,7 +165,8 @@ fn a_first_start_that_was_interrupted_anywhere_can_be_repeated() {
             let storage = MemoryStorage::new();
             storage.halt_after(operations);
             drop(open_log(storage.clone(), &member(1), options()));
-            let (mut log, records, _) = open_log(storage.crash(seed), &member(1), options()).unwrap();
+            let (mut log, _) = open_log(storage.crash(seed), &member(1), options()).unwrap();
+            let records = log.records().unwrap();
             assert!(records.is_empty());
             log.append(&[Append { group: 1, parts: &[b"a vote"] }]).unwrap();
         }

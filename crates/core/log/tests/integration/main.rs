@@ -5,6 +5,7 @@ mod crashing;
 mod damage;
 mod folder;
 mod identity;
+mod reading;
 mod reserve;
 mod running;
 mod salvage;

@@ -1,10 +1,12 @@
 //! Tests of salvage: it keeps all records before the damage and the intact ones behind it, and never claims an end that it did not
 //! read. A salvaged log opens again, wherever a crash interrupts the salvaging.
 
+use std::ops::ControlFlow;
+
 use conclave_log::inspect::{Finding, inspect};
 use conclave_log::memory::{MemoryStorage, MisdirectedWrite};
 use conclave_log::salvage::KnownEnd;
-use conclave_log::{Append, Log, LogOptions, OpenError, Record, RecordKind, Sequence, salvage};
+use conclave_log::{Append, Log, LogOptions, OpenError, Record, RecordKind, Salvage, Sequence};
 
 const ROOM: u64 = 256;
 const GROUP: u32 = 4;
@@ -33,6 +35,24 @@ fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
     log.close().unwrap();
     let records = Log::open(storage.fork(), options()).unwrap().1;
     (storage, records, note(batches - 1))
+}
+
+fn salvage(storage: &mut MemoryStorage, room: u64) -> Result<Salvage, OpenError> {
+    conclave_log::salvage(storage, room, drop)
+}
+
+/// Also gives the records that can stay, and the intact ones behind them.
+pub(crate) fn salvage_records(storage: &mut MemoryStorage) -> (Salvage, Vec<Record>, Vec<Record>) {
+    let (mut all, mut before) = (Vec::new(), Vec::new());
+    let left = conclave_log::salvage(storage, ROOM, |record| all.push(record)).unwrap();
+    let keep = |_, record| {
+        before.push(record);
+        ControlFlow::<()>::Continue(())
+    };
+    left.replay(storage, keep).unwrap();
+    let behind = all.split_off(before.len());
+    assert!(all == before);
+    (left, before, behind)
 }
 
 fn segments(storage: &MemoryStorage) -> Vec<String> {
@@ -65,14 +85,14 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
         Err(refusal) => refusal,
     };
     let mut storage = damaged.kill();
-    let left = salvage(&mut storage, ROOM).unwrap();
-    assert!(records.starts_with(&left.before), "{refusal}: not what was written first");
-    let mut rest = records[left.before.len()..].iter();
-    for found in &left.behind {
+    let (left, before, behind) = salvage_records(&mut storage);
+    assert!(records.starts_with(&before), "{refusal}: not what was written first");
+    let mut rest = records[before.len()..].iter();
+    for found in &behind {
         assert!(rest.any(|written| written == found), "{refusal}: found what was never written, or out of order");
     }
     let last = records.last().unwrap().sequence;
-    let read_last = left.before.iter().chain(&left.behind).any(|record| record.sequence == last);
+    let read_last = before.iter().chain(&behind).any(|record| record.sequence == last);
     assert!(left.end != KnownEnd::Read || read_last, "{refusal}: the last record was not read");
     let end = left.end.clone();
 
@@ -80,7 +100,7 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
     let append = [Append { group: GROUP, parts: &continued }];
     left.cut(&mut storage, &options(), left.can_keep(), &append, b"after").unwrap();
     let (mut log, found, _) = Log::open(storage, options()).unwrap();
-    assert!(found.starts_with(&left.before) && found.len() == left.before.len() + 1, "{refusal}");
+    assert!(found.starts_with(&before) && found.len() == before.len() + 1, "{refusal}");
     assert_eq!(&found.last().unwrap().bytes[..], b"continued");
     log.append(&append).unwrap();
     Some(end)
@@ -209,9 +229,9 @@ fn the_end_of_a_damaged_log_is_known_wherever_the_process_died() {
         let damaged = storage.kill();
         let oldest = &segments(&damaged)[0];
         damaged.edit(oldest, |bytes| bytes[6000] ^= 1);
-        let left = salvage(&mut damaged.kill(), ROOM).unwrap();
+        let (left, before, behind) = salvage_records(&mut damaged.kill());
         assert_eq!(left.end, KnownEnd::Read, "after {operations} operations: {:?}", segments(&damaged));
-        let last = left.before.iter().chain(&left.behind).next_back().unwrap().sequence;
+        let last = before.iter().chain(&behind).next_back().unwrap().sequence;
         assert!(last >= records.last().unwrap().sequence, "after {operations} operations");
     }
     assert!(rolled > 0, "a segment was full on the way");
@@ -256,8 +276,8 @@ fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_sta
     let mut damaged = storage.kill();
     let refusal = Log::open(damaged.clone(), options()).err();
     assert!(matches!(refusal, Some(OpenError::Damaged { .. })), "{refusal:?}");
-    let left = salvage(&mut damaged, ROOM).unwrap();
-    assert_eq!((left.before.len(), left.behind.len(), left.end), (10, 2, KnownEnd::Read));
+    let (left, before, behind) = salvage_records(&mut damaged);
+    assert_eq!((before.len(), behind.len(), left.end), (10, 2, KnownEnd::Read));
 }
 
 #[test]

@@ -38,7 +38,7 @@ impl Member {
         }
         let mut weight = 0usize;
         let mut next = None;
-        for (index, entry) in self.raft.entries_after(marks.applied).take_while(|(index, _)| *index <= marks.commit) {
+        for (index, entry) in self.raft.unapplied().take_while(|(index, _)| *index <= marks.commit) {
             if weight > 0 && weight.saturating_add(entry.weight()) > most {
                 return most;
             }

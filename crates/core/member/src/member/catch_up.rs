@@ -17,10 +17,13 @@ use crate::{DiaryKind, Now};
 /// Requests wait for a snapshot that arrives within this time, in nanoseconds. During a longer transfer they are refused.
 const SHORT_TRANSFER: u64 = 1_000 * MILLISECOND;
 
+/// Bytes by which the log may grow while a compaction waits for the continuous backup.
+const BACKUP_LAG_BYTES: u64 = 64 << 20;
+
 /// Who catches up with whom.
 #[derive(Default)]
 pub(super) struct CatchUp {
-    /// Members to which this leader sent a snapshot, and which may still need the log behind it.
+    /// Members to which this leader sent a snapshot or entries from its disk, and which may still need the log behind those.
     followers: BTreeSet<NodeId>,
     /// The compaction that waits for them.
     postponed: Option<Postponed>,
@@ -43,6 +46,10 @@ struct Receiving {
 }
 
 impl CatchUp {
+    pub(super) fn keep_log_for(&mut self, follower: NodeId) {
+        self.followers.insert(follower);
+    }
+
     /// An entry of so many bytes was applied.
     pub(super) fn applied(&mut self, bytes: usize) {
         if let Some(postponed) = &mut self.postponed {
@@ -59,7 +66,7 @@ impl CatchUp {
 impl Member {
     /// Has the newest snapshot sent to a member.
     pub(super) fn send_snapshot(&mut self, to: NodeId) {
-        self.storage.catch_up.followers.insert(to);
+        self.storage.catch_up.keep_log_for(to);
         self.effects.send_snapshot.push(to);
     }
 
@@ -101,7 +108,9 @@ impl Member {
             |id: &NodeId| self.ensemble.connected.contains(id) || self.storage.transfers.contains_key(&(*id, true));
         let needing: BTreeSet<NodeId> =
             self.storage.catch_up.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
-        if !needing.is_empty() && !is_too_much && !self.storage.space.is_short() {
+        let is_unsaved = self.reports.backup.as_ref().is_some_and(|backup| backup.reached < covered.last.index.0);
+        let is_needed = !needing.is_empty() || (is_unsaved && *applied_bytes < BACKUP_LAG_BYTES);
+        if is_needed && !is_too_much && !self.storage.space.is_short() {
             return;
         }
         let covered = covered.clone();

@@ -49,8 +49,9 @@ impl Member {
             self.effects.write.push(write);
         }
         for peer in effects.snapshots {
-            self.send_state(peer, self.raft.held_from());
+            self.send_state(peer, self.raft.sendable_from());
         }
+        self.effects.fetch.extend(effects.fetch);
     }
 
     /// The core refused what was asked of it under this tag.
@@ -101,7 +102,6 @@ impl Member {
         self.applied = index;
         self.storage.snapshots.applied(body);
         self.storage.catch_up.applied(body.weight());
-        self.storage.log_memory.applied(index, body.weight(), self.options.limits.log_memory_bytes);
         // What heals gets another state, and this entry is applied to that.
         if !self.integrity.repair.replaces_state() {
             self.apply_to_state(now, index, body);

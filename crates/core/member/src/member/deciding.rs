@@ -76,6 +76,7 @@ impl Member {
         self.found_ensemble(now);
         self.continue_changing_members(now);
         self.check_level(now);
+        self.check_unwritten();
         // The first requests of a new ensemble wait for its level. Otherwise their decisions would have no record.
         let may_decide = self.membership.ensemble_id() != 0;
         for round in 0.. {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft::{Entry, LogId, NodeId, SnapshotMeta, Ticket, Write};
+use raft::{Entries, Entry, Fetch, LogId, NodeId, SnapshotMeta, Ticket, Write};
 use state::{LeaseId, State};
 
 use super::archiving::Archived;
@@ -66,6 +66,13 @@ pub enum Event {
     Receiving(NodeId),
     /// The write with this ticket and all before it are durable.
     Written(Ticket),
+    /// A read that [`MemberEffects::fetch`] ordered has ended.
+    Fetched {
+        /// Which.
+        fetch: Fetch,
+        /// One entry or more, or why the first one cannot be read.
+        entries: Result<Entries<Batch>, String>,
+    },
     /// How long the log took to make writes durable; known to nobody but the disk, told to nobody but the diary.
     Synced {
         /// The newest write, in nanoseconds.
@@ -268,6 +275,8 @@ pub struct MemberEffects {
     pub send: Vec<(NodeId, PeerMessage)>,
     /// Records for the log, in order. Report each with [`Event::Written`].
     pub write: Vec<Write<Batch>>,
+    /// Read these entries from the log, away from the core thread. Report each read with [`Event::Fetched`].
+    pub fetch: Vec<Fetch>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
     pub save_snapshot: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.

@@ -51,6 +51,8 @@ pub(super) struct LeaderState {
     working: State,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
+    /// Too many committed entries wait for this leader's own disk. Only urgent requests are decided.
+    pub(super) waits_for_disk: bool,
     pub(super) times: EntryTimes,
     pub(super) pacing: Pacing,
     turn: Turn,
@@ -63,7 +65,7 @@ pub(super) struct LeaderState {
     uncommitted: Tally,
     /// What the decisions of this turn cost. Requests may spend one step, and so may the ends of each protocol's leases.
     spent: u64,
-    /// Decisions that take long, at most one of each protocol.
+    /// Decisions that take long, at most one request and one expiry of each protocol.
     background: VecDeque<Background>,
     report: Report,
     /// Replies to requests that end a lease whose rows are deleted in steps. They leave with the last step.
@@ -179,6 +181,7 @@ impl LeaderState {
             working,
             in_flight,
             in_flight_bytes,
+            waits_for_disk: false,
             times: EntryTimes::default(),
             pacing: Pacing::default(),
             turn: Turn::default(),
@@ -320,7 +323,8 @@ impl LeaderState {
     /// Whether a protocol may have a decision now. Its bytes in the log delay all protocols, so they are bounded.
     fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
         let uncommitted = self.uncommitted.of(protocol) + self.turn.uncommitted.of(protocol);
-        (is_urgent || uncommitted < limits.protocol_window_bytes()) && !self.waits_for_background(protocol, protocols)
+        let has_room = uncommitted < limits.protocol_window_bytes() && !self.waits_for_disk;
+        (is_urgent || has_room) && !self.waits_for_background(protocol, protocols)
     }
 
     /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of

@@ -153,6 +153,7 @@ impl Member {
         let mut random = Random(seed);
         let config = raft::Config {
             max_uncommitted_weight: options.limits.uncommitted_bytes.saturating_mul(2),
+            window_weight: log_memory::window_bytes(&options.limits),
             ..raft::Config::new(options.id, options.initial_membership())
         };
         let timers = Timers::new(options.pacing(), random.next(), now.nanoseconds);
@@ -264,6 +265,7 @@ impl Member {
             Event::ConnectionLost(peer) => self.connection_lost(peer),
             Event::Receiving(peer) => self.note_receiving(peer),
             Event::Written(ticket) => self.written(now, ticket),
+            Event::Fetched { fetch, entries } => self.fetched(now, fetch, entries),
             Event::Synced { newest, worst } => self.diary.synced(newest, worst),
             Event::Submit { tag, protocol, client, stream, request } => {
                 self.post(now, tag, stream, LeaderRequest::Decide { protocol, client, stream, request });
@@ -341,9 +343,10 @@ impl Member {
             self.absorb(now, effects);
         }
         let marks = self.raft.positions();
-        self.schedule.hurried |= marks.applied < marks.commit;
+        self.schedule.hurried |= marks.applied < marks.commit && self.raft.unapplied().next().is_some();
         self.apply_announced(now);
         self.continue_repair(now);
+        self.trim_log_memory();
         self.gate.open(&mut self.effects.send);
         self.follow_membership();
         self.plan_snapshot(now);
@@ -423,7 +426,7 @@ impl Member {
             self.introduce_itself(now);
             self.ask_for_state(now);
             self.check_disk_space(now);
-            self.trim_log_memory();
+            self.announce_held();
             self.check_bootstrap(now);
             self.check_catch_up(now);
             self.check_progress(now);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft::NodeId;
+use raft::{Index, NodeId};
 
 use super::announced::Announced;
 use super::apply_ahead::ApplyAhead;
@@ -10,7 +10,6 @@ use super::bootstrap::Bootstrap;
 use super::catch_up::CatchUp;
 use super::digests::Digests;
 use super::disk_space::Space;
-use super::log_memory::LogMemory;
 use super::quota::{QuotaState, RefusalsNoted};
 use super::scrub::ScrubState;
 use super::snapshot_transfer::SnapshotTransfers;
@@ -43,7 +42,8 @@ pub(super) struct Storage {
     pub(super) snapshots: SnapshotPlan,
     pub(super) transfers: SnapshotTransfers,
     pub(super) catch_up: CatchUp,
-    pub(super) log_memory: LogMemory,
+    /// The newest entry of which this leader said that all disks hold it.
+    pub(super) announced_held: Index,
     pub(super) space: Space,
     pub(super) scrub: ScrubState,
 }
@@ -54,7 +54,7 @@ impl Storage {
             snapshots,
             transfers: SnapshotTransfers::default(),
             catch_up: CatchUp::default(),
-            log_memory: LogMemory::default(),
+            announced_held: Index::ZERO,
             space: Space::default(),
             scrub: ScrubState::default(),
         }

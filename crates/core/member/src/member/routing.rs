@@ -62,7 +62,8 @@ impl Member {
             // The transport hands these to the front ends.
             PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
-            PeerMessage::Held { index } => self.held_by_all(from, Index(index)),
+            // Only older releases need it.
+            PeerMessage::Held { .. } => {}
             PeerMessage::Announce { after, delta } => self.take_announcement(now, from, after, delta),
             PeerMessage::Branched { after } => {
                 self.leading.iter_mut().for_each(|leading| leading.branched(from, Some(after)));

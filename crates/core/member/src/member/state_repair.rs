@@ -14,14 +14,14 @@
 
 use std::collections::BTreeMap;
 
-use raft::{Body, Entry, Index, Input, NodeId, Role, SnapshotMeta};
+use raft::{Body, Entries, Fetch, Index, Input, NodeId, Reader, Role, SnapshotMeta};
 use state::State;
 
 use super::digests::{Digests, Divergence};
 use super::{Member, apply_batch};
 use crate::clock::{MILLISECOND, Now};
 use crate::message::PeerMessage;
-use crate::{DiaryKind, Reason};
+use crate::{Batch, DiaryKind, Reason};
 
 /// After how long the leader is asked again: sending a state takes a while, and none may have come of it.
 const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
@@ -52,6 +52,8 @@ pub(super) struct StateRepair {
     healed: u64,
     /// The right state, on its way to the entry that this member has applied.
     received: Option<Received>,
+    /// Entries for that state are being read from the disk.
+    is_fetching: bool,
     /// Who waits for a state of this leader, and the entry that it must reach.
     wanted_by: BTreeMap<NodeId, Index>,
 }
@@ -63,6 +65,8 @@ struct Received {
     taken_at: Index,
     /// The last entry that is applied to it.
     reached: Index,
+    /// The next entries, if they came from the disk.
+    fetched: Entries<Batch>,
     state: State,
 }
 
@@ -134,21 +138,20 @@ impl Member {
             "memory error: data changed in RAM. The member stops serving and is repaired from its disk or the leader. Test \
                  this machine's memory".to_string(),
         );
-        // Its own disk has the state up to the snapshot that showed the error. That helps if the log in memory goes on from there.
-        let on_disk = self.storage.snapshots.unchecked().max(self.storage.snapshots.newest_index());
-        let helps_itself = on_disk.unwrap_or_default() >= self.raft.held_from();
+        // Its own disk helps if the log goes on from its newest snapshot.
+        let helps_itself =
+            self.storage.snapshots.newest_index().unwrap_or_default() >= self.raft.positions().base.index;
         if !helps_itself && self.is_only_voter() {
-            // The other voters were removed after the log had left memory. The disk still has all of it.
             return self.fail(DiaryKind::Fatal, NO_COPY.to_owned());
         }
         self.give_up_state(now, now.nanoseconds.saturating_add(if helps_itself { ASK_AGAIN } else { 0 }));
     }
 
-    /// The snapshot that showed a memory error has ended, so the disk has given back all that it could. If the log in memory does not
+    /// The snapshot that showed a memory error has ended, so the disk has given back all that it could. If the log does not
     /// go on from there, only a leader can help.
     pub(super) fn check_repair_from_disk(&mut self, now: Now) {
-        let (repair, held_from) = (&self.integrity.repair, self.raft.held_from());
-        if !repair.replaces_state() || repair.received.as_ref().is_some_and(|received| received.reached >= held_from) {
+        let (repair, base) = (&self.integrity.repair, self.raft.positions().base.index);
+        if !repair.replaces_state() || repair.received.as_ref().is_some_and(|received| received.reached >= base) {
             return;
         }
         if self.is_only_voter() {
@@ -219,7 +222,8 @@ impl Member {
             return;
         }
         self.integrity.repair.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
-        let above = self.raft.entries_after(Index::ZERO).next().map_or(self.applied, |(first, _)| first.previous());
+        // A recent state, because the log on this disk may be unreadable.
+        let above = self.raft.held_from().min(self.applied);
         self.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
 
@@ -266,7 +270,8 @@ impl Member {
             if self.integrity.repair.received.as_ref().is_some_and(|received| received.reached >= last) {
                 return Some(state);
             }
-            let before = self.integrity.repair.received.replace(Received { taken_at: last, reached: last, state });
+            let received = Received { taken_at: last, reached: last, fetched: Entries::none(), state };
+            let before = self.integrity.repair.received.replace(received);
             return before.map(|received| received.state);
         }
         self.raft.step(Input::InstallSnapshot(meta.clone()));
@@ -282,32 +287,60 @@ impl Member {
     /// Puts the entries that were applied already on top of a received state, as many as one turn should. Once it has all of them
     /// it takes the place of this member's own.
     pub(super) fn continue_repair(&mut self, now: Now) {
-        let Some(Received { taken_at, mut reached, mut state }) = self.integrity.repair.received.take() else { return };
-        let (mut weight, mut fits) = (0, true);
-        for (index, entry) in self.raft.entries_after(reached).take_while(|(index, _)| *index <= self.applied) {
-            if weight >= self.applied_per_turn() {
-                break;
+        let Some(mut received) = self.integrity.repair.received.take() else { return };
+        // If the log begins behind the state a newer one is needed, and asked for in time.
+        if received.reached < self.raft.positions().base.index || !self.replay_on(&mut received) {
+            self.effects.discarded.push(received.state);
+            if self.is_only_voter() {
+                self.fail(DiaryKind::Fatal, NO_COPY.to_owned());
             }
-            weight += Entry::weight(entry);
-            // If the log begins behind the state a newer one is needed, and asked for in time.
-            fits = index == reached.next();
-            if let Body::Command(batch) = &entry.body {
-                fits = fits && apply_batch(&mut state, batch).is_ok();
-            }
-            if !fits {
-                break;
-            }
-            reached = index;
+            return;
         }
-        self.reports.replayed += weight as u64;
-        if !fits || (weight == 0 && reached != self.applied) {
-            self.effects.discarded.push(state);
-        } else if reached == self.applied {
-            let before = self.replace_state(now, taken_at, state);
-            self.effects.discarded.push(before);
-        } else {
-            self.integrity.repair.received = Some(Received { taken_at, reached, state });
+        if received.reached == self.applied {
+            let before = self.replace_state(now, received.taken_at, received.state);
+            return self.effects.discarded.push(before);
+        }
+        let fetch = self.raft.fetch_after(Reader::Driver, received.reached, self.applied_per_turn());
+        if fetch.is_none() || !received.fetched.is_empty() {
             self.schedule.hurried = true;
+        } else if !std::mem::replace(&mut self.integrity.repair.is_fetching, true) {
+            self.effects.fetch.extend(fetch.map(|fetch| Fetch { last: fetch.last.min(self.applied), ..fetch }));
+        }
+        self.integrity.repair.received = Some(received);
+    }
+
+    /// Applies the next entries that are in memory. False if one of them does not fit.
+    fn replay_on(&mut self, received: &mut Received) -> bool {
+        let Received { reached, fetched, state, .. } = received;
+        let (mut weight, mut count, steps) = (0, 0, state.history_steps());
+        let held = self.raft.entries_after(*reached);
+        for (index, entry) in (reached.0 + 1..).map(Index).zip(&*fetched).chain(held) {
+            if index != reached.next() || index > self.applied || weight >= self.applied_per_turn() {
+                break;
+            }
+            if matches!(&entry.body, Body::Command(batch) if apply_batch(state, batch).is_err()) {
+                return false;
+            }
+            (*reached, weight, count) = (index, weight + entry.weight(), count + 1);
+        }
+        *fetched = fetched.part(fetched.len().min(count)..);
+        // Otherwise the state would keep every old row of the whole log.
+        let added = usize::try_from(state.history_steps().saturating_sub(steps)).unwrap_or(usize::MAX);
+        state.reclaim(added.saturating_mul(2).max(self.options.limits.deleted_per_turn));
+        self.reports.replayed += weight as u64;
+        true
+    }
+
+    /// A read for the received state has ended; without entries if it failed.
+    pub(super) fn fetched_for_repair(&mut self, now: Now, fetch: &Fetch, entries: &Entries<Batch>) {
+        let repair = &mut self.integrity.repair;
+        repair.is_fetching = false;
+        let waiting = repair.received.as_mut().filter(|received| received.reached.next() == fetch.first.index);
+        let Some(received) = waiting else { return };
+        received.fetched = self.raft.verified(fetch, entries);
+        if received.fetched.is_empty() {
+            self.effects.discarded.extend(repair.received.take().map(|received| received.state));
+            self.check_repair_from_disk(now);
         }
     }
 

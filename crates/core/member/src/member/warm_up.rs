@@ -79,8 +79,11 @@ impl Member {
         }
     }
 
-    /// What of the log is not applied, and how much that is, if it is no more than a turn may apply.
+    /// What of the log is not applied, and how much that is, if it is in memory and no more than a turn may apply.
     fn short_tail(&self) -> Option<(Tail, usize)> {
+        if self.applied < self.raft.held_from() {
+            return None;
+        }
         let mut weight = 0;
         let mut tail = Vec::new();
         for (index, entry) in self.raft.entries_after(self.applied) {

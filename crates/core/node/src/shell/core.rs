@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use raft::Write;
+use raft::{Fetch, Write};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -96,6 +96,7 @@ pub(super) struct Core {
     pub(super) log: Sender<Write<Batch>>,
     /// The log thread was found to be gone.
     pub(super) log_gone: bool,
+    pub(super) fetches: Sender<Fetch>,
     pub(super) transport: Arc<Transport>,
     pub(super) store: Store,
     /// To the continuous backup, if there is one.
@@ -178,6 +179,12 @@ impl Core {
         thread.map_err(failed).is_ok()
     }
 
+    /// Orders reads of the log. False if their thread is gone.
+    fn fetch(&self, fetches: &[Fetch]) -> bool {
+        let failed = |_| self.fatal.send_replace(Some(Fatal::Failed("the thread that reads the log is gone".into())));
+        fetches.iter().try_for_each(|fetch| self.fetches.send(*fetch)).map_err(failed).is_ok()
+    }
+
     /// Carries out one drain, in the order that the member relies on. False if the member has to stop.
     fn carry_out(&mut self, effects: MemberEffects, waiting: &mut Waiting) -> bool {
         for entry in effects.diary {
@@ -206,7 +213,7 @@ impl Core {
                 break;
             }
         }
-        if !effects.jobs.into_iter().all(|job| self.run_job(job)) {
+        if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }
         if let Some(order) = effects.save_snapshot {
@@ -223,7 +230,7 @@ impl Core {
             published = Some(view);
         }
         if let Some(archive) = &self.archive {
-            effects.applied.into_iter().for_each(|applied| archive.push(applied));
+            archive.push(effects.applied);
         }
         if !effects.answers.is_empty() {
             self.answer(effects.answers, effects.request_traces, waiting);

@@ -1,10 +1,45 @@
-//! Positions of the entries in the log, as far as a purge of segments needs them. It may not know the log itself.
+//! Positions of the entries in the log, as far as a purge of segments and reads need them. It may not know the log itself.
 
-use log::Sequence;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use log::{Place, Sequence};
 use raft::{Index, LogId, Write};
 
 use crate::Batch;
 use member::DurableMark;
+
+/// Bytes of the log from one remembered place to the next. A read skips up to this much.
+const PLACE_EVERY: u64 = 64 << 10;
+
+/// A sparse index of the log. The log thread extends it, and readers share it. Its lock is never held during I/O.
+#[derive(Clone, Debug, Default)]
+pub struct LogIndex(Arc<Mutex<Places>>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Places {
+    /// Some records, each with the entry that it follows. Strictly increasing in both.
+    records: Vec<(Place, Index)>,
+    /// The newest durable record, and the last entry of the log then.
+    end: (Sequence, LogId),
+}
+
+impl LogIndex {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Places> {
+        self.0.lock().expect("no holder of the index panics")
+    }
+
+    /// A record at or shortly before the one that holds this entry, and the newest durable record.
+    pub(super) fn find(&self, index: Index) -> Option<(Place, Sequence)> {
+        let places = self.lock();
+        let position = places.records.partition_point(|&(_, previous)| previous < index);
+        Some((places.records[position.checked_sub(1)?].0, places.end.0))
+    }
+
+    /// The last durable entry.
+    pub(crate) fn last(&self) -> LogId {
+        self.lock().end.1
+    }
+}
 
 /// Where in the log the entries are, as far as giving back segments needs to know.
 ///
@@ -12,11 +47,10 @@ use member::DurableMark;
 /// same result as the whole if (1) what is left holds a record with a base at or behind that place, and a ballot at or
 /// behind the newest before R, and (2) no later record reaches back before it. Every record carries the ballot, and for
 /// a base at entry C, R is the last record whose `previous` is at or before C and that is not behind the one that names the
-/// base: `places` holds just the records that can be that for some C.
-#[derive(Clone, Debug, Default)]
+/// base. An earlier record that meets (2) does as well, so `index` holds only some of them, and the first of each segment.
+#[derive(Debug, Default)]
 pub(super) struct Layout {
-    /// Strictly increasing in both.
-    pub(super) places: Vec<(Sequence, Index)>,
+    pub(super) index: LogIndex,
     /// The record with the newest base, and where that is.
     pub(super) base: Option<(Sequence, Index)>,
     /// What all of it promises together.
@@ -27,16 +61,22 @@ pub(super) struct Layout {
 
 impl Layout {
     /// A record was added behind the others.
-    pub(super) fn add(&mut self, sequence: Sequence, write: &Write<Batch>) {
+    pub(super) fn add(&mut self, place: Place, write: &Write<Batch>) {
+        let sequence = place.sequence;
         self.promise.add(write);
         self.missing = self.missing.filter(|&(_, lost)| self.promise.last < lost);
         let base = write.base.as_ref().map(|base| (sequence, base.last.index));
         self.base = base.filter(|&(_, at)| self.base.is_none_or(|(_, newest)| newest <= at)).or(self.base);
         let previous = write.previous.index;
-        while self.places.last().is_some_and(|&(_, place)| place >= previous) {
-            self.places.pop();
+        let Places { records, end } = &mut *self.index.lock();
+        *end = (sequence, self.promise.last);
+        while records.pop_if(|(_, before)| *before >= previous).is_some() {}
+        let is_near = |(last, _): &(Place, Index)| {
+            last.generation == place.generation && place.offset < last.offset + PLACE_EVERY
+        };
+        if !records.last().is_some_and(is_near) {
+            records.push((place, previous));
         }
-        self.places.push((sequence, previous));
     }
 
     /// A record was added that says that something was lost.
@@ -51,11 +91,12 @@ impl Layout {
 
     /// The record from which the log must be kept, for a log whose base is at `base` as the record `said` says.
     pub(super) fn keep_from(&self, base: Index, said: Sequence) -> Option<Sequence> {
-        let position = self.places.partition_point(|&(sequence, place)| place <= base && sequence <= said);
-        Some(self.places[position.checked_sub(1)?].0)
+        let records = &self.index.lock().records;
+        let position = records.partition_point(|&(place, previous)| previous <= base && place.sequence <= said);
+        Some(records[position.checked_sub(1)?].0.sequence)
     }
 
     pub(super) fn forget_before(&mut self, sequence: Sequence) {
-        self.places.retain(|&(place, _)| place >= sequence);
+        self.index.lock().records.retain(|(place, _)| place.sequence >= sequence);
     }
 }

@@ -10,15 +10,16 @@
 //! or the end of its log is gone with the note - has forgotten promises that nobody else remembers: it is refused, and joins
 //! as a new member.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
-use bytes::Bytes;
 use log::salvage::KnownEnd;
-use log::{Append, Salvage, Sequence, Storage, salvage};
+use log::{Append, Salvage, Storage, salvage};
 use raft::{Entries, LogId, Membership, SnapshotMeta, Ticket, Write};
 use tracing::warn;
 
-use super::recovery::{RecoveryError, not_understood};
+use super::layout::Layout;
+use super::recovery::{RecoveryError, fold_record, not_understood};
 use crate::{Batch, LogReplay, Options};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged, encode_missing, encode_records};
@@ -70,10 +71,8 @@ impl LogRepair<'_> {
     /// # Errors
     /// The member must not take part. Nothing was changed then, unless the storage failed.
     pub(super) fn cut_out<S: Storage>(&self, storage: &mut S, damage: &Damage<'_>) -> Result<String, RecoveryError> {
-        let room = ROOM + ROOM_PER_MEMBER * self.options.members.len() as u64;
-        let left = salvage(storage, room).map_err(|source| self.unreadable(source))?;
-        let (promise, lost) = self.promised(&left)?.ok_or_else(|| self.refused(damage, JOIN_AS_NEW))?;
-        let continuation = self.continuation(&left, damage, promise)?;
+        let (left, promise, lost) = self.promised(storage)?.ok_or_else(|| self.refused(damage, JOIN_AS_NEW))?;
+        let continuation = self.continuation(storage, &left, damage, promise)?;
         if continuation.membership.all_voters().into_iter().eq([self.options.id]) {
             return Err(self.refused(damage, ALONE));
         }
@@ -97,15 +96,18 @@ impl LogRepair<'_> {
         Ok(finding)
     }
 
-    /// The newest ballot and the newest entry that this member acknowledged; `None` if nothing tells.
-    fn promised(&self, left: &Salvage) -> Result<Option<(DurableMark, LogId)>, RecoveryError> {
-        let mut promise = DurableMark::default();
-        let mut lost = LogId::default();
-        for record in left.before.iter().chain(&left.behind) {
-            match self.decode(record.sequence, &record.bytes)? {
-                Logged::Write(write) => promise.add(&write),
-                Logged::Missing(missing) => lost = lost.max(missing),
-            }
+    /// What is left of the log, with the newest ballot and the newest entry that this member acknowledged; `None` if nothing tells.
+    fn promised<S: Storage>(&self, storage: &mut S) -> Result<Option<(Salvage, DurableMark, LogId)>, RecoveryError> {
+        let room = ROOM + ROOM_PER_MEMBER * self.options.members.len() as u64;
+        let (mut promise, mut lost, mut unknown) = (DurableMark::default(), LogId::default(), None);
+        let left = salvage(storage, room, |record| match decode_logged(record.bytes) {
+            Some(Logged::Write(write)) => promise.add(&write),
+            Some(Logged::Missing(missing)) => lost = lost.max(missing),
+            None => unknown = unknown.or(Some(record.sequence)),
+        });
+        let left = left.map_err(|source| self.unreadable(source))?;
+        if let Some(sequence) = unknown {
+            return Err(not_understood(self.folder, sequence, "unknown format".into()));
         }
         match &left.end {
             KnownEnd::Read => {}
@@ -115,22 +117,24 @@ impl LogRepair<'_> {
                 None => return Ok(None),
             },
         }
-        Ok(Some((promise, lost.max(promise.last))))
+        Ok(Some((left, promise, lost.max(promise.last))))
     }
 
-    fn continuation(
+    fn continuation<S: Storage>(
         &self,
+        storage: &mut S,
         left: &Salvage,
         damage: &Damage<'_>,
         promise: DurableMark,
     ) -> Result<Continuation, RecoveryError> {
         let initial = self.options.initial_membership();
-        let mut read = LogReplay::new(initial.clone());
-        for record in &left.before {
-            if let Logged::Write(write) = self.decode(record.sequence, &record.bytes)? {
-                let fitting = read.add(write);
-                fitting.map_err(|why| not_understood(self.folder, record.sequence, why.to_string()))?;
-            }
+        let (mut read, mut layout) = (LogReplay::new(initial.clone()).keeping(0), Layout::default());
+        let unfit = left.replay(storage, |place, record| match fold_record(&mut read, &mut layout, place, record) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(why) => ControlFlow::Break(not_understood(self.folder, place.sequence, why)),
+        });
+        if let Some(unfit) = unfit.map_err(|source| self.unreadable(source))? {
+            return Err(unfit);
         }
         let write = |base: Option<SnapshotMeta>, previous| Write {
             ticket: Ticket::NONE,
@@ -163,11 +167,6 @@ impl LogRepair<'_> {
             }
         }
         Err(self.refused(damage, JOIN_AS_NEW))
-    }
-
-    fn decode(&self, sequence: Sequence, bytes: &Bytes) -> Result<Logged, RecoveryError> {
-        let unknown = || not_understood(self.folder, sequence, "unknown format".into());
-        decode_logged(bytes.clone()).ok_or_else(unknown)
     }
 
     fn refused(&self, damage: &Damage<'_>, advice: &'static str) -> RecoveryError {

@@ -17,7 +17,7 @@ use log::{Append, AppendError, Log, Sequence, Storage};
 use raft::{Entries, Index, SnapshotMeta, Ticket, Write};
 use tracing::warn;
 
-use super::layout::Layout;
+use super::layout::{Layout, LogIndex};
 use crate::handle::Shared;
 use crate::{Batch, Options};
 use member::wire::GROUP;
@@ -33,6 +33,8 @@ const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
 const KEPT_FREE: u64 = 16;
 /// The member hears of the reserve again when this part of it more or less is left.
 const TELL_OF_RESERVE: u64 = 16;
+/// Bytes of entries from which on a write goes on in another record. A reader holds a whole record in memory.
+const RECORD_BYTES: usize = 256 << 10;
 /// What the log adds to a record, at most.
 const RECORD_OVERHEAD: u64 = 64;
 
@@ -95,6 +97,11 @@ impl<S: Storage> LogWriter<S> {
     pub fn place(&self) -> (u64, u64) {
         let status = self.log.status();
         (status.generation, status.position)
+    }
+
+    /// The index for readers of this log.
+    pub fn index(&self) -> LogIndex {
+        self.layout.index.clone()
     }
 
     /// How long the disk takes, kept up to date by the log thread.
@@ -162,7 +169,7 @@ impl<S: Storage> LogWriter<S> {
 
     /// Takes writes in, behind those that wait. [`flush`](LogWriter::flush) makes them durable.
     pub fn take(&mut self, writes: impl IntoIterator<Item = Write<Batch>>) {
-        let bytes_max = self.half_a_segment() / 4;
+        let bytes_max = (self.half_a_segment() / 4).min(RECORD_BYTES);
         let newest = self.queue.back().and_then(|piece| piece.write.ballot);
         let mut ballot = newest.unwrap_or(self.layout.promise.ballot);
         for mut write in writes {
@@ -232,10 +239,11 @@ impl<S: Storage> LogWriter<S> {
 
     /// How many records go to the disk together.
     fn together(&self) -> usize {
-        let half = self.half_a_segment();
+        // The active segment may be from before a change of the size.
+        let half = self.segment_bytes.min(self.log.status().segment_size) / 2;
         let mut bytes = 0;
         let fits = |piece: &&Piece| {
-            bytes += piece.bytes();
+            bytes += piece.bytes() as u64 + RECORD_OVERHEAD;
             bytes <= half
         };
         self.queue.iter().take_while(fits).count().max(1)
@@ -256,12 +264,11 @@ impl<S: Storage> LogWriter<S> {
         let mut promise = self.layout.promise;
         self.queue.range(..count).for_each(|piece| promise.add(&piece.write));
         promise.last = promise.last.max(self.layout.missing().unwrap_or_default());
-        let last = self.log.append_noted(&appends, &promise.encode())?;
+        self.log.append_noted(&appends, &promise.encode())?;
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.bytes_written += bytes;
-        let first = last.0 + 1 - count as u64;
-        for (offset, piece) in self.queue.range(..count).enumerate() {
-            self.layout.add(Sequence(first + offset as u64), &piece.write);
+        for (place, piece) in self.log.places_of(&appends).zip(&self.queue) {
+            self.layout.add(place, &piece.write);
         }
         Ok(())
     }
@@ -286,9 +293,9 @@ impl<S: Storage> LogWriter<S> {
             Write { ticket: Ticket::NONE, ballot, cut: None, base: Some(base), previous, append: Entries::none() };
         let (said, record) = encode_records(said, usize::MAX).pop().expect("a write is one record or several");
         let parts: Vec<&[u8]> = record.iter().map(|part| &part[..]).collect();
-        let noted = self.log.append(&[Append { group: GROUP, parts: &parts }]);
-        match noted {
-            Ok(at) => self.layout.add(at, &said),
+        let appends = [Append { group: GROUP, parts: &parts }];
+        match self.log.append(&appends) {
+            Ok(_) => self.log.places_of(&appends).for_each(|place| self.layout.add(place, &said)),
             Err(AppendError::Full { .. }) => return Ok(false),
             Err(failed) => return Err(failed),
         }

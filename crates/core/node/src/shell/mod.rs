@@ -12,6 +12,7 @@ mod handshake;
 pub(crate) mod inbox;
 mod large_pages;
 mod layout;
+pub(crate) mod log_reader;
 mod log_repair;
 mod log_writer;
 mod memory_check;
@@ -47,6 +48,9 @@ use self::core::{Clock, Core};
 pub use self::diary::{DIARY_FOLDER, copy_diary};
 use self::inbox::Inbox;
 use self::large_pages::LargePages;
+pub use self::large_pages::forbid_large_pages;
+pub use self::layout::LogIndex;
+use self::log_reader::LogReader;
 pub use self::log_writer::LogWriter;
 pub use self::recovery::{
     LOG_FOLDER, PEERS_FOLDER, Recovery, RecoveryError, SNAPSHOT_FOLDER, recover_from, unfinished_recovery,
@@ -172,7 +176,7 @@ pub async fn start_with(
     let salt = u32::try_from(seed >> 32).expect("32 bits are left");
     let recovered = recovery::recover(&options, &own.name, &protocols, salt)?;
     let findings = recovered.findings;
-    let newest = recovered.consensus.base.last.index.0 + recovered.consensus.entries.len() as u64;
+    let newest = recovered.consensus.last().index.0;
     let clock = Clock::start();
     let limits = options.limits;
     let max_wait = options.timing.heartbeat;
@@ -196,7 +200,8 @@ pub async fn start_with(
         shared.inbox.post(Event::DamageFound { what });
     }
     let (log_folder, snapshots) = (options.data.join(LOG_FOLDER), options.data.join(SNAPSHOT_FOLDER));
-    let store = Store::new(recovered.snapshots, &log_folder, shared.clone());
+    let store = Store::new(recovered.snapshots, shared.clone());
+    let (fetches, reader_thread) = start_reader(&options, recovered.writer.index(), archive.as_ref(), shared.clone())?;
     let folder = recovered.writer.folder_number(&options);
     let (scrubs, stopped) = mpsc::channel();
     let scrubber = Scrubber { log: log_folder, snapshots, store: store.clone(), shared: shared.clone(), stopped };
@@ -223,6 +228,7 @@ pub async fn start_with(
         shared: shared.clone(),
         log: to_log,
         log_gone: false,
+        fetches,
         transport: transport.clone(),
         store,
         archive,
@@ -240,11 +246,27 @@ pub async fn start_with(
     let threads = vec![
         spawn("scrub", scrub_thread)?,
         spawn("diary", diary_thread)?,
+        reader_thread,
         spawn("log", log_thread)?,
         spawn("core", move || core.run())?,
     ];
     info!("member {} of ensemble {} started", own.name, options.ensemble);
     Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs })
+}
+
+/// Starts the thread that reads the log for the member. A continuous backup reads it on its own thread.
+fn start_reader(
+    options: &Options,
+    index: LogIndex,
+    archive: Option<&AppliedQueue>,
+    shared: Arc<Shared>,
+) -> Result<(mpsc::Sender<raft::Fetch>, JoinHandle<()>), StartError> {
+    let reader = LogReader { folder: options.data.join(LOG_FOLDER), index };
+    if let Some(archive) = archive {
+        archive.read_from(reader.clone());
+    }
+    let (sender, fetches) = mpsc::channel();
+    Ok((sender, spawn("log-reader", move || reader.run(&fetches, &shared))?))
 }
 
 impl Running {

@@ -2,11 +2,12 @@
 //! state. It may not know how records lie in segments, nor what is done about damage (see `log_repair`).
 
 use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use log::identity::{Identity, IdentityError, LogRefused, open_log};
-use log::{Folder, Log, OpenError, Record, Sequence, Storage};
+use log::{Folder, Log, OpenError, Place, Record, Sequence, Storage};
 use raft::{Index, Recovered, SnapshotMeta};
 use state::{State, TableSpec};
 use tracing::{info, warn};
@@ -293,10 +294,10 @@ impl Start<'_> {
         newest: &Found,
         findings: &mut Vec<String>,
     ) -> Result<(Recovered<Batch>, Layout, Log<S>), RecoveryError> {
-        let (log, records, report) = opened;
+        let (mut log, report) = opened;
         tell(&report, findings);
         let snapshot = newest.as_ref().map(|(meta, _)| meta);
-        let (consensus, layout) = fold(self.folder, self.options, records)?;
+        let (consensus, layout) = self.fold(&mut log)?;
         let (base, reached) = (consensus.base.last, snapshot.map_or(Index::ZERO, |meta| meta.last.index));
         if base.index <= reached {
             return Ok((consensus, layout, log));
@@ -306,9 +307,24 @@ impl Start<'_> {
         let mut storage = log.close().map_err(|failure| self.refused(OpenError::from(failure_of(failure)).into()))?;
         let damage = Damage { what, snapshot, begin_anew: true };
         findings.push(self.healing().cut_out(&mut storage, &damage)?);
-        let (log, records, _) = self.open(storage).map_err(|refused| self.refused(refused.error))?;
-        let (consensus, layout) = fold(self.folder, self.options, records)?;
+        let (mut log, _) = self.open(storage).map_err(|refused| self.refused(refused.error))?;
+        let (consensus, layout) = self.fold(&mut log)?;
         Ok((consensus, layout, log))
+    }
+
+    /// Folds the records into what consensus begins with, and remembers where they stand. Only the newest entries stay in memory.
+    fn fold<S: Storage>(&self, log: &mut Log<S>) -> Result<(Recovered<Batch>, Layout), RecoveryError> {
+        let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
+        let (mut layout, mut sequence) = (Layout::default(), Sequence(0));
+        let read = log.replay(|place, record| {
+            sequence = place.sequence;
+            fold_record(&mut fold, &mut layout, place, record).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        });
+        let folded = match read.map_err(|problem| self.refused(problem.into()))? {
+            Some(why) => Err(why),
+            None => fold.finish().map_err(|unfoldable| unfoldable.to_string()),
+        };
+        Ok((folded.map_err(|why| not_understood(self.folder, sequence, why))?, layout))
     }
 }
 
@@ -337,29 +353,24 @@ fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
     info!("log opened: {} segments, newest record {}", report.segments, report.last);
 }
 
-/// Folds the records into what consensus begins with, and remembers where they stand.
-fn fold(folder: &Path, options: &Options, records: Vec<Record>) -> Result<(Recovered<Batch>, Layout), RecoveryError> {
-    let mut fold = LogReplay::new(options.initial_membership());
-    let mut layout = Layout::default();
-    let mut sequence = Sequence(0);
-    for record in records {
-        sequence = record.sequence;
-        let (group, logged) = (record.group, decode_logged(record.bytes));
-        if group != GROUP {
-            let why = format!("unknown group {group}");
-            return Err(not_understood(folder, sequence, why));
-        }
-        match logged {
-            None => return Err(not_understood(folder, sequence, "unknown format".into())),
-            Some(Logged::Missing(lost)) => layout.add_missing(sequence, lost),
-            Some(Logged::Write(write)) => {
-                layout.add(sequence, &write);
-                fold.add(write).map_err(|unfoldable| not_understood(folder, sequence, unfoldable.to_string()))?;
-            }
+/// Lets one record take effect, or says why it cannot.
+pub(super) fn fold_record(
+    fold: &mut LogReplay,
+    layout: &mut Layout,
+    place: Place,
+    record: Record,
+) -> Result<(), String> {
+    if record.group != GROUP {
+        return Err(format!("unknown group {}", record.group));
+    }
+    match decode_logged(record.bytes).ok_or("unknown format")? {
+        Logged::Missing(lost) => layout.add_missing(place.sequence, lost),
+        Logged::Write(write) => {
+            layout.add(place, &write);
+            fold.add(write).map_err(|unfoldable| unfoldable.to_string())?;
         }
     }
-    let consensus = fold.finish().map_err(|unfoldable| not_understood(folder, sequence, unfoldable.to_string()))?;
-    Ok((consensus, layout))
+    Ok(())
 }
 
 pub(super) fn not_understood(folder: &Path, sequence: Sequence, why: String) -> RecoveryError {

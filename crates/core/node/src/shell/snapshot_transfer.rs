@@ -8,7 +8,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -59,8 +58,6 @@ type Received = PartialSnapshot<Arc<Mutex<IncomingSnapshot<<Folder as Storage>::
 #[derive(Clone)]
 pub(super) struct Store {
     snapshots: Arc<Mutex<Snapshots<Folder>>>,
-    /// Read only after a memory error.
-    pub(super) log_folder: Arc<Path>,
     /// What came of a snapshot whose connection broke. Held while one is received: one at a time.
     received: Arc<tokio::sync::Mutex<Option<Received>>>,
     /// The thread that writes a snapshot, or wrote the last one.
@@ -73,10 +70,10 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub(super) fn new(snapshots: Snapshots<Folder>, log_folder: &Path, shared: Arc<Shared>) -> Store {
+    pub(super) fn new(snapshots: Snapshots<Folder>, shared: Arc<Shared>) -> Store {
         let snapshots = Arc::new(Mutex::new(snapshots));
         let (received, saving, sending) = (Arc::default(), Arc::default(), Arc::default());
-        Store { snapshots, log_folder: log_folder.into(), received, saving, sending, believed: Arc::default(), shared }
+        Store { snapshots, received, saving, sending, believed: Arc::default(), shared }
     }
 
     /// Writes a state into a file, on a thread that stands back behind all others, and reports.

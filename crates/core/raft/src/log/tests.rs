@@ -69,7 +69,7 @@ fn change(log: &mut Log<u8>, change: &Change, seed: u64) {
             }
         }
         Change::Cover => {
-            log.compact_disk(SnapshotMeta { last: base, membership: log.membership_at(base.index).clone() });
+            log.compact(log.held_from().index);
         }
         Change::Rebase { ahead, known } => {
             let middle = Index(base.index.0.midpoint(last.index.0));
@@ -85,19 +85,26 @@ proptest! {
     #[test]
     fn the_writes_make_the_disk_equal_to_the_log(steps in prop::collection::vec(changes(), 1..60)) {
         let mut disk = Recovered::empty(Membership::of_voters([NodeId(1)]));
-        let mut log: Log<u8> = Log::restore(disk.base.clone(), Vec::new());
+        let mut log: Log<u8> = Log::restore(disk.clone());
+        let mut lean = disk.clone();
         for (seed, step) in (0..).zip(&steps) {
             change(&mut log, step, seed);
             log.check();
             if matches!(step, Change::Drain) && let Some(write) = log.unstable() {
                 prop_assert_eq!(write.ticket, Ticket::NONE);
+                lean.absorb(write.clone()).expect("eviction changes no verdict");
+                lean.evict(usize::try_from(seed % 4 * 30).expect("small"));
                 disk.absorb(write).expect("writes follow each other");
                 prop_assert_eq!(disk.last(), log.last());
                 prop_assert_eq!(disk.membership(), log.membership());
-                prop_assert_eq!(disk.base.last, log.covered());
-                let mut again = Log::restore(disk.base.clone(), disk.entries.clone());
-                again.forget(log.base().index);
+                prop_assert_eq!(disk.base.last, log.base());
+                let mut again = Log::restore(disk.clone());
+                again.forget(log.held_from().index);
                 prop_assert_eq!(&again, &log);
+                prop_assert_eq!(lean.membership(), disk.membership());
+                let (mut whole, lean) = (Log::restore(disk.clone()), Log::restore(lean.clone()));
+                whole.forget(lean.held_from().index);
+                prop_assert_eq!(whole, lean);
             }
         }
     }
@@ -105,8 +112,7 @@ proptest! {
 
 #[test]
 fn a_slice_is_never_empty_if_there_is_something_to_send() {
-    let mut log: Log<u8> =
-        Log::restore(SnapshotMeta { last: LogId::default(), membership: Membership::default() }, vec![]);
+    let mut log: Log<u8> = Log::restore(Recovered::default());
     log.append(Entry { term: Term(1), body: Body::Noop });
     log.append(Entry { term: Term(1), body: Body::Noop });
     assert_eq!(log.slice(Index(1), 0).0.len(), 1);
@@ -116,8 +122,7 @@ fn a_slice_is_never_empty_if_there_is_something_to_send() {
 
 #[test]
 fn the_place_where_logs_may_agree_is_found_by_term() {
-    let mut log: Log<u8> =
-        Log::restore(SnapshotMeta { last: LogId::default(), membership: Membership::default() }, vec![]);
+    let mut log: Log<u8> = Log::restore(Recovered::default());
     for term in [1, 1, 2, 2, 5, 5] {
         log.append(Entry { term: Term(term), body: Body::Noop });
     }

@@ -79,12 +79,15 @@ impl<P: Payload> Disk<P> {
         }
         let (ballot, base, last) = (future.ballot, future.base.last, future.last());
         assert!(ballot == raft.ballot, "{promise}: it will hold the ballot {ballot}, not {}", raft.ballot);
-        assert!(base == raft.log.covered(), "{promise}: it will start behind {base}, not {}", raft.log.covered());
+        assert!(base == raft.log.base(), "{promise}: it will start behind {base}, not {}", raft.log.base());
         assert!(last == raft.log.last(), "{promise}: it will end at {last}, not {}", raft.log.last());
         assert!(future.membership() == raft.log.membership(), "{promise}: it will hold another membership");
-        for (place, entry) in (base.index.0 + 1..).zip(&future.entries).filter(|(place, _)| *place > raft.held_from().0)
-        {
-            assert!(raft.log.get(Index(place)) == Some(entry), "{promise}: it will hold another entry at {place}");
+        for (index, entry) in (base.index.0 + 1..).map(Index).zip(&future.entries) {
+            let is_same = index <= raft.held_from() || raft.log.get(index) == Some(entry);
+            assert!(
+                is_same && raft.log.term_at(index) == Some(entry.term),
+                "{promise}: it will hold another entry at {index}"
+            );
         }
     }
 

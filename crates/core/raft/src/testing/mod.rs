@@ -20,6 +20,8 @@ use crate::events::Cause;
 
 use crate::disk::Recovered;
 use crate::effects::{Effects, Outgoing};
+use crate::entries::Entries;
+use crate::fetch::Fetch;
 use crate::input::Input;
 use crate::membership::Membership;
 use crate::message::Envelope;
@@ -64,6 +66,8 @@ pub struct Member<P> {
     pub disk: Disk<P>,
     /// Messages that wait for the disk.
     pub held: VecDeque<Outgoing<P>>,
+    /// Reads under way, each with what the disk held when it began.
+    pub fetches: Vec<(Fetch, Entries<P>)>,
     /// The newest durable snapshot of its state.
     pub snapshot: Option<SnapshotMeta>,
     /// How far its state has applied the log.
@@ -114,6 +118,7 @@ impl<P: Payload> Cluster<P> {
             config,
             raft: None,
             held: VecDeque::new(),
+            fetches: Vec::new(),
             snapshot: None,
             applied: Index::ZERO,
             done: Ticket::NONE,
@@ -205,6 +210,12 @@ impl<P: Payload> Cluster<P> {
                 member.held.push_back(outgoing.clone());
             }
         }
+        for fetch in &effects.fetch {
+            let entries = member.disk.durable().read(fetch);
+            let term = entries.first().map(|entry| entry.term);
+            assert!(term == Some(fetch.first.term), "{}: it lacks {}", SafetyProperty::MirrorEqualsDisk, fetch.first);
+            member.fetches.push((*fetch, entries));
+        }
         for &to in &effects.snapshots {
             let meta = member.snapshot_to_send();
             self.snapshots.push_back(SnapshotUnderWay { from: id, to, meta });
@@ -273,10 +284,12 @@ impl<P: Payload> Cluster<P> {
         }
     }
 
-    /// `id` hears from a leader what all disks hold, and forgets it in memory.
-    pub fn forget(&mut self, id: NodeId, leader: NodeId) -> Effects<P> {
-        let held = self.members.get(&leader).and_then(|member| member.raft.as_ref()?.held_by_all());
-        held.map(|held| self.input(id, Input::Forget(held))).unwrap_or_default()
+    /// The read of `id` at this position ends, or fails.
+    pub fn finish_fetch(&mut self, id: NodeId, position: usize, succeeds: bool) -> Option<Fetch> {
+        let fetches = &mut self.members.get_mut(&id)?.fetches;
+        let (fetch, entries) = (position < fetches.len()).then(|| fetches.remove(position))?;
+        self.input(id, Input::Fetched(fetch, if succeeds { entries } else { Entries::none() }));
+        Some(fetch)
     }
 
     /// `id` dies. Of its writes under way the oldest `survive` reach the disk all the same.
@@ -286,6 +299,7 @@ impl<P: Payload> Cluster<P> {
         };
         member.raft = None;
         member.held.clear();
+        member.fetches.clear();
         member.disk.crash(survive);
         self.ledger.forget_reads(id);
         // Whoever was sending or receiving a snapshot hears that nothing came of it.
@@ -339,7 +353,7 @@ impl<P: Payload> Cluster<P> {
     fn check_committed(&self, raft: &Raft<P>, id: LogId) {
         let (promise, holders) = (SafetyProperty::CommittedIsDurable, self.holders(id));
         let held = |membership: &Membership| quorum::is_majority(membership, |id| holders.contains(&id));
-        let behind = raft.entries_after(id.index).filter_map(|(_, entry)| entry.body.membership());
+        let behind = (id.index.0 + 1..=raft.last().index.0).map(|place| raft.log.membership_at(Index(place)));
         let is_held = held(raft.log.membership_at(id.index)) || behind.into_iter().any(held);
         assert!(is_held, "{promise}: {id} is on the disks of {holders:?} only");
     }
@@ -390,10 +404,10 @@ impl<P: Payload> Cluster<P> {
 }
 
 impl<P: Payload> Member<P> {
-    /// Its newest snapshot, or a new one where the log in memory begins later.
+    /// Its newest snapshot, or a new one where the log cannot be read from there.
     fn snapshot_to_send(&mut self) -> SnapshotMeta {
         let raft = self.raft.as_ref().expect("who sends runs");
-        let reaches = |snapshot: &SnapshotMeta| snapshot.last.index >= raft.held_from();
+        let reaches = |snapshot: &SnapshotMeta| snapshot.last.index >= raft.sendable_from();
         if let Some(snapshot) = self.snapshot.clone().filter(reaches) {
             return snapshot;
         }
@@ -439,10 +453,12 @@ fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
     let mut same = false;
     while index > start {
         let (left, right) = (one.log.get(index), other.log.get(index));
-        if same || left.map(|entry| entry.term) == right.map(|entry| entry.term) {
+        let same_term = one.log.term_at(index) == other.log.term_at(index);
+        if same || same_term {
             let id: Option<LogId> = one.log.id_at(index);
             let (promise, one, other) = (SafetyProperty::LogMatching, one.config.id, other.config.id);
-            assert!(left == right, "{promise}: {one} and {other} disagree at {id:?}");
+            let agree = same_term && left.zip(right).is_none_or(|(left, right)| left == right);
+            assert!(agree, "{promise}: {one} and {other} disagree at {id:?}");
             same = true;
         }
         index = index.previous();

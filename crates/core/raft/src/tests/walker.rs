@@ -35,6 +35,7 @@ enum Kind {
     Restart,
     Compact,
     Forget,
+    Fetch,
     DeliverSnapshot,
     LoseSnapshot,
     Reconfigure,
@@ -45,7 +46,7 @@ enum Kind {
 }
 
 /// Every kind with its usual weight, and whether a walk can do without it.
-const KINDS: [(Kind, usize, bool); 24] = [
+const KINDS: [(Kind, usize, bool); 25] = [
     (Kind::Deliver, 400, false),
     (Kind::Reorder, 60, true),
     (Kind::Duplicate, 10, true),
@@ -62,7 +63,8 @@ const KINDS: [(Kind, usize, bool); 24] = [
     (Kind::Damage, 2, true),
     (Kind::Restart, 20, false),
     (Kind::Compact, 4, true),
-    (Kind::Forget, 10, true),
+    (Kind::Forget, 40, true),
+    (Kind::Fetch, 80, false),
     (Kind::DeliverSnapshot, 20, false),
     (Kind::LoseSnapshot, 4, true),
     (Kind::Reconfigure, 5, true),
@@ -180,16 +182,14 @@ impl Walker {
                 self.cluster.compact(id, upto);
             }
             Kind::Forget => {
-                // The word of a leader that was replaced may be late.
-                let leaders = self.leaders();
-                if let Some(&leader) = leaders.get(self.random.index(leaders.len())) {
-                    self.cluster.forget(id, leader);
-                    let ahead = |raft: &Raft<String>| raft.held_from() > raft.status().base.index;
-                    if self.cluster.is_running(id) && ahead(self.cluster.raft(id)) {
-                        self.count("forgotten in memory alone");
-                    }
+                let durable = self.cluster.members[&id].disk.durable().last().index;
+                self.cluster.input(id, Input::Forget(Index((durable.0 + 2).saturating_sub(self.random.below(5)))));
+                let ahead = |raft: &Raft<String>| raft.held_from() > raft.status().base.index;
+                if self.cluster.is_running(id) && ahead(self.cluster.raft(id)) {
+                    self.count("forgotten in memory alone");
                 }
             }
+            Kind::Fetch => self.fetch(id),
             Kind::DeliverSnapshot | Kind::LoseSnapshot => {
                 self.snapshot(kind == Kind::DeliverSnapshot);
             }
@@ -203,6 +203,13 @@ impl Walker {
                 }
             }
             Kind::Heal => self.broken.clear(),
+        }
+    }
+
+    fn fetch(&mut self, id: NodeId) {
+        let position = self.random.index(self.cluster.members[&id].fetches.len());
+        if let Some(fetch) = self.cluster.finish_fetch(id, position, !self.random.one_in(10)) {
+            self.count(if self.cluster.raft(id).is_current(&fetch) { "fetched" } else { "fetched too late" });
         }
     }
 
@@ -381,6 +388,7 @@ impl Walker {
             if self.cluster.deliver(0).is_none() && busy.is_empty() {
                 for id in self.cluster.members.keys().copied().collect::<Vec<_>>() {
                     self.cluster.drain(id);
+                    while self.cluster.finish_fetch(id, 0, true).is_some() {}
                 }
                 if self.cluster.wire.is_empty() && self.cluster.members.values().all(|m| m.disk.pending() == 0) {
                     return;
@@ -459,6 +467,8 @@ fn whatever_happens_the_promises_hold_and_when_it_stops_the_ensemble_works() {
         "damaged disk",
         "snapshot installed",
         "forgotten in memory alone",
+        "fetched",
+        "fetched too late",
     ] {
         assert!(coverage.get(what).is_some_and(|&count| count > 0), "no walk ever saw: {what}; {coverage:?}");
     }

@@ -220,9 +220,10 @@ impl Disk {
         seed: u64,
     ) -> Result<Found, String> {
         let [log, snapshots] = self.handles().map(|folder| folder.fork().crash(seed));
-        let node::Recovery { consensus, state, findings, .. } =
+        let node::Recovery { writer, consensus, state, findings, .. } =
             super::recover(&log, &snapshots, options, protocols, 0)?;
-        Ok(Found { consensus, state, findings })
+        let whole = super::read_back(&consensus, &writer.index(), &log)?;
+        Ok(Found { restored: consensus, consensus: whole, state, findings })
     }
 }
 

@@ -50,6 +50,8 @@ fn limits(isolation: bool) -> Limits {
     let limits = Limits {
         entry_bytes: 16 << 10,
         snapshot_log_bytes: u64::MAX,
+        // These disks keep nothing to read back.
+        log_memory_bytes: u64::MAX,
         history_revisions: 2_000,
         request_timeout: Duration::from_secs(5),
         upgrade_settle: Duration::ZERO,

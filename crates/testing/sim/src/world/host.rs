@@ -95,6 +95,8 @@ pub(super) struct Process {
     pub(super) waiting: BTreeMap<RequestTag, Waiter>,
     pub(super) next_tag: u64,
     pub(super) log_failed: bool,
+    /// A read of its harmed log has failed.
+    pub(super) read_failed: bool,
     pub(super) scrub: Scrub,
     /// The beginning of a snapshot whose connection broke.
     pub(super) partial: Option<PartialSnapshot<IncomingSnapshot<MemoryFile>>>,
@@ -203,7 +205,7 @@ impl World {
         let recovered = must(recovered, Invariant::MembersStartAgain, || id.to_string())?;
         (host.unsettled, host.unsaved) = (false, false);
         let doubtful = host.disk.take_unacknowledged();
-        let Found { consensus: found, state, findings } = recovered;
+        let Found { restored, consensus: found, state, findings } = recovered;
         let seed = host.chance.next();
         // While the ensemble is of the first level, its members run programs of any version.
         let is_first = Roster::of(self.observer.ledger().membership()).level.version == FIRST_VERSION;
@@ -211,7 +213,7 @@ impl World {
         let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
         let restore = |options: &MemberOptions| {
             let (protocols, now) = (self.protocols.clone(), host.clock.now(now));
-            Member::restore(options.clone(), protocols, found.clone(), state.clone(), now, seed)
+            Member::restore(options.clone(), protocols, restored.clone(), state.clone(), now, seed)
         };
         let mut member = restore(&options);
         if member.check_release().is_err() {
@@ -242,6 +244,7 @@ impl World {
             waiting: BTreeMap::new(),
             next_tag: 1,
             log_failed: false,
+            read_failed: false,
             scrub: Scrub::Resting,
             partial: None,
             shortage: None,

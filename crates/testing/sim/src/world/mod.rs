@@ -12,6 +12,7 @@ mod clients;
 mod corruption;
 mod damage;
 mod faults;
+mod fetches;
 mod host;
 mod links;
 mod operators;
@@ -68,7 +69,9 @@ enum Action {
     RetryFullDisk { id: NodeId, life: u64 },
     /// A snapshot is written down.
     Saved { id: NodeId, life: u64 },
-    /// A decision in the background has ended.
+    /// The disk serves a read of the log.
+    Fetch { id: NodeId, life: u64, fetch: raft::Fetch },
+    /// A decision in the background, or a read of the log, has ended.
     Decided { id: NodeId, life: u64, event: Box<node::Event> },
     /// A snapshot gets on, or does not.
     Carry { from: NodeId, life: u64, to: NodeId },
@@ -294,6 +297,7 @@ impl World {
             Action::Synced { id, life } => self.synced(id, life)?,
             Action::RetryFullDisk { id, life } => self.retry_full_disk(id, life)?,
             Action::Saved { id, life } => self.snapshot_saved(id, life),
+            Action::Fetch { id, life, fetch } => self.fetch(id, life, fetch)?,
             Action::Decided { id, life, event } => self.job_done(id, life, *event),
             Action::Carry { from, life, to } => self.carry(from, life, to)?,
             Action::Scrub { id, life } => self.scrub(id, life)?,
@@ -373,6 +377,7 @@ impl Action {
             Action::Strike { .. } => 13 << 8,
             Action::Fade { .. } => 14 << 8,
             Action::Saved { id, .. } => 15 << 8 | id.0,
+            Action::Fetch { id, .. } => 40 << 8 | id.0,
             Action::Decided { id, .. } => 21 << 8 | id.0,
             Action::Carry { to, .. } => 16 << 8 | to.0,
             Action::Scrub { id, .. } => 20 << 8 | id.0,

@@ -5,7 +5,7 @@ use node::{DiaryKind, Event, MemberEffects};
 use node::{NodeId, PeerMessage};
 
 use super::faults::DOWNTIME;
-use super::{Action, World};
+use super::{Action, World, fetches};
 use crate::clock::MILLISECOND;
 use crate::disk::Death;
 use crate::invariants::{EntryEffect, Verdict, published};
@@ -61,7 +61,8 @@ impl World {
         if process.turns.is_multiple_of(TURNS_PER_LOOK) {
             process.member.raft().check();
         }
-        let log_failed = process.log_failed;
+        fetches::check_memory(process.member.raft(), &host.options.limits);
+        let log_failed = process.log_failed || process.read_failed;
         let deeds = self.observer.turned(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
         self.turns += 1;
         self.look_whether_whole(id);
@@ -126,6 +127,7 @@ impl World {
             let (takes, life) = (self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND), self.host(id).life);
             self.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
         }
+        effects.fetch.into_iter().for_each(|fetch| self.begin_fetch(id, fetch));
         let early = self.replied_early(id, &effects.write);
         if let Some(peers) = &effects.peers {
             self.number_machines(peers);

@@ -6,7 +6,7 @@ use raft::{Index, NodeId};
 use state::LeaseId;
 
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits, RequestTag, STREAM};
-use crate::{Reason, SnapshotTransferStep};
+use crate::{Archived, BackupStatus, Reason, SnapshotTransferStep};
 
 const SNAPSHOT_EVERY: u64 = 4_000;
 
@@ -65,6 +65,19 @@ fn the_log_that_is_kept_for_a_member_is_bounded() {
     assert!(log_start(&ensemble).0 > before.0 + 50);
     let told = ensemble.told(ensemble.leader(), DiaryKind::Snapshot);
     assert_eq!(told.iter().filter(|line| line.contains("limits.catch_up_log_bytes = 8000 reached")).count(), 1);
+}
+
+#[test]
+fn the_log_is_kept_for_a_continuous_backup_that_lags() {
+    let mut ensemble = Ensemble::new(1, Limits { snapshot_log_bytes: SNAPSHOT_EVERY, ..Limits::default() });
+    let alone = ensemble.leader();
+    ensemble.seats.get_mut(&alone).unwrap().member.reports.backup = Some(BackupStatus::default());
+    write(&mut ensemble);
+    assert_eq!(log_start(&ensemble), Index::ZERO);
+    let last = ensemble.seat(alone).member.applied.0;
+    ensemble.step(alone, Event::Archived(Archived::Entries { last, bytes: 1 }));
+    ensemble.pass(Duration::from_secs(1));
+    assert!(log_start(&ensemble).0 > 50);
 }
 
 #[test]

@@ -1,16 +1,49 @@
-//! Entries leave memory once all members have them on disk, and members that need older entries still get them.
+//! Entries leave memory once they are on the disk, and are read back for the members that need them.
 
 use std::time::Duration;
 
-use raft::{Entry, Index, Input, NodeId};
-use state::Damage;
+use raft::{Fetch, Index, NodeId, Recovered, Write};
+use state::{Damage, State};
 
 use super::membership::remove;
 use super::upgrade::introduce;
-use super::{Ask, DiaryKind, Ensemble, Event, Limits, TABLE, protocols};
+use super::{Ask, DiaryKind, Ensemble, Event, Limits, SPECS, TABLE, protocols};
 use crate::release::{HELD_VERSION, Release};
+use crate::{Batch, PeerMessage};
 
 const KEPT: usize = 8_000;
+
+/// The log of one member.
+#[derive(Clone, Default)]
+pub(super) struct LogOnDisk {
+    written: Recovered<Batch>,
+    is_unreadable: bool,
+    /// While this is set, reads wait here.
+    stalled: Option<Vec<Fetch>>,
+    reads: usize,
+}
+
+impl LogOnDisk {
+    pub(super) fn serve(&mut self, writes: &[Write<Batch>], fetches: &[Fetch]) -> impl Iterator<Item = Event> {
+        writes.iter().for_each(|write| self.written.absorb(write.clone()).expect("writes follow each other"));
+        self.reads += fetches.len();
+        self.stalled.iter_mut().for_each(|stalled| stalled.extend(fetches));
+        fetches.iter().filter(|_| self.stalled.is_none()).map(|&fetch| {
+            let entries = if self.is_unreadable { Err("bad sector".into()) } else { Ok(self.written.read(&fetch)) };
+            Event::Fetched { fetch, entries }
+        })
+    }
+
+    pub(super) fn recovered(&self, limits: &Limits) -> Recovered<Batch> {
+        let mut recovered = self.written.clone();
+        recovered.evict(usize::try_from(limits.log_memory_bytes).expect("it fits memory"));
+        recovered
+    }
+}
+
+fn log(ensemble: &mut Ensemble, id: NodeId) -> &mut LogOnDisk {
+    &mut ensemble.seats.get_mut(&id).expect("it is a member").log
+}
 
 /// Three members that keep little of the log in memory.
 fn ensemble(limits: Limits) -> Ensemble {
@@ -33,7 +66,7 @@ fn held_from(ensemble: &Ensemble, id: NodeId) -> Index {
 }
 
 fn bytes_in_memory(ensemble: &Ensemble, id: NodeId) -> usize {
-    ensemble.seat(id).member.raft.entries_after(Index::ZERO).map(|(_, entry)| Entry::weight(entry)).sum()
+    ensemble.seat(id).member.raft.held_weight()
 }
 
 fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
@@ -54,11 +87,10 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
         }
     }
 
+    assert!(ensemble.seats.values().all(|seat| seat.log.reads == 0), "a healthy ensemble reads no disk");
     ensemble.cut(away, true);
-    let applied = ensemble.seat(away).member.applied;
     write(&mut ensemble);
-    assert!(held_from(&ensemble, leader) <= applied, "entries that one member lacks stay");
-    assert!(bytes_in_memory(&ensemble, leader) > 2 * KEPT);
+    assert!((1..=3).all(|id| bytes_in_memory(&ensemble, NodeId(id)) < 2 * KEPT), "a dead member takes no memory");
     ensemble.cut(away, false);
     introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(2));
@@ -68,20 +100,88 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
 }
 
 #[test]
-fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
+fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_stalls() {
     let mut ensemble = ensemble(Limits::default());
-    let (leader, old) = (ensemble.leader(), ensemble.follower());
-    let release = Release::own(&protocols(), HELD_VERSION - 1);
-    ensemble.step(leader, Event::PeerRelease { peer: old, release });
     write(&mut ensemble);
-    assert_eq!(held_from(&ensemble, old), Index::ZERO);
-    assert!(held_from(&ensemble, leader) > Index::ZERO);
+    let (before, slow) = (hash(&ensemble, ensemble.leader()), NodeId(3));
+    ensemble.restart();
+    log(&mut ensemble, slow).stalled = Some(Vec::new());
+    ensemble.stand_still(slow, Duration::from_secs(3));
+    assert_eq!(hash(&ensemble, ensemble.leader()), before);
+    write(&mut ensemble);
+    let member = &ensemble.seat(slow).member;
+    assert!(member.applied == Index::ZERO && member.deadline() > 0, "it waits, and does not spin");
+    assert!(bytes_in_memory(&ensemble, slow) < 2 * KEPT);
+
+    let [fetch] = log(&mut ensemble, slow).stalled.take().unwrap()[..] else { panic!("one read at a time") };
+    let entries = Ok(log(&mut ensemble, slow).written.read(&fetch));
+    ensemble.step(slow, Event::Fetched { fetch, entries });
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(hash(&ensemble, slow), hash(&ensemble, ensemble.leader()));
 }
 
 #[test]
-fn a_member_that_lost_its_disk_gets_a_snapshot_that_is_written_for_it() {
+#[should_panic = "cannot read log entry 1: bad sector"]
+fn a_member_stops_if_it_cannot_read_an_entry_to_apply() {
+    let mut ensemble = ensemble(Limits::default());
+    write(&mut ensemble);
+    ensemble.restart();
+    log(&mut ensemble, NodeId(1)).is_unreadable = true;
+    ensemble.pass(Duration::from_secs(3));
+}
+
+#[test]
+fn requests_wait_while_a_window_of_committed_entries_waits_for_the_disk_of_the_leader() {
+    let mut ensemble = ensemble(Limits { peer_queue_bytes: 2 * KEPT, ..Limits::default() });
+    let leader = ensemble.leader();
+    ensemble.waiting.insert(leader);
+    let answered = (0..50).filter_map(|_| ensemble.ask(leader, &Ask::Put(b"key", KEPT / 8))).count();
+    assert!(answered == 8 && bytes_in_memory(&ensemble, leader) < 2 * KEPT, "{answered}");
+    assert!(ensemble.seat(leader).member.deadline() > 0, "it does not spin");
+    ensemble.waiting.clear();
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.answers.values().filter(|answer| answer.is_ok()).count(), 50 - answered);
+}
+
+#[test]
+fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
+    let mut ensemble = ensemble(Limits::default());
+    let (former, away) = (ensemble.leader(), ensemble.follower());
+    write(&mut ensemble);
+    ensemble.cut(away, true);
+    ensemble.pass(Duration::from_secs(2));
+    ensemble.step(former, Event::Resign);
+    let leader = ensemble.leader();
+    ensemble.step(leader, Event::ConnectionLost(away));
+    ensemble.cut(away, false);
+    ensemble.pass(Duration::from_secs(1));
+    assert!(leader != former && ensemble.seat(away).member.applied == ensemble.seat(leader).member.applied);
+    assert_eq!(log(&mut ensemble, leader).reads, 0);
+}
+
+#[test]
+fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
+    for version in [HELD_VERSION - 1, HELD_VERSION] {
+        let mut ensemble = ensemble(Limits::default());
+        let (leader, old) = (ensemble.leader(), ensemble.follower());
+        ensemble.step(leader, Event::PeerRelease { peer: old, release: Release::own(&protocols(), version) });
+        ensemble.done(leader, &Ask::Put(b"first", 8));
+        let durable = ensemble.seat(old).durable;
+        ensemble.still.insert(old, Vec::new());
+        write(&mut ensemble);
+        let held = ensemble.still[&old].iter().filter_map(|event| match event {
+            Event::Peer { message: PeerMessage::Held { index }, .. } => Some(*index),
+            _ => None,
+        });
+        assert_eq!(held.max(), (version == HELD_VERSION).then_some(durable));
+    }
+}
+
+#[test]
+fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
     let mut ensemble = ensemble(Limits::default());
     let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    log(&mut ensemble, leader).is_unreadable = true;
     write(&mut ensemble);
     ensemble.cut(victim, true);
     ensemble.wipe(victim);
@@ -99,9 +199,8 @@ fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_remove
     let (leader, victim) = (ensemble.leader(), ensemble.follower());
     write(&mut ensemble);
     ensemble.unsaved.insert(leader);
-    ensemble.cut(victim, true);
-    ensemble.wipe(victim);
-    ensemble.cut(victim, false);
+    let above = ensemble.seat(leader).member.applied.0;
+    ensemble.step(leader, Event::Peer { from: victim, message: PeerMessage::WantState { above } });
     ensemble.pass(Duration::from_secs(10));
     let tried = ensemble.seat(leader).ordered.len();
     assert!((2..=4).contains(&tried), "{tried} attempts in 10 seconds");
@@ -113,13 +212,14 @@ fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_remove
 }
 
 #[test]
-fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_snapshot_is_too_old() {
+fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_log_is_unreadable() {
     let mut ensemble = ensemble(Limits { snapshot_log_bytes: 4 * KEPT as u64, ..Limits::default() });
     let victim = ensemble.follower();
     write(&mut ensemble);
     write(&mut ensemble);
     let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("one was written");
     assert!(meta.last.index < held_from(&ensemble, victim));
+    log(&mut ensemble, victim).is_unreadable = true;
     let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
     assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
     ensemble.step(victim, Event::Decayed);
@@ -131,7 +231,7 @@ fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_snapshot_is_to
 }
 
 #[test]
-fn the_only_voter_keeps_in_memory_just_the_log_behind_the_snapshot_that_it_writes() {
+fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_its_disk() {
     let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
     let alone = ensemble.leader();
     write(&mut ensemble);
@@ -143,7 +243,7 @@ fn the_only_voter_keeps_in_memory_just_the_log_behind_the_snapshot_that_it_write
     member.storage.snapshots.order_now();
     let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     write(&mut ensemble);
-    assert!(held_from(&ensemble, alone) <= order.meta.last.index);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
 
     let right = hash(&ensemble, alone);
     let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
@@ -173,16 +273,13 @@ fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
 }
 
 #[test]
-fn the_last_voter_stops_if_its_memory_fails_and_its_log_is_on_the_disk_alone() {
-    let mut ensemble = Ensemble::new(1, Limits::default());
+#[should_panic = "restart this member"]
+fn the_only_voter_stops_if_its_memory_fails_and_its_log_is_unreadable() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
     let alone = ensemble.leader();
     write(&mut ensemble);
-    let now = ensemble.now;
-    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
-    // As before the removal of the other voters.
-    member.raft.step(Input::Forget(member.applied));
-    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
-    member.step(now, Event::Decayed);
-    let why = member.drain(now).fatal.expect("it cannot go on");
-    assert!(why.contains("restart this member"), "{why}");
+    log(&mut ensemble, alone).is_unreadable = true;
+    let meta = log(&mut ensemble, alone).written.base.clone();
+    ensemble.step(alone, Event::Decayed);
+    ensemble.step(alone, Event::SnapshotReceived { meta, state: Box::new(State::new(&SPECS)) });
 }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::{Envelope, Index, Message, NodeId, Recovered, SnapshotMeta, Ticket};
+use raft::{Envelope, Message, NodeId, Recovered, SnapshotMeta, Ticket};
 use state::{DecisionQueue, History, LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::{Answer, Event, Job, Member, Published, RequestTag};
@@ -248,6 +248,7 @@ struct Seat {
     discarded: Vec<State>,
     /// Entries that were given to the log.
     logged: usize,
+    log: log_memory::LogOnDisk,
     /// The writes that were handed out and are not durable, and where the log ends behind each.
     writes: VecDeque<(Ticket, u64)>,
     /// Where the log ends on the disk.
@@ -357,6 +358,7 @@ impl Ensemble {
                 diary: Vec::new(),
                 discarded: Vec::new(),
                 logged: 0,
+                log: log_memory::LogOnDisk::default(),
                 writes: VecDeque::new(),
                 durable: 0,
                 ordered: Vec::new(),
@@ -385,8 +387,7 @@ impl Ensemble {
     fn restart(&mut self) {
         for (id, seat) in &mut self.seats {
             let before = &seat.member;
-            let entries = before.raft.entries_after(Index::ZERO).map(|(_, entry)| entry.clone()).collect();
-            let recovered = Recovered { ballot: before.raft.status().ballot, entries, ..Recovered::default() };
+            let recovered = seat.log.recovered(&before.options.limits);
             let (options, state) = (before.options.clone(), State::new(&SPECS));
             seat.member = Member::restore(options, protocols(), recovered, state, self.now, 0xface ^ id.0);
             seat.diary.clear();
@@ -408,6 +409,7 @@ impl Ensemble {
         seat.member = Member::restore(options, protocols(), recovered, state, self.now, 0xe3b7 ^ id.0);
         seat.writes.clear();
         seat.durable = 0;
+        seat.log = log_memory::LogOnDisk::default();
     }
 
     fn leader(&self) -> NodeId {
@@ -450,6 +452,7 @@ impl Ensemble {
                     events.push((to, Event::Peer { from: id, message }));
                 }
             }
+            events.extend(seat.log.serve(&effects.write, &effects.fetch).map(|event| (id, event)));
             for write in effects.write {
                 seat.logged += write.append.len();
                 seat.writes.push_back((write.ticket, write.previous.index.0 + write.append.len() as u64));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft::{Index, Lane, NodeId, Recovered};
+use raft::{Lane, NodeId};
 use state::State;
 
 use super::{Ask, Ensemble, Event, Failure, Limits, Member, SPECS, protocols};
@@ -175,14 +175,15 @@ fn a_follower_that_loses_its_pre_votes_does_not_show_the_silent_leader_again() {
 fn the_leader_names_a_member_that_starts_from_an_old_disk() {
     let (mut ensemble, [leader, follower, _]) = start();
     let old = &ensemble.seat(follower).member;
-    let entries = old.raft.entries_after(Index::ZERO).map(|(_, entry)| entry.clone()).collect();
-    let recovered = Recovered { ballot: old.raft.status().ballot, entries, ..Recovered::default() };
+    let log = ensemble.seat(follower).log.clone();
+    let recovered = log.recovered(&old.options.limits);
     let options = old.options.clone();
     ensemble.done(leader, &PUT);
     ensemble.pass(SECOND);
     ensemble.cut(follower, true);
     let member = Member::restore(options, protocols(), recovered, State::new(&SPECS), ensemble.now, 1);
     ensemble.seats.get_mut(&follower).unwrap().member = member;
+    ensemble.seats.get_mut(&follower).unwrap().log = log;
     ensemble.cut(follower, false);
     ensemble.pass(SECOND);
     assert_eq!(ensemble.found_by(leader), [(follower, FindingKind::LostEntries)]);

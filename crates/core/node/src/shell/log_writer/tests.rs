@@ -1,10 +1,14 @@
 //! Tests of the log's content after a purge, and with a full disk.
 
+use std::ops::ControlFlow;
+
 use log::memory::MemoryStorage;
-use raft::{Body, Entry, LogId, Membership, NodeId, Recovered, SnapshotMeta, Term, Ticket};
+use raft::{Body, Entry, Fetch, LogId, Membership, NodeId, Reader, Recovered, SnapshotMeta, Term, Ticket};
 
 use super::*;
 use crate::LogReplay;
+use crate::shell::log_reader::LogReader;
+use crate::shell::recovery::fold_record;
 use member::decode_record;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -16,14 +20,14 @@ fn open(storage: MemoryStorage) -> (LogWriter<MemoryStorage>, Recovered<Batch>) 
 /// With so many segments kept for a full disk.
 fn open_with(storage: MemoryStorage, reserve: usize) -> (LogWriter<MemoryStorage>, Recovered<Batch>) {
     let options = log::LogOptions { segment_size: SEGMENT, reserve, ..log::LogOptions::default() };
-    let (log, records, _) = Log::open(storage, options).expect("the log opens");
+    let (mut log, ..) = Log::open(storage, options).expect("the log opens");
     let mut layout = Layout::default();
     let mut fold = LogReplay::new(Membership::default());
-    for record in records {
-        let write = decode_record(record.bytes).expect("the record decodes");
-        layout.add(record.sequence, &write);
-        fold.add(write).expect("the record fits");
-    }
+    let add = |place, record| {
+        fold_record(&mut fold, &mut layout, place, record).expect("the record fits");
+        ControlFlow::<()>::Continue(())
+    };
+    log.replay(add).expect("the log is readable");
     let folded = fold.finish().expect("the log says where it begins");
     (LogWriter::new(log, layout, SEGMENT), folded)
 }
@@ -153,10 +157,61 @@ fn a_batch_larger_than_a_segment_is_written_in_pieces_whose_places_are_known() {
         whole.absorb(write.clone()).expect("fits");
     }
     write_all(&mut writer, writes);
-    let places = writer.layout.places.clone();
+    let places = writer.layout.index.lock().clone();
     let (reopened, folded) = open(writer.log.close().expect("closes"));
     assert_eq!(folded, whole);
-    assert_eq!(reopened.layout.places, places);
+    assert_eq!(*reopened.layout.index.lock(), places);
+}
+
+#[test]
+fn a_read_finds_entries_by_index_and_term_and_gives_no_damaged_one() {
+    let storage = MemoryStorage::default();
+    let mut pair = Pair { writer: open(storage.clone()).0, whole: Recovered::default() };
+    let index = pair.writer.index();
+    let read = |term, first, weight| {
+        let first = LogId::new(Term(term), Index(first));
+        index.read(&mut storage.clone(), &Fetch { reader: Reader::Apply, first, last: Index(34), weight })
+    };
+    for fill in 0..40 {
+        pair.write(write((u64::from(fill > 0), u64::from(fill)), None, vec![entry(1, fill, 9000)]));
+    }
+    pair.write(write((1, 32), Some(33), vec![entry(2, 99, 10); 4]));
+    for (first, entry) in (1..=32).zip(&pair.whole.entries) {
+        assert!(read(1, first, 0).unwrap()[..] == [entry.clone()], "entry {first}");
+    }
+    assert!(read(1, 2, 100_000).unwrap()[..] == pair.whole.entries[1..13]);
+    assert!(read(2, 33, usize::MAX).unwrap()[..] == pair.whole.entries[32..34]);
+    assert!(read(2, 32, 1).is_err() && read(3, 33, 1).is_err());
+
+    storage.edit("00000000000000000001.segment", |bytes| bytes[25_000] ^= 1);
+    assert_eq!(read(1, 1, usize::MAX).unwrap().len(), 2);
+    assert!(read(1, 3, 1).unwrap_err().contains("checksum mismatch"));
+    pair.write(base((2, 36), 1, 20));
+    pair.writer.purge_unneeded().unwrap();
+    assert!(read(1, 10, 1).is_err() && read(1, 21, 1).is_ok());
+}
+
+#[test]
+fn a_backup_that_lags_gets_its_entries_from_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = log::LogOptions { segment_size: 4 << 20, ..log::LogOptions::default() };
+    let (log, ..) = Log::open(log::Folder::open(folder.path()).unwrap(), options).unwrap();
+    let mut writer = LogWriter::new(log, Layout::default(), 4 << 20);
+    let (queue, mut backup) = crate::applied_queue();
+    queue.read_from(LogReader { folder: folder.path().into(), index: writer.index() });
+    let entries: Vec<_> = (0..30).map(|fill| entry(1 + u64::from(fill / 25), fill, 100_000)).collect();
+    let applied: Vec<_> = (1..).zip(entries.clone()).collect();
+    queue.push(applied.clone());
+    let take = |backup: &mut crate::AppliedEntries| {
+        std::iter::from_fn(|| backup.next(Duration::ZERO).ok()).collect::<Vec<_>>()
+    };
+    assert!(take(&mut backup) == applied[..11], "the others are not in memory, and not on the disk yet");
+    writer.take([write((0, 0), None, entries)]);
+    writer.flush().unwrap();
+    drop(queue);
+    backup.skip_to(13);
+    assert!(take(&mut backup) == applied[13..]);
+    assert_eq!(backup.next(Duration::ZERO), Err(RecvTimeoutError::Disconnected));
 }
 
 /// A log on a full disk, with one segment in its reserve, in which the last writes wait.

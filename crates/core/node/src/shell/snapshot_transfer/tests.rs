@@ -10,7 +10,7 @@ use crate::shell::tests::shared;
 fn store(data: &Path) -> Store {
     let folder = Folder::open(&data.join("snapshots")).expect("opens");
     let snapshots = Snapshots::open(folder, Vec::new()).expect("opens");
-    Store::new(snapshots, &data.join("log"), shared(data))
+    Store::new(snapshots, shared(data))
 }
 
 #[test]

@@ -82,6 +82,7 @@ fn options(id: u64, members: u64) -> Options {
     let limits = conclave_node::Limits {
         segment_bytes: SEGMENT_BYTES,
         snapshot_log_bytes: 12 * 1024,
+        log_memory_bytes: 1024,
         ..conclave_node::Limits::default()
     };
     Options { timing: Timing::default(), limits, ..member_options(id, Path::new("data"), &members) }
@@ -318,6 +319,10 @@ impl Ensemble {
             process.member.step(now, Event::Written(ticket));
         }
         process.writer.purge_unneeded().unwrap();
+        for fetch in effects.fetch {
+            let entries = process.writer.index().read(&mut self.folders[&id].log.clone(), &fetch);
+            process.member.step(now, Event::Fetched { fetch, entries });
+        }
         if let Some(order) = effects.save_snapshot {
             process.snapshots.save(&order).unwrap();
             process.member.step(now, Event::SnapshotWritten { meta: order.meta });

@@ -1,0 +1,118 @@
+//! Reading of records as a stream, also beside a running log. It changes nothing, and shows no record that fails its checksums.
+//!
+//! A segment may be purged and used again while it is read. Its new records carry another generation, so the read fails.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use crate::batch::Append;
+use crate::disk::Disk;
+use crate::error::OpenError;
+use crate::format::{Fault, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordHeader, RecordKind, record_size, segment_name};
+use crate::load::{Unreadable, load_head};
+use crate::log::{Log, Record, Sequence};
+use crate::storage::Storage;
+use crate::walk::{Cursor, Link, Stop};
+use crate::window::{Content, Window};
+
+/// Where a record stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// The generation of its segment.
+    pub generation: u64,
+    /// Where its header begins, in bytes.
+    pub offset: u64,
+    /// Its number.
+    pub sequence: Sequence,
+}
+
+/// Shows the user's records from a place on, up to the durable record `last` or until `show` breaks. Gives the value of the break.
+///
+/// # Errors
+/// A record is damaged or purged, or the storage fails. The records that were shown before are intact.
+pub fn read_records<S: Storage, B>(
+    storage: &mut S,
+    mut from: Place,
+    last: Sequence,
+    mut show: impl FnMut(Place, Record) -> ControlFlow<B>,
+) -> Result<Option<B>, OpenError> {
+    let (mut disk, mut broke) = (Disk { storage }, None);
+    while from.sequence <= last && broke.is_none() {
+        let generation = from.generation;
+        let file = disk.open(segment_name(generation))?;
+        let damaged =
+            |offset, fault| OpenError::Damaged { file: file.name.clone(), offset, sequence: None, fault, intact: None };
+        let header = match load_head(&mut disk, &file, generation)? {
+            Ok(head) => head.header,
+            Err(Unreadable::Fault(fault)) => return Err(damaged(0, fault)),
+            Err(_) => return Err(damaged(0, Fault::SegmentHeader)),
+        };
+        let mut window = Window::new(&mut disk, &file, header.size);
+        let position = usize::try_from(from.offset).unwrap_or(usize::MAX);
+        // Generation and sequence prove the first record, and the chain proves the others.
+        let first = RecordHeader::decode(window.at(position, RECORD_HEADER_LENGTH)?, 0, generation, header.salt);
+        let mut cursor =
+            Cursor { position, next: from.sequence.0, chain: first.map_or(0, |(first, _)| first.previous) };
+        let stop = cursor.follow(&mut window, &header, &mut |link| {
+            if let Some(record) = record_of(link) {
+                let place = Place { generation, offset: link.offset as u64, sequence: record.sequence };
+                broke = show(place, record).break_value();
+            }
+            broke.is_none() && link.header.sequence < last.0
+        })?;
+        from = Place { generation: generation + 1, offset: HEADER_BLOCK, sequence: Sequence(cursor.next) };
+        let fault = match (stop, window.lost().from(cursor.position)) {
+            (None | Some(Stop::Sealed), _) => continue,
+            (_, Some(lost)) => Fault::Lost { from: lost as u64 },
+            (Some(Stop::Marked), None) => Fault::NoRecord,
+            (Some(Stop::Broken(fault)), None) => fault,
+        };
+        return Err(damaged(cursor.position as u64, fault));
+    }
+    Ok(broke)
+}
+
+/// The record, if it is the user's. It has memory of its own, so it pins no buffer.
+pub(crate) fn record_of(link: &Link<'_>) -> Option<Record> {
+    (link.header.kind == RecordKind::Data).then(|| Record {
+        group: link.header.group,
+        sequence: Sequence(link.header.sequence),
+        bytes: Bytes::copy_from_slice(link.body),
+    })
+}
+
+impl<S: Storage> Log<S> {
+    /// Shows all records, as [`read_records`] does. Records below the last purged sequence may be among them.
+    pub fn replay<B>(&mut self, show: impl FnMut(Place, Record) -> ControlFlow<B>) -> Result<Option<B>, OpenError> {
+        let status = self.status();
+        let generation = self.sealed.front().map_or(status.generation, |oldest| oldest.generation);
+        let first = Place { generation, offset: HEADER_BLOCK, sequence: status.first };
+        read_records(&mut self.disk.storage, first, status.last, show)
+    }
+
+    /// All records at once, for a log that is known to be short.
+    pub fn records(&mut self) -> Result<Vec<Record>, OpenError> {
+        let mut records = Vec::new();
+        self.replay(|_, record| {
+            records.push(record);
+            ControlFlow::<()>::Continue(())
+        })?;
+        Ok(records)
+    }
+
+    /// The places of the records of the batch that was appended last.
+    ///
+    /// # Panics
+    /// The batch is longer than a segment.
+    pub fn places_of(&self, batch: &[Append<'_>]) -> impl Iterator<Item = Place> {
+        let sizes = batch.iter().map(|record| record_size(record.length()));
+        let (generation, first) = (self.active.header.generation, self.next - batch.len() as u64);
+        assert!(first >= self.active.header.first, "the batch stands in one segment");
+        let mut end = self.active.position - sizes.clone().sum::<u64>();
+        (first..).zip(sizes).map(move |(sequence, size)| {
+            end += size;
+            Place { generation, offset: end - size, sequence: Sequence(sequence) }
+        })
+    }
+}

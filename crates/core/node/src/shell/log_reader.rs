@@ -1,0 +1,83 @@
+//! Reading of entries that have left memory. It has a thread and files of its own, so neither the core thread nor a sync waits for
+//! it. It may not know what the entries are for.
+//!
+//! An entry is found by its index and its term. So records that were cut are skipped, although they still stand in the segments.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+
+use log::{Folder, Storage, read_records};
+use member::{Batch, Event, Logged, decode_logged};
+use raft::{Entries, Fetch};
+
+use super::layout::LogIndex;
+use crate::handle::Shared;
+
+/// A failed read is repeated this often, with pauses: the process may lack a file descriptor for a moment.
+const RETRIES: usize = 5;
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+impl LogIndex {
+    /// Reads the first entry of `fetch` and the following ones, to the end of the record in which they reach its weight.
+    ///
+    /// # Errors
+    /// The first entry is cut, purged or damaged, or the storage fails.
+    pub fn read<S: Storage>(&self, storage: &mut S, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        let (from, last) = self.find(fetch.first.index).ok_or("it is purged")?;
+        let (mut entries, mut weight, mut next) = (Vec::new(), 0, fetch.first.index);
+        let read = read_records(storage, from, last, |_, record| {
+            if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
+                for (index, entry) in (write.previous.index.0 + 1..=fetch.last.0).zip(&write.append) {
+                    if index == next.0 && entry.term == fetch.first.term {
+                        (weight, next) = (weight + entry.weight(), next.next());
+                        entries.push(entry.clone());
+                    }
+                }
+            }
+            if next > fetch.last || weight >= fetch.weight.max(1) {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        if entries.is_empty() {
+            return Err(read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into()));
+        }
+        Ok(entries.into())
+    }
+}
+
+/// The log of a running member, for reading.
+#[derive(Clone)]
+pub(crate) struct LogReader {
+    pub(crate) folder: PathBuf,
+    pub(crate) index: LogIndex,
+}
+
+impl LogReader {
+    pub(crate) fn read(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        let mut read = self.read_once(fetch);
+        for _ in 0..RETRIES {
+            if read.is_ok() || self.index.find(fetch.first.index).is_none() {
+                break;
+            }
+            std::thread::sleep(RETRY_AFTER);
+            read = self.read_once(fetch);
+        }
+        read
+    }
+
+    fn read_once(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        let mut folder = Folder::inspect(&self.folder).map_err(|problem| problem.to_string())?;
+        self.index.read(&mut folder, fetch)
+    }
+
+    /// Serves the member until its core thread ends. At most one read waits for each peer, and two for the member itself.
+    pub(super) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
+        for fetch in fetches {
+            shared.inbox.post(Event::Fetched { fetch, entries: self.read(&fetch) });
+        }
+    }
+}

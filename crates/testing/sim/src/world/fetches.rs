@@ -1,0 +1,60 @@
+//! Reads of evicted entries, by the member's own code. Time passes before a read and before its result arrives. So both race with
+//! cuts, purges and elections.
+
+use node::{Batch, Event, Limits, NodeId};
+use raft::{Fetch, Index, Raft, Reader};
+
+use super::{Action, World};
+use crate::clock::{MICROSECOND, MILLISECOND};
+use crate::invariants::{Verdict, corruption};
+
+impl World {
+    pub(super) fn begin_fetch(&mut self, id: NodeId, fetch: Fetch) {
+        let (wait, life) = (self.read_time(id), self.host(id).life);
+        self.after(wait, Action::Fetch { id, life, fetch });
+    }
+
+    pub(super) fn fetch(&mut self, id: NodeId, life: u64, fetch: Fetch) -> Verdict {
+        let host = self.hosts.get_mut(&id).expect("every member has a host");
+        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
+        // Simulated logs are short: the member's weight would end few reads.
+        let weight = usize::try_from(host.chance.magnitude(64, 1 << 20)).expect("small").min(fetch.weight);
+        let entries = host.disk.fetch(&Fetch { weight, ..fetch });
+        let raft = process.member.raft();
+        let (is_current, is_for_peer) = (raft.is_current(&fetch), matches!(fetch.reader, Reader::Peer(_)));
+        if let Some(why) = entries.as_ref().err().filter(|_| is_current) {
+            corruption::whole_disks_raise_no_alarm(id, host.harmed.is_some(), std::slice::from_ref(why))?;
+            process.read_failed = true;
+        }
+        self.coverage.count(match fetch.reader {
+            Reader::Apply => "reads of the log to apply",
+            Reader::Peer(_) => "reads of the log for peers",
+            Reader::Driver => "reads of the log for repairs",
+        });
+        self.coverage.count_if(is_current && entries.is_err(), "reads of the log that met damage");
+        self.coverage.count_if(!is_current, "reads of the log behind a cut or a purge");
+        self.coverage.count_if(is_for_peer && !raft.positions().leads, "reads of the log by a former leader");
+        let wait = self.read_time(id);
+        self.after(wait, Action::Decided { id, life, event: Box::new(Event::Fetched { fetch, entries }) });
+        Ok(())
+    }
+
+    /// In nanoseconds. A few reads outlast an election.
+    fn read_time(&mut self, id: NodeId) -> u64 {
+        let election = self.election_timeout();
+        let host = self.host(id);
+        let stall = if host.chance.percent(1) { 2 * election } else { host.slow_sync };
+        host.chance.magnitude(20 * MICROSECOND, 2 * MILLISECOND) + host.chance.below(stall + 1)
+    }
+}
+
+/// After a turn, the entries that could leave memory weigh no more than the limit and one entry.
+pub(super) fn check_memory(raft: &Raft<Batch>, limits: &Limits) {
+    let most = usize::try_from(limits.log_memory_bytes.saturating_mul(8)).unwrap_or(usize::MAX);
+    if raft.held_weight() > most {
+        let last = if raft.positions().leads { raft.durable_to().min(raft.applied()) } else { raft.durable_to() };
+        let evictable = raft.entries_after(Index::ZERO).take_while(|(index, _)| *index <= last);
+        let bytes: usize = evictable.skip(1).map(|(_, entry)| entry.weight()).sum();
+        assert!(bytes <= most, "{bytes} bytes of durable entries are in memory, the limit is {most}");
+    }
+}
