@@ -81,8 +81,39 @@ pub fn processor_time(process: u32) -> anyhow::Result<Duration> {
 /// # Errors
 /// Fails if the process is gone.
 pub fn resident_bytes(process: u32) -> anyhow::Result<u64> {
+    status_bytes(process, "VmRSS:")
+}
+
+/// The most resident memory that a process has held since its start, or since [`reset_peak`].
+///
+/// # Errors
+/// Fails if the process is gone.
+pub fn peak_bytes(process: u32) -> anyhow::Result<u64> {
+    status_bytes(process, "VmHWM:")
+}
+
+/// Sets the peak of a process to its present size.
+///
+/// # Errors
+/// Fails if the process is gone.
+pub fn reset_peak(process: u32) -> anyhow::Result<()> {
+    Ok(std::fs::write(format!("/proc/{process}/clear_refs"), "5")?)
+}
+
+/// The resident bytes of the files that a process has mapped. For a member, they are its code.
+///
+/// # Errors
+/// Fails if the process is gone.
+pub fn mapped_bytes(process: u32) -> anyhow::Result<u64> {
+    status_bytes(process, "RssFile:")
+}
+
+fn status_bytes(process: u32, field: &str) -> anyhow::Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(field))
+        .with_context(|| format!("process {process} has exited"))?;
     let kibibytes: u64 = line.trim().trim_end_matches(" kB").parse()?;
     Ok(kibibytes * 1024)
 }

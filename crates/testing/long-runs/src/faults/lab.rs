@@ -6,6 +6,8 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -19,6 +21,7 @@ use super::network::{self, CLIENTS, Cut, Host, MEMBERS, OPERATOR, run};
 const DISK_BYTES: u64 = 4 << 30;
 /// A server that takes longer to stop is killed, as Kubernetes does by default.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+const PEAK_INTERVAL: Duration = Duration::from_millis(100);
 const SYNC_CALLS: &str = "fsync,fdatasync,msync";
 
 /// The lab is the first process of its namespaces, so all servers, mounts and links end with it.
@@ -39,6 +42,8 @@ struct Machine {
     /// Holds the server's syncs.
     tracer: Option<Child>,
     is_full: bool,
+    /// The highest peak of resident memory among all its servers so far, in bytes.
+    peak: Arc<AtomicU64>,
 }
 
 impl Lab {
@@ -123,8 +128,18 @@ impl Lab {
 
     /// The process of the server, if it runs.
     pub(crate) fn pid(&mut self, host: Host) -> Option<u32> {
-        let server = self.machine(host).server.as_mut()?;
-        matches!(server.try_wait(), Ok(None)).then(|| server.id())
+        let machine = self.machine(host);
+        let server = machine.server.as_mut()?;
+        let pid = matches!(server.try_wait(), Ok(None)).then(|| server.id())?;
+        // Each signal asks for the process first, so a killed server leaves its peak.
+        machine.peak.fetch_max(process::peak_bytes(pid).unwrap_or(0), Ordering::Relaxed);
+        Some(pid)
+    }
+
+    /// The most resident memory that any server of this host has held, also one that has ended.
+    pub(super) fn peak_bytes(&mut self, host: Host) -> u64 {
+        self.pid(host);
+        self.machine(host).peak.load(Ordering::Relaxed)
     }
 
     /// Starts the server unless it runs. Does not wait for it.
@@ -132,6 +147,16 @@ impl Lab {
         if self.pid(host).is_none() {
             let machine = self.machine(host);
             machine.server = machine.command.as_mut().map(Command::spawn).transpose()?;
+            if let Some(server) = machine.server.as_ref().filter(|_| MEMBERS.contains(&host)) {
+                // A member can also exit by itself, and the system forgets its peak then.
+                let (pid, peak) = (server.id(), Arc::clone(&machine.peak));
+                std::thread::spawn(move || {
+                    while let Ok(bytes) = process::peak_bytes(pid) {
+                        peak.fetch_max(bytes, Ordering::Relaxed);
+                        std::thread::sleep(PEAK_INTERVAL);
+                    }
+                });
+            }
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The soak: all protocols on one cluster under random faults, with the lab's checks. Memory, files and disk must stay level.
+//! The soak: all protocols on one cluster under random faults, with the lab's checks. Memory, files and disk must stay level,
+//! and no member may pass `limits.memory_bytes`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -21,6 +22,9 @@ use crate::command_line::say;
 /// With the default limits, history and log would still grow towards them after an hour of this load.
 const SETTINGS: &str =
     "limits.history_bytes = \"1MiB\"\nlimits.decision_records = 200\nlimits.snapshot_log_bytes = \"4MiB\"";
+
+/// The value of `limits.memory_bytes`.
+const MEMORY_MEBIBYTES: u64 = 256;
 
 const HOLD: Duration = Duration::from_secs(25);
 const RESOURCES: [&str; 3] = ["KiB of memory", "open files", "KiB of disk"];
@@ -47,9 +51,11 @@ pub(crate) fn main() -> anyhow::Result<()> {
         ensure!(status.success(), "the soak failed. Repeat it: cargo xtask soak -- --minutes {minutes} --seed {seed}");
         return Ok(());
     }
-    let mut trial = Trial::start(Path::new("target/soak"), ALL, Side::Conclave, SETTINGS)?;
+    let settings = format!("{SETTINGS}\nlimits.memory_bytes = \"{MEMORY_MEBIBYTES}MiB\"");
+    let mut trial = Trial::start(Path::new("target/soak"), ALL, Side::Conclave, &settings)?;
     let (mut random, begin, duration) = (Random::new(seed), Instant::now(), Duration::from_secs(60) * minutes);
     let (mut samples, mut failures, mut checked) = (Vec::new(), Vec::new(), 0);
+    let mut highest = 0;
     while begin.elapsed() < duration {
         // A restart would hide a leak, so members restart only in the first third.
         let (target, scenario) = draw(&mut random, begin.elapsed() < duration / 3);
@@ -78,6 +84,12 @@ pub(crate) fn main() -> anyhow::Result<()> {
         bar.missing.retain(|_| !scenario.must_serve);
         let reasons = outcome.worse_than(&bar).into_iter().chain(wrong_cause(&scenario, &outcome));
         failures.extend(reasons.map(|reason| format!("{title}: {reason}")));
+        let peak = MEMBERS.into_iter().fold(0, |peak, host| trial.lab.peak_bytes(host).max(peak)).div_ceil(1 << 20);
+        if peak > MEMORY_MEBIBYTES.max(highest) {
+            failures
+                .push(format!("{title}: a member has held {peak} MiB, limits.memory_bytes = {MEMORY_MEBIBYTES}MiB"));
+        }
+        highest = peak;
         let sample = resources(&mut trial.lab)?;
         say(&format!("{title}: {outcome}; status {:?}; {sample:?}", outcome.problems))?;
         failures[reported..].iter().try_for_each(|failure| say(&format!("FAILED {failure}")))?;
@@ -85,6 +97,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
         checked += outcome.losses.checked;
     }
     say(&format!("{} faults, {checked} writes and instances checked", samples.len()))?;
+    say(&format!("highest peak of a member: {highest} of {MEMORY_MEBIBYTES} MiB"))?;
     for (index, name) in RESOURCES.iter().enumerate() {
         let peak = |from, to| samples.iter().filter(|(at, _)| (from..to).contains(at)).map(|(_, it)| it[index]).max();
         let peaks = peak(duration / 3, duration * 2 / 3).zip(peak(duration * 2 / 3, Duration::MAX));

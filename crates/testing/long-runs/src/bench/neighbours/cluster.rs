@@ -99,14 +99,13 @@ pub(crate) fn capped<T>(
 ) -> anyhow::Result<(T, Footprint)> {
     let rows = || number(&admin::status(&member.admin)?, "state_bytes");
     let (rows_before, before) = (rows()?, resident_bytes(member.pid)? + history_bytes);
-    // The peak starts again at the present size.
-    std::fs::write(format!("/proc/{}/clear_refs", member.pid), "5")?;
+    process::reset_peak(member.pid)?;
     let (running, ended) = channel::<()>();
     let watch = move || {
         let mut footprint = Footprint { peak: 0, state: before };
         loop {
             let is_last = ended.recv_timeout(Duration::from_millis(5)) == Err(RecvTimeoutError::Disconnected);
-            let Some(peak) = peak_bytes(member.pid) else { return footprint };
+            let Ok(peak) = process::peak_bytes(member.pid) else { return footprint };
             footprint.peak = peak;
             if is_last || footprint.above_state() > BUDGET_BYTES {
                 footprint.state = footprint.state.max(before + rows().unwrap_or(0).saturating_sub(rows_before));
@@ -127,13 +126,6 @@ pub(crate) fn capped<T>(
         drop(running);
         Ok((outcome, watcher.join().ok().context("the watcher of memory has panicked")?))
     })
-}
-
-/// `None`: the process is gone.
-fn peak_bytes(process: u32) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    Some(line.trim().trim_end_matches(" kB").parse::<u64>().ok()? << 10)
 }
 
 pub(crate) fn connect(address: &str) -> anyhow::Result<TcpStream> {
