@@ -159,6 +159,9 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
     match program {
         "oracle etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
         "oracle zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
+        "bench footprint" if arguments.iter().all(|argument| argument != "--guards") => {
+            run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?)
+        }
         "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),

@@ -81,6 +81,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Peaks of memory beside etcd and ZooKeeper, and with `limits.memory_bytes`; `-- --help` lists the rows and options
+    Footprint {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Placement of replicas beside the allocators of Elasticsearch and Helix (`peers`), and with a million replicas (`scale`)
     Placement {
         /// The tables to measure; both by default
@@ -117,6 +123,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Eureka { arguments } => long::trial(root, "bench eureka", arguments),
         Benchmark::Redis { arguments } => long::trial(root, "bench redis", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench neighbours", arguments),
+        Benchmark::Footprint { arguments } => long::trial(root, "bench footprint", arguments),
         Benchmark::Placement { tables } => placement::run(root, tables),
         Benchmark::Rocketmq => long::trial(root, "bench rocketmq", &[]),
         Benchmark::Leases { arguments } => leases::run(root, arguments),

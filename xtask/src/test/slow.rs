@@ -31,7 +31,7 @@ const SLOW: &[(&str, &[&str])] = &[
 ];
 
 /// Commands of `cargo xtask` that belong to the slow tests, with their titles. Their options turn off the checks of durations.
-pub(super) const COMMANDS: [(&str, &[&str]); 9] = [
+pub(super) const COMMANDS: [(&str, &[&str]); 10] = [
     ("rolling upgrade", &["upgrade", OLD_VERSIONS[0], "--", "--writes", "10", "--longest-write", "180", "--ttl", "30"]),
     ("lints of other languages", &["lint"]),
     ("oracle of etcd", &["oracle", "etcd", "--operations", "3000", "--quiet-seconds", "0"]),
@@ -39,6 +39,7 @@ pub(super) const COMMANDS: [(&str, &[&str]); 9] = [
     ("oracle of Kafka", &["oracle", "kafka", "--operations", "100"]),
     ("oracle of Eureka", &["oracle", "eureka", "--cases", "3"]),
     ("fault lab", &["faults", "--guards"]),
+    ("peaks of memory", &["bench", "footprint", "--guards"]),
     ("sanitizer", &["sanitize"]),
     ("known bugs, put back", &["mutants", "--scripts"]),
 ];

@@ -370,6 +370,20 @@ impl Ensemble {
         self.wait_for_role(name, "voter")
     }
 
+    /// The same for a member that serves all protocols. Its gRPC port of Nacos is not at the usual offset.
+    ///
+    /// # Errors
+    /// Fails if it is refused, or does not get its vote.
+    pub fn add_with_all_protocols(&mut self, name: &str) -> anyhow::Result<()> {
+        let (ports, addresses) = (["kafka", "nacos", "eureka", "sentinel", "redis"], free_addresses::<5>());
+        let settings: [String; 5] = std::array::from_fn(|at| format!("--set={}={}", ports[at], addresses[at]));
+        let lines = format!("\n[listen]\nnacos_grpc = \"{}\"\n", test_kit::free_address());
+        self.start_at(free_addresses(), name, &settings.each_ref().map(String::as_str), &lines)?;
+        let new = self.members.last_mut().context("it was just added")?;
+        [new.kafka, new.nacos, new.eureka, new.sentinel, new.redis] = addresses;
+        self.wait_for_role(name, "voter")
+    }
+
     /// Adds a member with an empty disk, with these further arguments, and starts it as it is told to.
     ///
     /// # Errors

@@ -27,6 +27,7 @@ type Subcommand = (&'static str, fn() -> ExitCode);
 const SUBCOMMANDS: &[Subcommand] = &[
     ("bench console", || bench::console::main().report()),
     ("bench eureka", || bench::eureka::main().report()),
+    ("bench footprint", || bench::footprint::main().report()),
     ("bench kafka", || bench::kafka::main().report()),
     ("bench nacos", || bench::nacos::main().report()),
     ("bench neighbours", || bench::neighbours::main().report()),

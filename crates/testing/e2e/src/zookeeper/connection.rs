@@ -50,6 +50,19 @@ impl Connection {
     /// Nobody listens there, or nobody answers.
     pub fn open(address: &str, session: Session, timeout_milliseconds: i32) -> anyhow::Result<(Connection, Session)> {
         let writer = TcpStream::connect(address).with_context(|| format!("no connection to {address}"))?;
+        Connection::open_on(writer, session, timeout_milliseconds)
+    }
+
+    /// The same on a socket that is connected.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub fn open_on(
+        writer: TcpStream,
+        session: Session,
+        timeout_milliseconds: i32,
+    ) -> anyhow::Result<(Connection, Session)> {
+        let address = writer.peer_addr()?;
         writer.set_nodelay(true)?;
         writer.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut connection = Connection { reader: BufReader::new(writer.try_clone()?), writer };

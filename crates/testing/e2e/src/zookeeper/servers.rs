@@ -24,13 +24,26 @@ impl Servers {
     /// # Errors
     /// They are not installed, or do not serve in time.
     pub fn start(classes: &OsStr, addresses: &[String], purpose: Purpose) -> anyhow::Result<Servers> {
+        Servers::start_in(tempfile::tempdir()?, classes, addresses, purpose)
+    }
+
+    /// The same, with their data in this folder.
+    ///
+    /// # Errors
+    /// They are not installed, or do not serve in time.
+    pub fn start_in(
+        folder: tempfile::TempDir,
+        classes: &OsStr,
+        addresses: &[String],
+        purpose: Purpose,
+    ) -> anyhow::Result<Servers> {
         let line = |_| {
             let [quorum, election] = free_addresses();
             format!("{quorum}:{}", election.rsplit(':').next().unwrap_or_default())
         };
         let (running, lines) = (addresses.iter().map(|_| None).collect(), addresses.iter().map(line).collect());
         let (classes, addresses) = (classes.to_owned(), addresses.to_vec());
-        let mut servers = Servers { running, classes, purpose, addresses, lines, folder: tempfile::tempdir()? };
+        let mut servers = Servers { running, classes, purpose, addresses, lines, folder };
         (0..servers.addresses.len()).try_for_each(|place| servers.launch(place))?;
         servers.running.iter().flatten().try_for_each(RealServer::wait)?;
         Ok(servers)
@@ -46,11 +59,16 @@ impl Servers {
         self.folder.path().join(place.to_string())
     }
 
-    pub(super) fn kill(&mut self, place: usize) {
+    /// Kills the server at this place among the addresses.
+    pub fn kill(&mut self, place: usize) {
         self.running[place] = None;
     }
 
-    pub(super) fn start_server(&mut self, place: usize) -> anyhow::Result<()> {
+    /// Starts a killed server, and waits until it serves.
+    ///
+    /// # Errors
+    /// It does not serve in time.
+    pub fn start_server(&mut self, place: usize) -> anyhow::Result<()> {
         self.launch(place)?;
         self.running[place].iter().try_for_each(RealServer::wait)
     }

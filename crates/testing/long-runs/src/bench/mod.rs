@@ -2,6 +2,7 @@
 
 pub(crate) mod console;
 pub(crate) mod eureka;
+pub(crate) mod footprint;
 pub(crate) mod kafka;
 pub(crate) mod nacos;
 pub(crate) mod neighbours;

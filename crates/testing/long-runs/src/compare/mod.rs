@@ -12,13 +12,13 @@
 //! | [`etcd`], [`zookeeper`] | the clients of each protocol |
 
 mod counts;
-mod etcd;
+pub(crate) mod etcd;
 mod floor;
-mod lines;
+pub(crate) mod lines;
 mod report;
 mod side;
 mod speed;
-mod zookeeper;
+pub(crate) mod zookeeper;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

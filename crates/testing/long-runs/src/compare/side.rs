@@ -66,7 +66,7 @@ impl Side {
     pub(crate) async fn real(cluster: Cluster, protocol: Protocol) -> anyhow::Result<Side> {
         let side = match protocol {
             Protocol::Etcd => {
-                let peers = Peers::start(cluster).await?;
+                let peers = Peers::start(tempfile::tempdir()?, cluster).await?;
                 let (addresses, processes) = (peers.addresses.clone(), peers.processes());
                 Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
             }

@@ -7,7 +7,7 @@
 //! | [`cluster`] | members, and a cap on their memory |
 //! | [`etcd`], [`zookeeper`], [`kafka`], [`rocketmq`], [`registries`], [`redis`] | the requests of each protocol |
 
-mod cluster;
+pub(super) mod cluster;
 mod etcd;
 mod kafka;
 mod loads;
@@ -16,9 +16,9 @@ mod placement;
 mod quiet;
 mod redis;
 mod registries;
-mod rocketmq;
+pub(super) mod rocketmq;
 mod waits;
-mod zookeeper;
+pub(super) mod zookeeper;
 
 use anyhow::{Context as _, bail, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

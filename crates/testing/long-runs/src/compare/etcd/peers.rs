@@ -13,14 +13,17 @@ use crate::compare::lines::Cluster;
 
 /// Members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
 pub(crate) struct Peers {
-    processes: Vec<Process>,
+    /// The command of each member, and its process while it runs.
+    processes: Vec<(Command, Option<Process>)>,
     pub(crate) addresses: Vec<String>,
     _folder: tempfile::TempDir,
 }
 
 impl Peers {
-    pub(crate) async fn start(Cluster { members, distance }: Cluster) -> anyhow::Result<Peers> {
-        let folder = tempfile::tempdir()?;
+    pub(crate) async fn start(
+        folder: tempfile::TempDir,
+        Cluster { members, distance }: Cluster,
+    ) -> anyhow::Result<Peers> {
         let url = |address: &String| format!("http://{address}");
         let (clients, peers): (Vec<_>, Vec<_>) =
             (0..members).map(|_| <(String, String)>::from(free_addresses::<2>())).unzip();
@@ -43,7 +46,8 @@ impl Peers {
             command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
             command.args(["--listen-peer-urls", &url(&listens), "--initial-advertise-peer-urls", &url(peer)]);
             command.args(["--initial-cluster", &cluster.join(",")]);
-            processes.push(Process::start("etcd", &mut command)?);
+            let process = Process::start("etcd", &mut command)?;
+            processes.push((command, Some(process)));
         }
         for address in &clients {
             serves(address).await?;
@@ -52,7 +56,18 @@ impl Peers {
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {
-        self.processes.iter().map(Process::number).collect()
+        self.processes.iter().filter_map(|(_, process)| process.as_ref().map(Process::number)).collect()
+    }
+
+    pub(crate) fn kill(&mut self, place: usize) {
+        self.processes[place].1 = None;
+    }
+
+    /// Starts a killed member, and waits until it serves.
+    pub(crate) async fn restart(&mut self, place: usize) -> anyhow::Result<()> {
+        let (command, process) = &mut self.processes[place];
+        *process = Some(Process::start("etcd", command)?);
+        serves(&self.addresses[place]).await
     }
 }
 

@@ -1,0 +1,258 @@
+//! The rows with `limits.memory_bytes`: all protocols write until they are refused, and the full cluster goes through steps.
+
+use std::io::{Read as _, Write as _};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::process::{self, reset_peak};
+use conclave_e2e::{admin, binary, eureka};
+use test_kit::Wait;
+
+use super::clients::{Item, Protocol, set_node};
+use super::crowd::Crowd;
+use super::session::{Session, batches};
+use super::{Arguments, PATIENT, chosen, line, name_of, peak_mebibytes};
+use crate::bench::neighbours::cluster::connect;
+use crate::bench::neighbours::zookeeper;
+
+/// The value of `limits.memory_bytes`.
+const MEMORY_MEBIBYTES: u64 = 256;
+
+/// The name, the protocol that fills the quota, and the bytes of a value. The other protocols fill their reserves.
+type Row = (&'static str, Protocol, usize);
+
+pub(super) const ROWS: &[Row] = &[
+    ("limit-etcd-large", Protocol::Etcd, 100_000),
+    ("limit-etcd-small", Protocol::Etcd, 32),
+    ("limit-zookeeper-large", Protocol::ZooKeeper, 100_000),
+    ("limit-zookeeper-small", Protocol::ZooKeeper, 32),
+    ("limit-redis", Protocol::Redis, 32),
+    ("limit-nacos", Protocol::Nacos, 2000),
+    ("limit-eureka", Protocol::Eureka, 2000),
+    ("limit-kafka", Protocol::Kafka, 2000),
+];
+
+/// A znode whose changes make the log grow fast.
+const BALLAST: Item = Item { number: usize::MAX, version: 1, bytes: 100_000 };
+
+/// The revisions in a row get wider when it changes. New values are shorter by this, so that a batch adds no data.
+const WIDENING_BYTES: usize = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Step {
+    /// All values of etcd, ZooKeeper and Redis change twice
+    Rewrite,
+    /// 50 ZooKeeper sessions write values of 100 KB, and wait for no reply
+    Flood,
+    /// The values change while the leader has all the watches and connections that it takes
+    Connections,
+    /// The values change during a stalled download, a saved snapshot and a continuous backup
+    Backup,
+    /// All members are killed, and start again
+    Restart,
+    /// A follower returns with its old data, and gets a snapshot while the values change
+    CatchUp,
+    /// A fourth member joins while the values change
+    Join,
+}
+
+/// The acknowledged writes of one protocol.
+struct Dataset {
+    protocol: Protocol,
+    session: Session,
+    items: Vec<Item>,
+}
+
+struct Cluster {
+    ensemble: Ensemble,
+    datasets: Vec<Dataset>,
+    is_test_build: bool,
+    /// The members' peaks in this step, in MiB. A member that was killed has two.
+    peaks: Vec<(String, u64)>,
+}
+
+/// Prints a line for each step. Fails if a member passes the setting, a refusal is not the protocol's, or a write is lost.
+pub(super) fn run((name, filler, value_bytes): Row, arguments: &Arguments) -> anyhow::Result<()> {
+    let setting = format!("limits.memory_bytes={MEMORY_MEBIBYTES}MiB");
+    let ensemble = Ensemble::start_as_shipped(3, &[&PATIENT[..], &[&setting]].concat())?;
+    let mut cluster =
+        Cluster { ensemble, datasets: Vec::new(), is_test_build: arguments.test_build, peaks: Vec::new() };
+    let mut above = Vec::new();
+    for step in [None].into_iter().chain(chosen(&arguments.step).into_iter().map(Some)) {
+        let title = step.as_ref().map_or_else(|| "quota".to_owned(), name_of);
+        let leader = cluster.ensemble.member(&cluster.ensemble.leader_known_by("m1")?).clone();
+        let remark = match step {
+            None => cluster.fill(filler, value_bytes, &leader),
+            Some(step) => cluster.step(step, &leader),
+        };
+        let remark = remark.context(title.clone())?;
+        cluster.ensemble.members().to_vec().iter().try_for_each(|member| cluster.measure(member))?;
+        let peak = cluster.peaks.iter().map(|(_, peak)| *peak).max().unwrap_or_default();
+        let each: Vec<String> = cluster.peaks.drain(..).map(|(member, peak)| format!("{member} {peak}")).collect();
+        line(name, &title, &peak.to_string(), &format!("{}; leader {}. {remark}", each.join(", "), leader.name))?;
+        above.extend((peak > MEMORY_MEBIBYTES).then_some(title));
+    }
+    ensure!(above.is_empty(), "a member has passed {setting} in: {}", above.join(" "));
+    Ok(())
+}
+
+impl Cluster {
+    fn measure(&mut self, member: &Member) -> anyhow::Result<()> {
+        self.peaks.push((member.name.clone(), peak_mebibytes(member.pid, self.is_test_build)?));
+        reset_peak(member.pid)
+    }
+
+    fn kill(&mut self, name: &str) -> anyhow::Result<()> {
+        self.measure(&self.ensemble.member(name).clone())?;
+        self.ensemble.kill(name)
+    }
+
+    fn session(&self, protocol: Protocol) -> Session {
+        Session::new(protocol, self.ensemble.members().iter().map(|member| protocol.address(member)).collect())
+    }
+
+    /// Reads all acknowledged writes from this member, and Kafka's from the active controller.
+    fn read_back(&self, name: &str) -> anyhow::Result<()> {
+        let member = self.ensemble.member(name);
+        for Dataset { protocol, items, .. } in &self.datasets {
+            let mut session = match protocol {
+                Protocol::Kafka => self.session(*protocol),
+                _ => Session::new(*protocol, vec![protocol.address(member)]),
+            };
+            session.read_back(items).with_context(|| format!("reading from {name}"))?;
+        }
+        // Each real client of Eureka fetches the whole list, which the member then keeps.
+        let list = || eureka::http::Client::new(&member.eureka).json("/apps").map(drop);
+        Wait::new("Eureka's list").until(list)
+    }
+
+    fn fill(&mut self, filler: Protocol, value_bytes: usize, leader: &Member) -> anyhow::Result<String> {
+        self.session(Protocol::ZooKeeper).must_write(&[Item { version: 0, bytes: BALLAST.bytes + 64, ..BALLAST }])?;
+        for protocol in [filler].into_iter().chain(Protocol::ALL.into_iter().filter(|other| *other != filler)) {
+            let (mut session, mut items, bytes) =
+                (self.session(protocol), Vec::new(), protocol.value_bytes(value_bytes));
+            for batch in batches((0..).map(|number| Item { number, version: 0, bytes })) {
+                let taken = session.write(&batch)?;
+                items.extend(&taken);
+                if taken.len() < batch.len() {
+                    break;
+                }
+                let written = (items.len() * bytes) as u64 >> 20;
+                ensure!(written < MEMORY_MEBIBYTES, "{protocol:?} takes {written} MiB without a refusal");
+            }
+            ensure!(!items.is_empty(), "{protocol:?} has no reserve");
+            self.datasets.push(Dataset { protocol, session, items });
+        }
+        self.read_back(&leader.name)?;
+        let status = admin::status(&leader.admin)?;
+        let [data, quota] = ["state_bytes", "quota_hard_bytes"].map(|name| status[name].as_u64().unwrap_or(0) >> 20);
+        ensure!(data >= quota, "writes are refused at {data} MiB, below the quota of {quota} MiB");
+        let keys: usize = self.datasets.iter().map(|dataset| dataset.items.len()).sum();
+        Ok(format!("{keys} keys in {data} MiB, with a quota of {quota} MiB"))
+    }
+
+    /// Returns a remark.
+    fn step(&mut self, step: Step, leader: &Member) -> anyhow::Result<String> {
+        let follower = if leader.name == "m1" { "m2" } else { "m1" };
+        let (mut checked, mut remark) = (follower, String::new());
+        match step {
+            Step::Rewrite => (0..2).try_for_each(|_| rewrite(&mut self.datasets))?,
+            Step::Flood => {
+                let members = self.ensemble.members().iter().cycle().take(50);
+                let frame = zookeeper::frame(&set_node(BALLAST));
+                let sessions = members.map(|member| Ok((zookeeper::session(&member.zookeeper)?, frame.clone())));
+                let writes = zookeeper::pipeline(sessions.collect::<anyhow::Result<_>>()?, Duration::from_secs(5))?;
+                remark = format!("{writes} writes");
+            }
+            Step::Connections => {
+                let known: Vec<_> = self.datasets.iter().map(|dataset| (dataset.protocol, dataset.items[0])).collect();
+                let crowd = Crowd::gather(leader, &known)?;
+                rewrite(&mut self.datasets)?;
+                (checked, remark) = (leader.name.as_str(), crowd.summary);
+            }
+            Step::Backup => self.backup(leader, follower)?,
+            Step::Restart => {
+                let names = ["m1", "m2", "m3"];
+                names.iter().try_for_each(|name| self.kill(name))?;
+                self.ensemble.restart_together(&names)?;
+                names.iter().filter(|name| **name != checked).try_for_each(|name| self.read_back(name))?;
+            }
+            Step::CatchUp => self.catch_up(leader, follower)?,
+            Step::Join => {
+                checked = "m4";
+                self.while_rewriting(|ensemble| ensemble.add_with_all_protocols(checked))?;
+            }
+        }
+        self.read_back(checked).map(|()| remark)
+    }
+
+    /// Runs `action` while all values change once. It stays on this thread, because members end with the thread that starts them.
+    fn while_rewriting(&mut self, action: impl FnOnce(&mut Ensemble) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| rewrite(&mut self.datasets));
+            action(&mut self.ensemble)?;
+            writer.join().ok().context("the writer has panicked")?
+        })
+    }
+
+    fn backup(&mut self, leader: &Member, follower: &str) -> anyhow::Result<()> {
+        let follower = self.ensemble.member(follower).clone();
+        self.kill(&follower.name)?;
+        let mut config = std::fs::File::options().append(true).open(&follower.config)?;
+        writeln!(config, "\n[backup]\nfolder = \"{}\"", self.ensemble.data().join("backup").display())?;
+        self.ensemble.restart(&follower.name)?;
+        // A download that stalls needs the old values, while the member gets new ones for all keys.
+        let (mut download, mut head) = (connect(&leader.admin)?, [0; 12]);
+        download.write_all(format!("GET /snapshot HTTP/1.1\r\nHost: {}\r\n\r\n", leader.admin).as_bytes())?;
+        download.read_exact(&mut head)?;
+        ensure!(head.ends_with(b"200"), "/snapshot: {}", head.escape_ascii());
+        rewrite(&mut self.datasets)?;
+        drop(download);
+        self.while_rewriting(|ensemble| {
+            for words in [&["save", "--admin", &leader.admin][..], &["verify"]] {
+                let mut command = std::process::Command::new(binary());
+                let ended = process::run(command.arg("snapshot").args(words).arg(ensemble.data().join("saved")), "")?;
+                ensure!(ended.success, "conclave snapshot {}: {}", words[0], ended.errors);
+            }
+            Ok(())
+        })?;
+        let has_copy = |status: &serde_json::Value| status["backup"]["snapshots"].as_u64() > Some(0);
+        admin::ask_until(&follower.admin, "a full copy in the continuous backup", has_copy).map(drop)
+    }
+
+    fn catch_up(&mut self, leader: &Member, follower: &str) -> anyhow::Result<()> {
+        self.kill(follower)?;
+        rewrite(&mut self.datasets)?;
+        let missed = admin::status(&leader.admin)?["commit"].as_u64().context("/status has no commit")?;
+        // The log starts behind the older one of two snapshots.
+        let mut session = self.session(Protocol::ZooKeeper);
+        let write = || session.must_write(&[BALLAST; 10]).and_then(|()| snapshots_after(leader, missed));
+        let wait = Wait::new("two snapshots").timeout(Duration::from_secs(900)).interval(Duration::ZERO);
+        wait.poll(write, |count| *count >= 2)?;
+        self.while_rewriting(|ensemble| {
+            ensemble.restart(follower)?;
+            let diary = || admin::get(&ensemble.member(follower).admin, "/diary?limit=1000");
+            let is_installed = || diary().is_ok_and(|(_, diary)| diary.contains("installed a snapshot"));
+            Wait::new("an installed snapshot").until(is_installed)
+        })
+    }
+}
+
+fn rewrite(datasets: &mut [Dataset]) -> anyhow::Result<()> {
+    for Dataset { session, items, .. } in datasets.iter_mut().filter(|dataset| dataset.protocol.rewrites_in_place()) {
+        for item in &mut *items {
+            item.bytes -= if item.version == 0 { WIDENING_BYTES } else { 0 };
+            item.version += 1;
+        }
+        batches(items.iter().copied()).try_for_each(|batch| session.must_write(&batch))?;
+    }
+    Ok(())
+}
+
+/// The number of a member's snapshots that are newer than this entry.
+fn snapshots_after(member: &Member, index: u64) -> anyhow::Result<usize> {
+    let files = std::fs::read_dir(member.data.join("snapshots"))?.flatten();
+    let indexes = files.filter_map(|file| file.file_name().to_str()?.strip_prefix("snapshot-")?.parse::<u64>().ok());
+    Ok(indexes.filter(|last| *last > index).count())
+}
