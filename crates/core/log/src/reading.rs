@@ -10,8 +10,9 @@ use crate::batch::Append;
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::format::{Fault, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordHeader, RecordKind, record_size, segment_name};
-use crate::load::{Unreadable, load_head};
+use crate::load::{Unreadable, load_header_if_there};
 use crate::log::{Log, Record, Sequence};
+use crate::options::LogOptions;
 use crate::storage::Storage;
 use crate::walk::{Cursor, Link, Stop};
 use crate::window::{Content, Window};
@@ -43,12 +44,14 @@ pub fn read_records<S: Storage, B>(
         let file = disk.open(segment_name(generation))?;
         let damaged =
             |offset, fault| OpenError::Damaged { file: file.name.clone(), offset, sequence: None, fault, intact: None };
-        let header = match load_head(&mut disk, &file, generation)? {
+        // A file that has lost its end still gives its first records.
+        let length = disk.length(&file)?.min(LogOptions::SEGMENT_SIZE_MAX);
+        let header = match load_header_if_there(&mut disk, &file, generation, length)? {
             Ok(head) => head.header,
             Err(Unreadable::Fault(fault)) => return Err(damaged(0, fault)),
             Err(_) => return Err(damaged(0, Fault::SegmentHeader)),
         };
-        let mut window = Window::new(&mut disk, &file, header.size);
+        let mut window = Window::new(&mut disk, &file, header.size.min(length));
         let position = usize::try_from(from.offset).unwrap_or(usize::MAX);
         // Generation and sequence prove the first record, and the chain proves the others.
         let first = RecordHeader::decode(window.at(position, RECORD_HEADER_LENGTH)?, 0, generation, header.salt);
