@@ -115,9 +115,10 @@ impl fmt::Display for Reason {
             }
             Reason::OverQuota { bytes, limit, details } => write!(
                 formatter,
-                "quota exceeded: {bytes} bytes, {} = {limit}. Bytes by protocol: {}. Delete data or raise the quota",
+                "quota exceeded: {bytes} bytes, {} = {limit}. Bytes by protocol: {}. Delete data or raise {}",
                 details.key(),
-                details.usage
+                details.usage,
+                details.remedy()
             ),
             Reason::NoSpace { bytes_left, reserve_bytes } => write!(
                 formatter,

@@ -92,6 +92,8 @@ impl Default for Timing {
 /// Bounds. Each has a defined behaviour when it is reached, named beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
+    /// The memory that the whole process may take, if the operator named it. Nothing enforces it but the other limits, which follow from it.
+    pub memory_bytes: Option<u64>,
     /// Bytes of one request; a larger one is refused (`Reason::TooLarge`).
     pub request_bytes: usize,
     /// How long a request may wait for a leader and its answer; then it fails (`Reason::TimedOut`).
@@ -125,6 +127,10 @@ pub struct Limits {
     pub peer_queue_bytes: usize,
     /// Bytes of history (old rows and changes) beyond which the leader compacts the older half.
     pub history_bytes: u64,
+    /// The same for a protocol whose clients read no old revisions. At most `history_bytes` of it count.
+    pub short_history_bytes: u64,
+    /// Bytes of history of all protocols together; beyond it the leader compacts the largest histories.
+    pub total_history_bytes: u64,
     /// Revisions of history beyond which the leader compacts the older half.
     pub history_revisions: usize,
     /// The age beyond which the leader compacts history, however little it is. Zero: no such bound.
@@ -135,6 +141,8 @@ pub struct Limits {
     pub quota_soft_bytes: u64,
     /// Bytes of live keys, rows and leases above which what makes them more is refused (`Reason::OverQuota`).
     pub quota_hard_bytes: u64,
+    /// Bytes that these two quotas add for each row, and again for its lease. Not 0 if the quota follows from `memory_bytes`.
+    pub quota_row_bytes: u64,
     /// The name of each protocol, and the bytes above which its own growth is refused (`Reason::OverQuota`).
     pub protocol_quotas: &'static [crate::ProtocolQuota],
     /// Changes waiting in one mailbox; beyond it the watcher is told that its place is lost and reads history. A mailbox
@@ -157,8 +165,7 @@ pub struct Limits {
     pub snapshot_log_bytes: u64,
     /// Bytes by which a leader's log may grow beyond that while a member catches up by a snapshot; then it is compacted.
     pub catch_up_log_bytes: u64,
-    /// Bytes of the newest part of the log that stay in memory although the disks of all members hold them. Older entries stay only
-    /// while a member lacks them.
+    /// Bytes of the newest entries that stay in memory, or more while a follower or the state lags. Older ones are read from the disk.
     pub log_memory_bytes: u64,
     /// Bytes a second at which a snapshot is sent to a peer. 0: as fast as it can.
     pub transfer_bytes_per_second: u64,
@@ -190,6 +197,7 @@ impl Limits {
 impl Default for Limits {
     fn default() -> Self {
         Limits {
+            memory_bytes: None,
             request_bytes: 2 * 1024 * 1024,
             request_timeout: Duration::from_secs(7),
             slow_request: Duration::from_millis(100),
@@ -205,11 +213,14 @@ impl Default for Limits {
             deleted_per_turn: 2048,
             peer_queue_bytes: 64 * 1024 * 1024,
             history_bytes: 512 * 1024 * 1024,
+            short_history_bytes: 16 * 1024 * 1024,
+            total_history_bytes: u64::MAX,
             history_revisions: 1_000_000,
             decision_records: state::DEFAULT_DECISION_RECORDS,
             history_age: Duration::ZERO,
             quota_soft_bytes: 6 * 1024 * 1024 * 1024,
             quota_hard_bytes: 8 * 1024 * 1024 * 1024,
+            quota_row_bytes: 0,
             protocol_quotas: &[],
             mailbox_changes: 16 * 1024,
             learners: 8,

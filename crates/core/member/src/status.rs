@@ -41,7 +41,7 @@ pub struct Status {
     pub quota_soft_bytes: u64,
     /// `quota.hard_bytes`: above it what makes the state grow is refused.
     pub quota_hard_bytes: u64,
-    /// The part of `state_bytes` that each protocol holds.
+    /// The part of `state_bytes` that each protocol holds, without [`Limits::quota_row_bytes`](crate::Limits::quota_row_bytes).
     pub usage: crate::Usage,
     /// All members, in the order of their ids.
     pub members: Vec<MemberStatus>,

@@ -47,11 +47,21 @@ pub struct QuotaRefusal {
     pub protocol: Option<ProtocolId>,
     /// The protocol whose `NAME.quota_bytes` is reached. `None`: `quota.hard_bytes` is reached.
     pub limited: Option<&'static str>,
+    /// [`Limits::quota_row_bytes`] if `quota.hard_bytes` is reached, else 0.
+    pub row_bytes: u64,
     /// The committed data of each protocol.
     pub usage: Usage,
 }
 
 impl QuotaRefusal {
+    /// What to raise for more room.
+    pub(crate) fn remedy(&self) -> String {
+        match self.row_bytes {
+            0 => "the quota".to_owned(),
+            bytes => format!("limits.memory_bytes: the quota follows from it, and adds {bytes} bytes for each row"),
+        }
+    }
+
     /// The configuration key of the limit that is reached.
     #[must_use]
     pub fn key(&self) -> String {
@@ -90,6 +100,23 @@ impl fmt::Display for Usage {
 }
 
 impl Limits {
+    /// The size of all data, as `quota.hard_bytes` counts it.
+    #[must_use]
+    pub fn counted_bytes(&self, state: &State) -> u64 {
+        state.bytes() + self.row_overhead(state, state.specs())
+    }
+
+    /// What `quota.hard_bytes` adds to the size of these tables. Tiny rows take many times their size in memory.
+    #[must_use]
+    pub fn row_overhead(&self, state: &State, tables: &[TableSpec]) -> u64 {
+        if self.quota_row_bytes == 0 {
+            return 0;
+        }
+        let tables = tables.iter().filter(|table| !table.id.is_decision_table());
+        tables.map(|table| (state.len(table.id) + state.leased_len(table.id)) as u64).sum::<u64>()
+            * self.quota_row_bytes
+    }
+
     /// Bytes that each protocol may hold although `quota.hard_bytes` is reached.
     #[must_use]
     pub fn quota_reserve_bytes(&self) -> u64 {

@@ -102,7 +102,8 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(inbox: Inbox, view: View, status: Status, limits: Limits, diary: DiaryStore) -> Arc<Shared> {
-        let hub = Arc::new(Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8));
+        let hub = Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8);
+        let hub = Arc::new(if limits.memory_bytes.is_some() { hub.with_half_limit() } else { hub });
         Arc::new(Shared {
             inbox,
             view: ArcSwap::from_pointee(view),
@@ -117,7 +118,11 @@ impl Shared {
             caught_up: AtomicBool::new(false),
             started: Instant::now(),
             confirmed_until: AtomicU64::new(0),
-            memory: Memory::for_protocols(limits.client_memory_bytes, limits.served_protocols),
+            memory: Memory::for_protocols(
+                limits.client_memory_bytes,
+                limits.served_protocols,
+                limits.memory_bytes.is_some(),
+            ),
             questions: Arc::default(),
             reach: Mutex::default(),
             diary,

@@ -53,6 +53,12 @@ impl Hub {
         }
     }
 
+    /// All mailboxes of one protocol together hold no more than a single one may.
+    pub(crate) fn with_half_limit(self) -> Hub {
+        self.dispatchers.iter().for_each(|dispatcher| dispatcher.lock().limit = self.capacity.bytes);
+        self
+    }
+
     /// A box for the changes that one connection or one watch stream is interested in.
     #[must_use]
     pub fn mailbox(self: &Arc<Self>) -> Mailbox {

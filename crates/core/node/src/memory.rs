@@ -34,6 +34,8 @@ const SMALL_BYTES: usize = 64 * 1024;
 #[derive(Debug)]
 pub struct Memory {
     limit: usize,
+    /// The member has `limits.memory_bytes`, so little may stand beside the budget.
+    is_strict: bool,
     reserve_bytes: usize,
     common: Pool,
     small: Pool,
@@ -64,15 +66,18 @@ impl Memory {
     /// A budget of `limit` bytes, for up to five protocols.
     #[must_use]
     pub fn new(limit: usize) -> Arc<Memory> {
-        Memory::for_protocols(limit, 1)
+        Memory::for_protocols(limit, 1, false)
     }
 
     /// A budget of `limit` bytes, for this many served protocols and the admin address.
-    pub(crate) fn for_protocols(limit: usize, protocols: usize) -> Arc<Memory> {
+    /// `is_strict` says whether the member has `limits.memory_bytes`.
+    #[must_use]
+    pub fn for_protocols(limit: usize, protocols: usize, is_strict: bool) -> Arc<Memory> {
         let reserve_bytes = (limit / 16).min(limit / 8 * 3 / (protocols + 1));
         let (common, small) = (Pool::with_overdraft(limit / 2), Pool::new(limit / 8));
         Arc::new(Memory {
             limit,
+            is_strict,
             reserve_bytes,
             common,
             small,
@@ -95,8 +100,17 @@ impl Memory {
             own: Pool::new(self.limit / 8),
             small: Pool::new(SMALL_BYTES),
             protocol,
+            is_strict: self.is_strict,
             number: self.connections.fetch_add(1, Ordering::Relaxed),
         }))
+    }
+
+    /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to `after`
+    /// bytes. Such charges overdraw the budget. A strict budget bounds them for all protocols together, beyond a sixteenth for each.
+    #[must_use]
+    pub fn has_room_to_keep(&self, before: usize, after: usize) -> bool {
+        let held = || self.uses().values().map(|used| used.bytes).sum::<usize>();
+        !self.is_strict || after <= self.limit / 16 || held() + after.saturating_sub(before) <= self.limit / 4 * 3
     }
 
     /// What each protocol holds.
@@ -124,6 +138,8 @@ struct Holder {
     small: Pool,
     protocol: ProtocolId,
     number: u64,
+    /// A copy, because all threads write beside the original.
+    is_strict: bool,
 }
 
 /// The part of the budget that a charge is taken from.
@@ -194,6 +210,13 @@ impl Share {
             Part::Common
         });
         self.charge_of(bytes, part)
+    }
+
+    /// The size of a buffer that each connection may have without a charge: `usual`, or an eighth of it under `limits.memory_bytes`.
+    #[inline]
+    #[must_use]
+    pub fn uncharged(&self, usual: usize) -> usize {
+        if self.0.is_strict { usual / 8 } else { usual }
     }
 
     /// The most bytes that the connection holds in several charges.

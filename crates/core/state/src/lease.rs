@@ -168,6 +168,11 @@ impl Leases {
         id != LeaseId::NONE && self.index(table).is_some_and(|index| index.contains(&attached_key(id, key)))
     }
 
+    /// How many rows of a table are attached to a lease.
+    pub(crate) fn attached_in(&self, table: TableId) -> usize {
+        self.index(table).map_or(0, Tree::len)
+    }
+
     /// How many rows are attached to any lease.
     pub(crate) fn attached_len(&self) -> usize {
         self.attached.iter().map(|(_, index)| index.len()).sum()

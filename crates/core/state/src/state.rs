@@ -149,6 +149,11 @@ impl State {
         self.table(table).rows.len()
     }
 
+    /// How many rows of a table have a lease. Each of them also stands in an index.
+    pub fn leased_len(&self, table: TableId) -> usize {
+        self.leases.attached_in(table)
+    }
+
     /// Whether a table has no rows.
     pub fn is_empty(&self, table: TableId) -> bool {
         self.table(table).rows.is_empty()

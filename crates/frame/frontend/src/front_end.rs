@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use node::{Handle, Protocol};
-use settings::Section;
+use settings::{MemoryKey, Section};
 use state::State;
 use tokio::sync::watch::Receiver;
 
@@ -53,7 +53,12 @@ pub trait FrontEnd: Send + Sync {
         None
     }
 
-    /// The number of threads that serve its connections. `None` is one for each processor.
+    /// Its keys that bound memory, such as those of caches. Their defaults follow from `limits.memory_bytes`.
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        Vec::new()
+    }
+
+    /// The number of threads that serve its connections. `None` is one for each processor, up to `limits.threads`.
     fn threads(&self, _settings: &Section) -> Option<usize> {
         None
     }

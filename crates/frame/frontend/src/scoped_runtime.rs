@@ -7,6 +7,10 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::Scope;
 
+/// The most threads of one runtime for blocking work. Further work waits. It is above the number of calls that one protocol lets
+/// hang at a time, such as lookups of names.
+pub const BLOCKING_THREADS: usize = 80;
+
 /// A runtime whose tasks end when this value is dropped. The drop does not wait for a blocked thread.
 pub struct ScopedRuntime(Option<Runtime>);
 
@@ -19,6 +23,7 @@ impl ScopedRuntime {
         let entered = Arc::clone(scope);
         let mut builder = Builder::new_multi_thread();
         builder.enable_all().thread_name(scope.name).on_thread_start(move || entered.enter());
+        builder.max_blocking_threads(BLOCKING_THREADS);
         if let Some(workers) = workers {
             builder.worker_threads(workers);
         }

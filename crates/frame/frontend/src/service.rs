@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use node::{Handle, ProtocolId};
-use settings::Section;
+use settings::{MemoryKey, Section};
 use state::State;
 use tokio::sync::watch::Receiver;
 
@@ -29,6 +29,11 @@ pub trait Service: Send + Sync {
 
     /// The keys of its section `[NAME]`, with their defaults.
     fn settings(&self) -> Section;
+
+    /// See [`FrontEnd::memory_keys`].
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        Vec::new()
+    }
 
     /// Starts it on its own runtime. Every member does that, also one without a port for the base.
     ///
@@ -113,6 +118,12 @@ impl Component {
     #[must_use]
     pub fn settings(self) -> Section {
         either!(self.settings())
+    }
+
+    /// See [`FrontEnd::memory_keys`].
+    #[must_use]
+    pub fn memory_keys(self, settings: &Section) -> Vec<MemoryKey> {
+        either!(self.memory_keys(settings))
     }
 
     /// See [`FrontEnd::labels`].

@@ -306,7 +306,11 @@ fn read_time(text: &str) -> Result<Duration, String> {
     scaled(text, &TIME_UNITS, "50ms").map(Duration::from_millis)
 }
 
-pub(crate) fn read_bytes(text: &str) -> Result<u64, String> {
+/// Reads a plain number, or a size with its unit.
+///
+/// # Errors
+/// What is wrong and what to write, without the text itself.
+pub fn read_bytes(text: &str) -> Result<u64, String> {
     match text.trim().parse() {
         Ok(plain) => Ok(plain),
         Err(_) => scaled(text, &BYTE_UNITS, "4MiB"),

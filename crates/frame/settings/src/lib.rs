@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`kind`] | the kinds of values: how each is read, shown and bounded |
 //! | [`key`] | one key, and tables of them |
+//! | [`memory`] | keys whose defaults follow from the memory of a member |
 //! | [`section`] | the settings of one protocol, for a program that does not know their type |
 //! | [`text`] | configuration files as editors save them |
 //! | [`users`] | files of users and passwords |
@@ -16,6 +17,7 @@
 pub mod archive;
 pub mod key;
 pub mod kind;
+pub mod memory;
 pub mod section;
 pub mod text;
 pub mod translation;
@@ -23,4 +25,5 @@ pub mod users;
 
 pub use key::{GIB, KIB, Keys, MIB, Presence, SettingKey, key, milliseconds, seconds};
 pub use kind::{Addresses, Kind, Number, check_address};
+pub use memory::{LEAST_MEMORY_BYTES, MemoryKey};
 pub use section::{KeyDescription, Section};

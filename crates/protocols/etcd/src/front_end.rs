@@ -8,7 +8,7 @@ use frontend::{
     bind, listen_on,
 };
 use node::{Handle, Protocol};
-use settings::Section;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 use tokio::sync::watch::Receiver;
 
@@ -43,6 +43,14 @@ impl FrontEnd for EtcdFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![
+            MemoryKey::new("etcd.max_large_ranges", 4),
+            MemoryKey::new("etcd.max_txn_answer_bytes", 4 * MIB).unless(&["etcd.max_request_bytes"]),
+            MemoryKey::new("etcd.max_gateway_answer_bytes", 4 * MIB).unless(&["etcd.max_request_bytes"]),
+        ]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

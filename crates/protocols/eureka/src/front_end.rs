@@ -10,7 +10,7 @@ use frontend::{
 };
 use node::{Context, Protocol, ProtocolId};
 use registry::{Clients, Holds};
-use settings::Section;
+use settings::{KIB, MIB, MemoryKey, Section};
 use state::{LeaseId, State, TableSpec, Transaction};
 
 use crate::auth::Auth;
@@ -62,6 +62,14 @@ impl FrontEnd for EurekaFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![
+            MemoryKey::new("eureka.list_cache_bytes", MIB).costing(1),
+            MemoryKey::new("eureka.lookup_cache_bytes", 512 * KIB).costing(1),
+            MemoryKey::new("eureka.pending_bytes", 512 * KIB).costing(1),
+        ]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

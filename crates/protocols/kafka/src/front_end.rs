@@ -8,7 +8,7 @@ use frontend::{
     OpenedFrontEnd, ProtocolCommand, SubjectForm, UnknownSubject,
 };
 use node::Protocol;
-use settings::Section;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 
 use crate::auth::AuthConfig;
@@ -50,6 +50,11 @@ impl FrontEnd for KafkaFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        // The metadata log must leave room for topics in the reserve of the quota.
+        vec![MemoryKey::new("kafka.log_bytes", MIB / 2), MemoryKey::new("kafka.alter_partition_bytes", 2 * MIB)]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

@@ -8,7 +8,7 @@ use frontend::{
 };
 use node::Protocol;
 use registry::{Clients, Holds};
-use settings::Section;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 
 use crate::auth::Auth;
@@ -40,6 +40,14 @@ impl FrontEnd for NacosFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![
+            MemoryKey::new("nacos.max_request_bytes", 4 * MIB)
+                .unless(&["nacos.max_content_bytes", "nacos.max_zip_bytes"]),
+            MemoryKey::new("nacos.list_cache_bytes", 4 * MIB).costing(1),
+        ]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

@@ -9,7 +9,7 @@ use frontend::{
 };
 use node::Protocol;
 use resp::Password;
-use settings::Section;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 
 use crate::prepare::Redis;
@@ -37,6 +37,11 @@ impl FrontEnd for RedisFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        // One script runs at a time. With less memory, a lock would have room for fewer waiters.
+        vec![MemoryKey::new("redis.max_script_memory_bytes", 8 * MIB).costing(1)]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

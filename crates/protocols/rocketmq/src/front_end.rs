@@ -7,8 +7,8 @@ use frontend::{
     NamedPort, OpenContext, OpenedFrontEnd, Port, ProtocolCommand, Serving, SubjectForm, UnknownSubject, listen_on,
 };
 use node::{Handle, Protocol};
-use settings::Section;
 use settings::translation::Address;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 use tokio::sync::watch::Receiver;
 
@@ -42,6 +42,13 @@ impl FrontEnd for RocketMqFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![
+            MemoryKey::new("rocketmq.max_request_bytes", 4 * MIB),
+            MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
+        ]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

@@ -19,6 +19,8 @@ pub(crate) struct RocketMqSettings {
     pub(crate) order_messages: bool,
     pub(crate) order_to_brokers: bool,
     pub(crate) acting_master: bool,
+    /// The most bytes of encoded routes that are kept.
+    pub(crate) route_cache_bytes: usize,
     pub(crate) delete_topics_with_registration: bool,
     pub(crate) list_all_topics: bool,
     pub(crate) list_topics: bool,
@@ -38,6 +40,7 @@ impl Default for RocketMqSettings {
             order_messages: false,
             order_to_brokers: true,
             acting_master: false,
+            route_cache_bytes: 32 << 20,
             delete_topics_with_registration: false,
             list_all_topics: true,
             list_topics: true,
@@ -95,6 +98,12 @@ const OWN_KEYS: &[SettingKey<RocketMqSettings>] = &[
         Kind::Bytes(Number::Word(|s| &mut s.limits.route_bytes), 64 * KIB, 65_536 * MIB),
         Presence::Default,
         "Maximum size of all topics and static topics. Further topics get no route.",
+    ),
+    key(
+        "rocketmq.route_cache_bytes",
+        Kind::Bytes(Number::Word(|s| &mut s.route_cache_bytes), KIB, 1024 * MIB),
+        Presence::Default,
+        "Memory for the encoded routes of topics. Further routes are encoded for each request.",
     ),
     key(
         "rocketmq.idle_timeout",

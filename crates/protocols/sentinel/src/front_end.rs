@@ -10,7 +10,7 @@ use frontend::{
 };
 use node::Protocol;
 use resp::Password;
-use settings::Section;
+use settings::{KIB, MemoryKey, Section};
 use state::State;
 
 use crate::driver::Dialer;
@@ -40,6 +40,10 @@ impl FrontEnd for SentinelFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![MemoryKey::new("sentinel.server_reply_bytes", 32 * KIB)]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

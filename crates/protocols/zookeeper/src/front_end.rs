@@ -9,7 +9,7 @@ use frontend::{
     UnknownSubject, bind_each, listen_on,
 };
 use node::{Handle, Protocol};
-use settings::Section;
+use settings::{MIB, MemoryKey, Section};
 use state::State;
 use tokio::sync::watch::Receiver;
 use tracing::warn;
@@ -64,6 +64,16 @@ impl FrontEnd for ZooKeeperFrontEnd {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, settings: &Section) -> Vec<MemoryKey> {
+        let has_total = settings.values::<ZooKeeperSettings>().options.total_watch_bytes.is_some();
+        let addresses = if has_total { 0 } else { crate::serve::watch_memory::WATCHING_ADDRESSES as u64 };
+        vec![
+            MemoryKey::new("zookeeper.watch_bytes", 4 * MIB).costing(addresses),
+            MemoryKey::new("zookeeper.total_watch_bytes", 6 * MIB).costing(1).unless(&["zookeeper.watch_bytes"]),
+            MemoryKey::new("zookeeper.keeper_answer_bytes", 4 * MIB),
+        ]
     }
 
     fn check_files(&self, settings: &Section, base: &Path) -> Vec<String> {

@@ -9,7 +9,7 @@ use frontend::{
     Explanation, FrontEnd, ProtocolCommand, Service, ServiceContext, Serving, SubjectForm, UnknownSubject,
     wait_for_shutdown,
 };
-use settings::Section;
+use settings::{KIB, MemoryKey, Section};
 use state::State;
 
 use crate::browser::PlacementBrowser;
@@ -39,6 +39,14 @@ impl Service for Placement {
 
     fn settings(&self) -> Section {
         Section::new(KEYS)
+    }
+
+    fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
+        vec![
+            MemoryKey::new("placement.groups", 32).costing(16 * KIB),
+            MemoryKey::new("placement.replicas", 3000).costing(KIB),
+            MemoryKey::new("placement.workers", 256).costing(2 * KIB),
+        ]
     }
 
     fn start(&self, context: ServiceContext<'_>) -> Serving {

@@ -49,7 +49,9 @@ impl Member {
         self.publication.reclaimed = false;
         self.publication.index = self.applied;
         self.effects.publish = Some(self.published());
-        if let Some((kind, text)) = self.reports.fill.look(&self.options.limits, self.committed.bytes()) {
+        if let Some((kind, text)) =
+            self.reports.fill.look(&self.options.limits, self.options.limits.counted_bytes(&self.committed))
+        {
             self.diary.note(kind, format!("{text}. Bytes by protocol: {}", self.usage()));
             self.schedule.status_due = true;
         }

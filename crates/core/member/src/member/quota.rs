@@ -21,6 +21,9 @@ use crate::{DiaryKind, Failure, Limits, Now, Protocol, ProtocolId, Reason, Usage
 /// The diary tells of refusals of one protocol's requests at most this often.
 const REFUSALS_NOTED_EVERY: u64 = 300_000 * MILLISECOND;
 
+/// New rows of one request for which [`is_near`] leaves room. A request with more may pass the quota once, by their overhead.
+const ROWS_PER_REQUEST: u64 = 16 * 1024;
+
 /// A change that would make the state grow, and what stands against it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OverQuota {
@@ -39,7 +42,7 @@ pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, st
         protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
     };
     context.scarce.is_some()
-        || may_pass(state.bytes(), limits.quota_hard_bytes)
+        || may_pass(limits.counted_bytes(state) + ROWS_PER_REQUEST * limits.quota_row_bytes, limits.quota_hard_bytes)
         || limits
             .protocol_quotas
             .iter()
@@ -69,7 +72,8 @@ fn admit_growth(
 ) -> Result<(), OverQuota> {
     let own = used(after, owner);
     let grown = own.saturating_sub(used(before, owner));
-    if grown == 0 {
+    let overhead = |state: &State, protocol: &dyn Protocol| context.limits.row_overhead(state, protocol.tables());
+    if grown == 0 && overhead(after, owner) <= overhead(before, owner) {
         return Ok(());
     }
     // Writing a row again makes its numbers wider now and then. That is no reason to refuse what is no larger.
@@ -77,18 +81,20 @@ fn admit_growth(
         grown <= HEADER_BYTES && bytes <= limit + limit / 64 + HEADER_BYTES && rows(after) <= rows(before)
     };
     if let Some(limit) = context.limits.quota_bytes_of(owner.id())
+        && grown > 0
         && own > limit
         && !is_rewritten(own, limit)
     {
         return Err(OverQuota { bytes: own, limit });
     }
     let (bytes, limit, reserve) =
-        (after.bytes(), context.limits.quota_hard_bytes, context.limits.quota_reserve_bytes());
-    if bytes <= limit || own <= reserve || bytes <= before.bytes() {
+        (context.limits.counted_bytes(after), context.limits.quota_hard_bytes, context.limits.quota_reserve_bytes());
+    if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.limits.counted_bytes(before) {
         return Ok(());
     }
     let others = context.protocols.iter().filter(|other| other.id() != owner.id());
-    let in_reserves: u64 = others.map(|other| used(after, other.as_ref()).min(reserve)).sum();
+    let in_reserves: u64 =
+        others.map(|other| (used(after, other.as_ref()) + overhead(after, other.as_ref())).min(reserve)).sum();
     if is_rewritten(bytes - in_reserves, limit) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
 }
 
@@ -119,6 +125,7 @@ impl Member {
             let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
             let is_shared = *limit == self.options.limits.quota_hard_bytes;
             details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
+            details.row_bytes = if is_shared { self.options.limits.quota_row_bytes } else { 0 };
             let name = own.map_or("a protocol", |usage| usage.name);
             if self.reports.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY)
             {

@@ -37,6 +37,8 @@ pub(super) struct Registry {
     mailboxes: HashMap<MailboxId, Subscription>,
     capacity: Capacity,
     held: Held,
+    /// The most bytes of all mailboxes together.
+    pub(super) limit: usize,
     /// The fewest bytes that were held since room was last made.
     held_least: usize,
     waking: ReaderWaker,
@@ -78,6 +80,7 @@ impl Registry {
             mailboxes,
             capacity,
             held,
+            limit: capacity.bytes.saturating_mul(2),
             held_least: 0,
             waking: ReaderWaker::default(),
         }
@@ -191,7 +194,7 @@ impl Registry {
 
     /// If all mailboxes together hold too much, empties the fullest ones.
     fn make_room(&mut self, due: &mut Due) {
-        let limit = self.capacity.bytes.saturating_mul(2);
+        let limit = self.limit;
         let held = self.held.bytes() + due.list_bytes;
         self.held_least = self.held_least.min(held);
         // Small mailboxes alone may hold more than the limit. Then the next search waits until it can find something.

@@ -372,3 +372,16 @@ fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
         assert!(readers.iter_mut().all(|reader| reader.as_mut().poll(&mut context).is_ready()));
     }
 }
+
+#[test]
+fn the_halved_limit_of_one_protocol_takes_no_room_from_another() {
+    let mut state = two_protocols();
+    let hub = Arc::new(Hub::new(state.revision(), 100, BYTES).with_half_limit());
+    let told = [(TABLE, "a", 45_000), (TABLE, "b", 30_000), (NEIGHBOUR, "a", 45_000)].map(|(table, prefix, bytes)| {
+        let mailbox = watching(hub.mailbox(), table, prefix);
+        fill(&mut state, table, prefix, 1, bytes);
+        hub.dispatch(&state);
+        mailbox
+    });
+    assert_eq!(told.map(|mailbox| counts(&mailbox)[0].1), [None, Some(1), Some(1)]);
+}

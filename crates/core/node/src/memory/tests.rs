@@ -42,7 +42,7 @@ fn one_protocol_gets_a_bounded_part_and_leaves_the_others_their_reserve() {
 fn the_parts_add_up_to_the_budget_for_any_number_of_protocols() {
     const LIMIT: usize = 48 * MIB;
     for (protocols, reserve) in [(1, 3 * MIB), (5, 3 * MIB), (8, 2 * MIB), (17, MIB)] {
-        let memory = Memory::for_protocols(LIMIT, usize::from(protocols));
+        let memory = Memory::for_protocols(LIMIT, usize::from(protocols), false);
         // The admin address has the number 0.
         let _held: Vec<_> = (0..=protocols).map(|id| fill(&memory, ProtocolId(id), SMALL_MESSAGE_BYTES)).collect();
         let uses = memory.uses();

@@ -17,6 +17,8 @@ use crate::table::TableId;
 pub struct TableSize {
     /// The table.
     pub id: TableId,
+    /// The number of its rows.
+    pub rows: u64,
     /// Bytes of all keys and rows.
     pub bytes: u64,
     /// Bytes of the longest row with its key.
@@ -98,11 +100,12 @@ impl Check {
         let table = self.begin.tables.iter_mut().find(|table| table.id == id);
         let table = table.ok_or(BlockError::Inconsistent("it has rows of a table it did not announce"))?;
         if self.sizes.last().is_none_or(|size| size.id != id) {
-            self.sizes.push(TableSize { id, bytes: 0, longest_bytes: 0 });
+            self.sizes.push(TableSize { id, rows: 0, bytes: 0, longest_bytes: 0 });
         }
         let size = self.sizes.last_mut().expect("it was just added");
         read_rows(input, |key, row| {
             let bytes = (key.len() + row.len()) as u64;
+            size.rows += 1;
             size.bytes += bytes;
             size.longest_bytes = size.longest_bytes.max(bytes);
             table.rows =

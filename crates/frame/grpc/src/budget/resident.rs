@@ -164,8 +164,14 @@ impl Resident {
         if before != after {
             let budget: &Budget = &self.account.budget;
             let mut all = budget.resident.lock().unwrap_or_else(PoisonError::into_inner);
-            let total = all.as_ref().map_or(0, Charge::bytes) - before + after;
-            if after > before && total > (budget.limit / 32).saturating_mul(parts(budget, wanted)) {
+            let held = all.as_ref().map_or(0, Charge::bytes);
+            let (total, parts) = (held - before + after, parts(budget, wanted));
+            // A connection without buffers would close, so those do not depend on other protocols.
+            let fits = || {
+                total <= (budget.limit / 32).saturating_mul(parts)
+                    && (parts >= BUFFER_PARTS || budget.memory.has_room_to_keep(held, total))
+            };
+            if after > before && !fits() {
                 return false;
             }
             match &mut *all {
@@ -257,5 +263,20 @@ mod tests {
         assert!(accounts[0].try_reserve(LIMIT).is_some(), "the largest reservation needs no more than half a share");
         drop((greedy, modest));
         assert_eq!(memory.uses()[&PROTOCOL].bytes, 0);
+    }
+
+    #[test]
+    fn a_strict_budget_bounds_the_streams_of_all_protocols_together() {
+        const LIMIT: usize = 24 << 20;
+        for is_strict in [false, true] {
+            let memory = Memory::for_protocols(LIMIT, 3, is_strict);
+            let mut all = Vec::new();
+            for budget in [(); 3].map(|()| budget(&memory, LIMIT)) {
+                all.extend((0..16).map(|_| Resident::new(&budget.account(memory.share(PROTOCOL), CLIENT))));
+            }
+            let streams: Vec<_> = all.iter_mut().map(leak).collect();
+            assert!(streams[32] > 100, "the last protocol has some room");
+            assert_eq!(memory.uses()[&PROTOCOL].bytes <= LIMIT, is_strict);
+        }
     }
 }

@@ -78,7 +78,7 @@ impl<'a> Output<'a> {
             }
         }
         self.bytes.clear();
-        if held > KEPT_BYTES {
+        if held > self.share.uncharged(KEPT_BYTES) {
             self.bytes = Vec::new();
         }
         Ok(())

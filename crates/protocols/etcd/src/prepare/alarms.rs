@@ -31,7 +31,8 @@ pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
     let own = node::bytes_used(state, PROTOCOL, TABLES);
     let is_near = |bytes: u64, limit: u64| bytes > limit - limit / QUOTA_LEFT;
     limits.quota_bytes_of(PROTOCOL).is_some_and(|limit| is_near(own, limit))
-        || (is_near(state.bytes(), limits.quota_hard_bytes) && is_near(own, limits.quota_reserve_bytes()))
+        || (is_near(limits.counted_bytes(state), limits.quota_hard_bytes)
+            && is_near(own + limits.row_overhead(state, TABLES), limits.quota_reserve_bytes()))
 }
 
 /// Whether a client has activated an alarm of this kind.

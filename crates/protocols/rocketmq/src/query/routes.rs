@@ -20,8 +20,6 @@ use crate::wire::json::{self, Elements, Entries, TooLarge};
 /// The namespace of settings for ordered topics.
 pub(crate) const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
-/// The most bytes of answers that are kept.
-const CACHE_BYTES_MAX: usize = 32 << 20;
 /// What a kept answer takes besides its topic and its body.
 const CACHE_ENTRY_BYTES: usize = 128;
 
@@ -117,6 +115,8 @@ pub(crate) struct Routes {
     tell_order: bool,
     /// Whether a slave is shown as the master of a set without one.
     acting_master: bool,
+    /// The most bytes of answers that are kept.
+    cache_bytes: usize,
     cache: RwLock<Cache>,
 }
 
@@ -132,7 +132,12 @@ struct Cache {
 impl Routes {
     /// No answer yet.
     pub(crate) fn new(settings: &RocketMqSettings) -> Routes {
-        Routes { tell_order: settings.order_messages, acting_master: settings.acting_master, ..Routes::default() }
+        Routes {
+            tell_order: settings.order_messages,
+            acting_master: settings.acting_master,
+            cache_bytes: settings.route_cache_bytes,
+            ..Routes::default()
+        }
     }
 
     /// The route of a topic, if it is kept.
@@ -166,7 +171,7 @@ impl Routes {
         }
         let bytes = CACHE_ENTRY_BYTES + topic.len() + body.len();
         // Clients choose the names of zones freely, so these routes are not kept.
-        if cache.changes == changes && form.zone.is_none() && cache.bytes + bytes <= CACHE_BYTES_MAX {
+        if cache.changes == changes && form.zone.is_none() && cache.bytes + bytes <= self.cache_bytes {
             // The copy has no spare capacity.
             let before =
                 cache.bodies[usize::from(form.has_bare_ids)].insert(topic.to_owned(), Bytes::copy_from_slice(&body));

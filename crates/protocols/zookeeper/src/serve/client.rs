@@ -391,7 +391,7 @@ impl Client {
 
     /// Whether the output has room for the answer to a read.
     pub(super) fn has_room_to_read(&self) -> bool {
-        !self.is_full() && self.memory_wait.is_none() && self.output.read_bytes < READ_OUTPUT_BYTES
+        !self.is_full() && self.memory_wait.is_none() && self.output.read_bytes < self.uncharged(READ_OUTPUT_BYTES)
     }
 
     /// Whether the request at the head of the queue can be answered now.

@@ -117,6 +117,7 @@ async fn serve_session(
     let mut stopping = shutdown.clone();
     let mut stopped = pin!(async move { stopping.wait_for(|stop| *stop).await.is_ok() });
     let mut is_leaving = false;
+    frames.read_bytes = client.uncharged(frames.read_bytes);
     loop {
         is_leaving |= is_stopping(&shutdown);
         // Requests that came together are answered together, as far as that needs no waiting.

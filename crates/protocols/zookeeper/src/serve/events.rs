@@ -57,7 +57,8 @@ impl Client {
 
     fn tell(&mut self, events: &[(Event, usize)], changes: &[(u64, Arc<Notice>)]) {
         let bytes = self.out.len() + events.iter().map(|(event, _)| EVENT_BYTES + event.path.len()).sum::<usize>();
-        if bytes > EVENT_BYTES_OVER_BUDGET && !self.output.try_cover(self.stream.handle.share(), bytes) {
+        if bytes > self.uncharged(EVENT_BYTES_OVER_BUDGET) && !self.output.try_cover(self.stream.handle.share(), bytes)
+        {
             return self.lose_events("no room for its events in limits.client_memory_bytes");
         }
         for (event, position) in events {

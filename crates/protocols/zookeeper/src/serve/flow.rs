@@ -24,6 +24,11 @@ const WATCH_BYTES_MIN: usize = 64 * 1024;
 const WATCH_BYTES_PER_BYTE_LEFT: usize = 3;
 
 impl Client {
+    /// See [`node::Share::uncharged`].
+    pub(super) fn uncharged(&self, usual: usize) -> usize {
+        self.stream.handle.share().uncharged(usual)
+    }
+
     /// Takes the requests that are there whole, as many as may be. Says whether there was one.
     pub(super) fn take_requests(&mut self, frames: &mut Frames) -> bool {
         let mut took = false;
@@ -72,7 +77,8 @@ impl Client {
     /// Whether more bytes are read from the client.
     pub(super) fn reads_on(&self, frames: &Frames) -> bool {
         self.closing.is_none()
-            && (frames.buffer.len() < READ_AHEAD_BYTES || (self.requests.next.is_some() && frames.is_partial()))
+            && (frames.buffer.len() < self.uncharged(READ_AHEAD_BYTES)
+                || (self.requests.next.is_some() && frames.is_partial()))
     }
 
     /// The memory that the connection waited for is there.
@@ -164,12 +170,14 @@ impl Client {
         };
         let limit = self.shared.options.watch_bytes;
         let left = self.watch_account.left(limit).saturating_sub(more);
-        let fits = more == 0 || own + more <= WATCH_BYTES_MIN.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
+        let fits = more == 0
+            || own + more <= self.uncharged(WATCH_BYTES_MIN).max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
         if !fits && !std::mem::replace(&mut self.was_refused_watch, true) {
+            let total = self.shared.watch_memory.total(limit);
             warn!(
                 session = %self.binding.session, peer = %self.client_info().peer,
-                "watch refused: the watches of this connection take {own} bytes and {left} are left for its address, zookeeper.watch_bytes = {limit}. \
-                 Set fewer watches, or raise the limit"
+                "watch refused: the watches of this connection take {own} bytes and {left} are left for its address, zookeeper.watch_bytes = {limit}, \
+                 zookeeper.total_watch_bytes = {total}. Set fewer watches, or raise the limit"
             );
         }
         fits

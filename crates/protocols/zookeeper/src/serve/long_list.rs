@@ -49,7 +49,7 @@ impl LongList {
     /// Bytes of the whole answer. Others get their turn while they are counted.
     pub(super) async fn measure(&mut self) -> usize {
         let mut bytes = size_of::<u32>() + self.trailer.len();
-        while self.read(|name| bytes += size_of::<u32>() + name.len()) {
+        while self.read(PIECE_BYTES, |name| bytes += size_of::<u32>() + name.len()) {
             tokio::task::yield_now().await;
         }
         self.at.clone_from(&self.prefix);
@@ -62,8 +62,8 @@ impl LongList {
     }
 
     /// Appends the next names. Says whether anything is left.
-    fn write(&mut self, out: &mut BytesMut) -> bool {
-        let is_unfinished = self.read(|name| {
+    fn write(&mut self, out: &mut BytesMut, piece_bytes: usize) -> bool {
+        let is_unfinished = self.read(piece_bytes, |name| {
             put_length(out, name.len());
             out.put_slice(name);
         });
@@ -74,11 +74,11 @@ impl LongList {
     }
 
     /// Shows the next names. Says whether there are more: a last piece without bytes would wake nobody who waits for it.
-    fn read(&mut self, mut show: impl FnMut(&[u8])) -> bool {
+    fn read(&mut self, piece_bytes: usize, mut show: impl FnMut(&[u8])) -> bool {
         let (from, to) = (Bound::Excluded(&self.at[..]), Bound::Excluded(&self.end[..]));
         let mut rows = self.view.state.range(NODES, from, to);
         let mut bytes = 0;
-        while bytes < PIECE_BYTES {
+        while bytes < piece_bytes {
             let Some((key, _)) = rows.next() else { return false };
             bytes += size_of::<u32>() + key.len();
             show(path::name_in_key(key));
@@ -96,14 +96,16 @@ fn put_length(out: &mut BytesMut, length: usize) {
 impl Client {
     /// Appends more of a long answer that has begun, unless the client has enough to read.
     pub(super) fn write_on(&mut self) {
-        if self.out.len() >= READ_OUTPUT_BYTES || self.closing.is_some() {
+        if self.out.len() >= self.uncharged(READ_OUTPUT_BYTES) || self.closing.is_some() {
             return;
         }
+        let piece_bytes = self.uncharged(PIECE_BYTES);
+        let room = self.uncharged(UNCHARGED_BYTES) - self.out.len();
         let is_unfinished = match &mut self.rest {
             None => return,
-            Some(UnsentResponse::List(list)) => list.write(&mut self.out),
+            Some(UnsentResponse::List(list)) => list.write(&mut self.out, piece_bytes),
             Some(UnsentResponse::Whole { bytes, .. }) => {
-                self.out.put_slice(&bytes.split_to(bytes.len().min(UNCHARGED_BYTES - self.out.len())));
+                self.out.put_slice(&bytes.split_to(bytes.len().min(room)));
                 !bytes.is_empty()
             }
         };
@@ -136,7 +138,7 @@ mod tests {
         let members = Arc::new(Members { ensemble_id: 1, version: 1, changing: false, list: Vec::new() });
         let view = Arc::new(View { state, index: 1, term: 1, members });
         let (mut list, mut out) = (LongList::new(view, "/m", CHILDREN, Bytes::new()), BytesMut::new());
-        assert!(!list.write(&mut out), "nothing is left");
+        assert!(!list.write(&mut out, PIECE_BYTES), "nothing is left");
         assert_eq!(out.len(), (size_of::<u32>() + 249) * CHILDREN);
     }
 }

@@ -1,7 +1,7 @@
 //! Charges of a connection to `limits.client_memory_bytes`: its requests from their first bytes to their answers, and its output.
 //!
 //! The first 128 KiB of requests and of output are a fixed cost of the connection, like its socket buffers. So pings and ordinary
-//! requests never wait for memory, and take no lock for it.
+//! requests never wait for memory, and take no lock for it. Under `limits.memory_bytes` they are 16 KiB.
 //!
 //! Invariant: no charged request stands behind a read. A read may wait for the memory of its answer, and the requests behind it would
 //! hold that memory.
@@ -114,7 +114,7 @@ impl Requests {
         if !has_reads {
             self.pinned_bytes = 0;
         }
-        if self.uncharged_bytes + self.pinned_bytes + bytes <= UNCHARGED_BYTES {
+        if self.uncharged_bytes + self.pinned_bytes + bytes <= self.share.uncharged(UNCHARGED_BYTES) {
             self.uncharged_bytes += bytes;
             self.next = Some(Admission::Uncharged(bytes));
             return None;
@@ -183,14 +183,14 @@ pub(super) struct Output {
 impl Output {
     /// Whether the budget has room for a buffer of so many bytes. If so, they are charged.
     pub(super) fn try_cover(&mut self, share: &Share, bytes: usize) -> bool {
-        let lacking = self.lacking(bytes);
+        let lacking = self.lacking(share, bytes);
         lacking == 0 || share.try_reserve(lacking).map(|charge| self.add(charge)).is_ok()
     }
 
     /// Charges a buffer that has so many bytes already.
     pub(super) fn cover(&mut self, share: &Share, bytes: usize) {
         if !self.try_cover(share, bytes) {
-            self.add(share.charge(self.lacking(bytes)));
+            self.add(share.charge(self.lacking(share, bytes)));
             self.is_over_budget = true;
         }
     }
@@ -205,12 +205,35 @@ impl Output {
     }
 
     /// A buffer grows by doubling.
-    fn lacking(&self, bytes: usize) -> usize {
-        if bytes <= UNCHARGED_BYTES { 0 } else { bytes.next_power_of_two().saturating_sub(self.charged_bytes) }
+    fn lacking(&self, share: &Share, bytes: usize) -> usize {
+        if bytes <= share.uncharged(UNCHARGED_BYTES) {
+            0
+        } else {
+            bytes.next_power_of_two().saturating_sub(self.charged_bytes)
+        }
     }
 
     fn add(&mut self, charge: Charge) {
         self.charged_bytes += charge.bytes();
         self.charges.push(charge);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::{Memory, ProtocolId};
+
+    use super::*;
+
+    #[test]
+    fn a_strict_budget_charges_requests_and_output_of_medium_size() {
+        for is_strict in [false, true] {
+            let share = Memory::for_protocols(24 << 20, 1, is_strict).share(ProtocolId(1));
+            let (mut requests, mut output) =
+                (Requests::new(share.clone(), AllRequests::new(&share)), Output::default());
+            assert!(requests.admit(FrameHead { length: 30_000, opcode: Some(OpCode::SetData) }, 0, false).is_none());
+            output.cover(&share, 30_000);
+            assert_eq!([requests.charged > 0, output.charged_bytes > 0], [is_strict; 2]);
+        }
     }
 }

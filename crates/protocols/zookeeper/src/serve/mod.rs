@@ -26,7 +26,7 @@ mod reading;
 mod reconfigure;
 mod shared;
 mod sweep;
-mod watch_memory;
+pub(crate) mod watch_memory;
 mod watch_requests;
 mod words;
 

@@ -98,7 +98,7 @@ impl Client {
             Ok(Contents { data, stat }) if read.wants_data => {
                 let data = data.as_deref();
                 let bytes = size_of::<i32>() + data.map_or(0, <[u8]>::len) + Stat::BYTES;
-                if bytes > READ_OUTPUT_BYTES {
+                if bytes > self.uncharged(READ_OUTPUT_BYTES) {
                     return false;
                 }
                 if self.begin_answer(xid, zxid, Code::Ok.number(), bytes) {

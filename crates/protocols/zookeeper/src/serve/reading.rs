@@ -128,7 +128,7 @@ impl Client {
         if is_list && bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
         }
-        if bytes <= READ_OUTPUT_BYTES {
+        if bytes <= share.uncharged(READ_OUTPUT_BYTES) {
             return Ok(Found { built, long: None });
         }
         let charge = match room {

@@ -160,6 +160,7 @@ impl Shared {
         let limiter = options.listener.limiter();
         Arc::new(Shared {
             requests: AllRequests::new(handle.share()),
+            watch_memory: WatchMemory::new(options.total_watch_bytes),
             handle,
             advertised,
             options,
@@ -171,7 +172,6 @@ impl Shared {
             read_only: watch::Sender::new(false),
             closing: watch::Sender::new(()),
             limiter,
-            watch_memory: Arc::default(),
             large_work: Arc::default(),
             clients: Mutex::default(),
             secret: RandomState::new(),

@@ -5,13 +5,15 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// All addresses together may take so many times the limit of one.
-const ADDRESSES: usize = 16;
+/// By default, all addresses together may take so many times the limit of one.
+pub(crate) const WATCHING_ADDRESSES: usize = 16;
 
 /// The counts of a member.
 #[derive(Default)]
 pub(crate) struct WatchMemory {
     all: AtomicUsize,
+    /// `zookeeper.total_watch_bytes`.
+    total: Option<usize>,
     /// The bytes and the connections of each address.
     addresses: Mutex<BTreeMap<IpAddr, (Arc<AtomicUsize>, usize)>>,
 }
@@ -24,6 +26,15 @@ pub(super) struct WatchAccount {
 }
 
 impl WatchMemory {
+    pub(super) fn new(total: Option<usize>) -> Arc<WatchMemory> {
+        Arc::new(WatchMemory { total, ..WatchMemory::default() })
+    }
+
+    /// The limit of all addresses, if one may take `limit`.
+    pub(super) fn total(&self, limit: usize) -> usize {
+        self.total.unwrap_or(limit.saturating_mul(WATCHING_ADDRESSES))
+    }
+
     pub(super) fn account(self: &Arc<Self>, address: IpAddr) -> WatchAccount {
         let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         let (bytes, connections) = addresses.entry(address).or_default();
@@ -34,7 +45,7 @@ impl WatchMemory {
     /// The addresses with watches that use two thirds of their `limit`, or of the limit for all. One connection gets three quarters.
     pub(crate) fn addresses_near_limit(&self, limit: usize) -> usize {
         let near = limit / 3 * 2;
-        let least = if self.all.load(Ordering::Relaxed) >= near.saturating_mul(ADDRESSES) { 1 } else { near };
+        let least = if self.all.load(Ordering::Relaxed) >= self.total(limit) / 3 * 2 { 1 } else { near };
         let addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         addresses.values().filter(|(bytes, _)| bytes.load(Ordering::Relaxed) >= least).count()
     }
@@ -50,7 +61,7 @@ impl WatchAccount {
 
     /// The bytes that this address may still take, if one address may take `limit`.
     pub(super) fn left(&self, limit: usize) -> usize {
-        let of_all = limit.saturating_mul(ADDRESSES).saturating_sub(self.memory.all.load(Ordering::Relaxed));
+        let of_all = self.memory.total(limit).saturating_sub(self.memory.all.load(Ordering::Relaxed));
         limit.saturating_sub(self.bytes.load(Ordering::Relaxed)).min(of_all)
     }
 }
@@ -83,5 +94,13 @@ mod tests {
         assert_eq!(memory.addresses_near_limit(110), 16);
         drop(accounts);
         assert!(memory.addresses.lock().unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_stated_total_bounds_all_addresses() {
+        let memory = WatchMemory::new(Some(150));
+        let [first, second] = [1, 2].map(|host| memory.account([10, 0, 0, host].into()));
+        first.change(0, 90);
+        assert_eq!([first.left(100), second.left(100)], [10, 60]);
     }
 }

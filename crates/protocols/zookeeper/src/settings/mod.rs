@@ -77,7 +77,13 @@ const TABLE: &[SettingKey<ZooKeeperSettings>] = &[
         "zookeeper.watch_bytes",
         Kind::Bytes(Number::Word(|s| &mut s.options.watch_bytes), 64 * KIB, 64 * GIB),
         Presence::Default,
-        "Memory for the watches from one client address. All addresses together get 16 times as much. Further watches are refused.",
+        "Memory for the watches from one client address. Further watches are refused.",
+    ),
+    key(
+        "zookeeper.total_watch_bytes",
+        Kind::OptionalBytes(|s| &mut s.options.total_watch_bytes, 64 * KIB, 1024 * GIB, "that of 16 addresses"),
+        Presence::Default,
+        "Memory for the watches from all client addresses together. Further watches are refused.",
     ),
     key(
         "zookeeper.handshake_timeout",

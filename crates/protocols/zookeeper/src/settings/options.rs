@@ -43,9 +43,11 @@ pub struct ZooKeeperOptions {
     /// Bytes of answers that wait for one slow client. At the bound nothing more is done for it until it reads.
     /// 4 MiB by default; an answer larger than that still goes out whole.
     pub output_bytes: usize,
-    /// Bytes of memory for the watches from one address, and a sixteenth of that for all.
+    /// Bytes of memory for the watches from one address.
     /// Further watches are refused (SystemError). 96 MiB by default.
     pub watch_bytes: usize,
+    /// The same for all addresses together, in place of sixteen times `watch_bytes`.
+    pub total_watch_bytes: Option<usize>,
     /// How long a connection may take to send its first request. 10 s by default.
     pub handshake_timeout: Duration,
     /// How long connections are kept when no leader can be reached. Then they are closed, so that clients try
@@ -122,6 +124,7 @@ impl Default for ZooKeeperOptions {
             outstanding_bytes: 4 * 1024 * 1024,
             output_bytes: 4 * 1024 * 1024,
             watch_bytes: 96 * 1024 * 1024,
+            total_watch_bytes: None,
             handshake_timeout: Duration::from_secs(10),
             leaderless_timeout: Duration::from_secs(10),
             container_check: Duration::from_secs(60),

@@ -43,11 +43,13 @@ pub(crate) struct Frames {
     /// Filled from the socket, at its end.
     pub(crate) buffer: BytesMut,
     limit: usize,
+    /// The most room for a read, and the largest frame whose buffer is kept.
+    pub(crate) read_bytes: usize,
 }
 
 impl Frames {
     pub(crate) fn new(limit: usize) -> Frames {
-        Frames { buffer: BytesMut::new(), limit }
+        Frames { buffer: BytesMut::new(), limit, read_bytes: READ_BYTES_MAX }
     }
 
     /// The first four bytes, which before the first frame may be a word for people instead of a length.
@@ -59,7 +61,7 @@ impl Frames {
     pub(crate) fn make_room(&mut self) {
         let announced = self.word().map_or(0, i32::from_be_bytes);
         let lacking = usize::try_from(announced).unwrap_or(0).saturating_sub(self.buffer.len());
-        self.buffer.reserve(lacking.clamp(READ_BYTES_MIN, READ_BYTES_MAX));
+        self.buffer.reserve(lacking.min(self.read_bytes).max(READ_BYTES_MIN));
     }
 
     /// Makes room for all of the frame that has begun, so that the buffer does not double.
@@ -93,7 +95,7 @@ impl Frames {
         };
         self.buffer.advance(LENGTH_BYTES);
         let frame = self.buffer.split_to(length).freeze();
-        if length > READ_BYTES_MAX {
+        if length > self.read_bytes {
             // The large buffer goes with its frame.
             self.buffer = BytesMut::from(&self.buffer[..]);
         }

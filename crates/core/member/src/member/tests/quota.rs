@@ -186,3 +186,18 @@ fn an_import_counts_for_the_protocol_whose_tables_it_writes() {
         assert!(text.contains(key), "{text}");
     }
 }
+
+#[test]
+fn a_quota_that_follows_from_the_memory_counts_tiny_rows_and_names_that_key() {
+    let mut ensemble = Ensemble::new(1, Limits { quota_row_bytes: 1_000, ..limits() });
+    let own = ensemble.leader();
+    for name in [b"a", b"b", b"c", b"a"] {
+        ensemble.done(own, &Ask::Put(name, 8));
+    }
+    let Some(Err(Failure::NotApplied(reason))) = ensemble.ask(own, &Ask::Put(b"d", 8)) else {
+        panic!("a fourth row does not fit");
+    };
+    assert!(reason.to_string().contains("raise limits.memory_bytes"), "{reason}");
+    ensemble.done(own, &Ask::Delete(b"a"));
+    ensemble.done(own, &Ask::Put(b"d", 8));
+}

@@ -1,0 +1,39 @@
+//! Keys that bound memory: how their defaults follow from `limits.memory_bytes`, and what their values cost. Knows none of them.
+
+use crate::MIB;
+
+/// The least that `limits.memory_bytes` may be.
+pub const LEAST_MEMORY_BYTES: u64 = 256 * MIB;
+
+/// A key whose value is a size or a count, and bounds some of a member's memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryKey {
+    /// The dotted name.
+    pub name: &'static str,
+    /// Its default with [`LEAST_MEMORY_BYTES`].
+    pub least: u64,
+    /// The memory for each unit of its value. 0: the quota or the budget of clients counts that memory.
+    pub unit_bytes: u64,
+    /// If a file sets one of these keys, the default stays as it is, because a lower one would override that key.
+    pub unless: &'static [&'static str],
+}
+
+impl MemoryKey {
+    /// A key whose memory another limit counts.
+    #[must_use]
+    pub const fn new(name: &'static str, least: u64) -> MemoryKey {
+        MemoryKey { name, least, unit_bytes: 0, unless: &[] }
+    }
+
+    /// The same key with [`MemoryKey::unit_bytes`].
+    #[must_use]
+    pub const fn costing(self, unit_bytes: u64) -> MemoryKey {
+        MemoryKey { unit_bytes, ..self }
+    }
+
+    /// The same key, which keeps its usual default in a file that sets one of `others`.
+    #[must_use]
+    pub const fn unless(self, others: &'static [&'static str]) -> MemoryKey {
+        MemoryKey { unless: others, ..self }
+    }
+}
