@@ -12,6 +12,11 @@ data:
     ensemble = "example"
     data = "/data/conclave"
 
+    # The quota and the other limits follow from this. `conclave config check` prints the quota, and the size of the volume.
+    # For a running cluster, first compare its data with that quota: see Sizing in docs/operations.md.
+    [limits]
+    memory_bytes = "4GiB"
+
     [[members]]
     id = 1
     name = "conclave-0"
@@ -128,8 +133,8 @@ spec:
             - { name: redis, containerPort: 6379 }
             - { name: peer, containerPort: 7271 }
             - { name: admin, containerPort: 7281 }
-          # The limit has room for the default quota: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.
-          resources: { requests: { cpu: 500m, memory: 2Gi }, limits: { memory: 12Gi } }
+          # The request and the limit equal limits.memory_bytes: see Sizing in docs/operations.md. A CPU limit would delay heartbeats.
+          resources: { requests: { cpu: 500m, memory: 4Gi }, limits: { memory: 4Gi } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           args: [serve, --config, /etc/conclave/conclave.toml]
           env: [{ name: CONCLAVE_MEMBER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }]

@@ -175,8 +175,12 @@ fn run(command: Command) -> anyhow::Result<()> {
         }
         Command::Serve(arguments) => {
             arguments.parent_death.bind_to_parent()?;
-            let runtime = runtime()?;
-            let result = runtime.block_on(serve::run(arguments));
+            let loaded = arguments.load()?;
+            if loaded.configuration.memory_bytes.is_some() {
+                node::forbid_large_pages();
+            }
+            let runtime = runtime_within(&loaded.configuration.clients)?;
+            let result = runtime.block_on(serve::run(arguments, loaded));
             // What still runs hangs on a disk, and was waited for: it must not keep the process from ending.
             runtime.shutdown_background();
             result
@@ -213,7 +217,13 @@ fn run(command: Command) -> anyhow::Result<()> {
 
 /// The runtime for sockets and timers, except those of served protocols. The future given to `block_on` stays on the main thread, which [`dev`] relies on.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the network threads")
+    runtime_within(&scopes::ClientLimits::default())
+}
+
+fn runtime_within(limits: &scopes::ClientLimits) -> anyhow::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(limits.workers()).max_blocking_threads(frontend::scoped_runtime::BLOCKING_THREADS);
+    builder.enable_all().build().context("cannot start the network threads")
 }
 
 fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
@@ -225,6 +235,7 @@ fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     let configuration = loaded.configuration;
     let problems = config::invalid_files(&configuration, &files);
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    terminal::print_line(&configuration.sizing());
     terminal::print_line(&format!(
         "{}: OK (member {} of ensemble {}, {} members)",
         path.display(),

@@ -19,12 +19,23 @@ pub(crate) struct ClientLimits {
     pub(crate) connections: usize,
     /// How long a new connection may be silent.
     pub(crate) first_byte_timeout: Duration,
+    /// The most worker threads of one runtime.
+    pub(crate) threads: usize,
+}
+
+impl ClientLimits {
+    /// The worker threads of one runtime on this machine. Tokio's variable stands for the number of cores.
+    pub(crate) fn workers(&self) -> usize {
+        let stated = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
+        let cores = stated.or_else(|| std::thread::available_parallelism().ok());
+        cores.map_or(1, std::num::NonZero::get).min(self.threads)
+    }
 }
 
 impl Default for ClientLimits {
     fn default() -> ClientLimits {
         // One protocol gets 16,250 of them, at nearly 8 KiB each. With its 132 MiB of the default budget, that is below 256 MiB.
-        ClientLimits { connections: 20_000, first_byte_timeout: Duration::from_secs(30) }
+        ClientLimits { connections: 20_000, first_byte_timeout: Duration::from_secs(30), threads: 8 }
     }
 }
 
@@ -40,10 +51,12 @@ pub(crate) struct Scopes {
 
 impl Scopes {
     pub(crate) fn new(configuration: &Configuration) -> Scopes {
-        let ClientLimits { connections, first_byte_timeout } = configuration.clients;
+        let ClientLimits { connections, first_byte_timeout, .. } = configuration.clients;
         let (served, files) = (deferred_start::served(configuration).count(), FileBudget::of_process().clients);
         let budget = if files < connections {
             ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
+        } else if configuration.memory_bytes.is_some() && !configuration.states("limits.client_connections") {
+            ConnectionBudget::new(connections, served, "Raise limits.memory_bytes, or set limits.client_connections")
         } else {
             ConnectionBudget::new(connections, served, "Raise limits.client_connections")
         };

@@ -40,6 +40,13 @@ pub(crate) struct Arguments {
     pub(crate) parent_death: ParentDeath,
 }
 
+impl Arguments {
+    /// Reads the configuration, which sizes the runtime.
+    pub(crate) fn load(&self) -> Result<config::Loaded, config::Refused> {
+        config::load_as(&self.config, self.member.as_deref())
+    }
+}
+
 /// How long a stopping member goes on for the calls of its clients that are under way.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -61,18 +68,18 @@ struct Servers {
 }
 
 /// Runs the member until it is told to stop or must stop by itself.
-pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow::Result<()> {
     // Hooks of certificate renewal and log rotation send SIGHUP. The member needs no signal for either, and must not die of it.
     let _hangup = signal(SignalKind::hangup()).context("cannot handle SIGHUP")?;
     let _first_user = signal(SignalKind::user_defined1()).context("cannot handle SIGUSR1")?;
     let _second_user = signal(SignalKind::user_defined2()).context("cannot handle SIGUSR2")?;
-    let loaded = config::load_as(&arguments.config, arguments.member.as_deref())?;
     let logging = Arc::new(logging::start(arguments.log)?);
     open_files::raise_limit();
     for warning in loaded.warnings.iter().chain(&OpenFiles::now().advice()) {
         warn!("{warning}");
     }
     let configuration = Arc::new(loaded.configuration);
+    info!("{}", configuration.sizing());
     let scopes = Arc::new(Scopes::new(&configuration));
     panics::contain(Arc::clone(&scopes));
     let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
@@ -294,6 +301,7 @@ fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
         data: configuration.data_folder(),
         certificates: config::common(configuration).into_iter().filter_map(file).collect(),
         members: crate::cluster::of_configuration(configuration),
+        memory_bytes: configuration.limits.memory_bytes.map(|bytes| bytes.max(configuration.need().memory_bytes())),
         learner_limit: configuration.limits.learners,
         backup: configuration.backup_options(),
         template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),

@@ -83,6 +83,7 @@ impl Supervisor {
             Component::Protocol(front_end) => front_end.threads(self.configuration.protocols.of(front_end)),
             Component::Service(_) => Some(1),
         };
+        let workers = workers.or_else(|| Some(self.configuration.clients.workers()));
         let threads = ScopedRuntime::start(&self.scope, workers)
             .with_context(|| format!("cannot start the threads for {}", self.scope.name))?;
         let configuration = Arc::clone(&self.configuration);

@@ -100,7 +100,7 @@ fn sizes(limits: &node::Limits) -> Vec<String> {
 const SEGMENT_UNIT: u64 = 4096;
 
 /// A leader sends so many bytes of entries before it is answered, and the entry that goes beyond it.
-const WINDOW_BYTES: usize = 8 << 20;
+pub(super) const WINDOW_BYTES: usize = 8 << 20;
 
 /// What one message between members may carry: 64 MiB, but for what stands around it.
 const MESSAGE_BYTES: usize = 63 << 20;
@@ -148,6 +148,7 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
             configuration.limits.request_timeout, timing.election_max
         ));
     }
+    found.extend(configuration.excess());
     found.extend(refused_all_the_same(configuration));
     found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));

@@ -10,7 +10,9 @@ pub(super) mod quotas;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use settings::{GIB, KIB, KeyDescription, Kind, MIB, Number, Presence, SettingKey, key, milliseconds, seconds};
+use settings::{
+    GIB, KIB, KeyDescription, Kind, LEAST_MEMORY_BYTES, MIB, Number, Presence, SettingKey, key, milliseconds, seconds,
+};
 
 use super::{Configuration, Member};
 use crate::protocols::components;
@@ -59,6 +61,7 @@ impl Keyed for Configuration {
     }
 
     fn read(&mut self, name: &str, text: &str) -> Result<(), String> {
+        self.stated.insert(name.to_owned());
         if let Some(key) = named(quotas::KEYS.iter(), name) {
             return key.kind.read(self.quotas.entry(key.name).or_default(), text);
         }
@@ -171,6 +174,18 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "Maximum election timeout. Each member picks a random value between both.",
     ),
     key(
+        "limits.memory_bytes",
+        Kind::OptionalBytes(|c| &mut c.memory_bytes, LEAST_MEMORY_BYTES, 1024 * GIB, "no limit"),
+        Presence::Default,
+        "Memory of the whole process, the same on all members. The defaults of the quota and of other limits follow from it.",
+    ),
+    key(
+        "limits.threads",
+        Kind::Count(Number::Word(|c| &mut c.clients.threads), 1, 1024),
+        Presence::Default,
+        "Maximum number of threads for the connections of each protocol, and for those of peers. None has more than the machine has cores.",
+    ),
+    key(
         "limits.request_bytes",
         Kind::Bytes(Number::Word(|c| &mut c.limits.request_bytes), 64 * KIB, 64 * MIB),
         Presence::Default,
@@ -258,7 +273,8 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "limits.history_bytes",
         Kind::Bytes(Number::Wide(|c| &mut c.limits.history_bytes), MIB, 1024 * GIB),
         Presence::Default,
-        "Maximum size of the old revisions of each protocol. Beyond it the older half is compacted.",
+        "Maximum size of the old revisions of each protocol. Beyond it the older half is compacted. Unless a file sets this key or \
+         `limits.history_revisions`, a protocol whose clients read no old revisions keeps at most 16MiB.",
     ),
     key(
         "limits.history_revisions",
@@ -312,7 +328,7 @@ const LIMITS: &[SettingKey<Configuration>] = &[
         "limits.catch_up_log_bytes",
         Kind::Bytes(Number::Wide(|c| &mut c.limits.catch_up_log_bytes), 0, 1024 * GIB),
         Presence::Default,
-        "Maximum size of further log that the leader keeps, on disk and in memory, for a member that catches up by a snapshot.",
+        "Maximum size of further log that the leader keeps on disk for a member that catches up by a snapshot.",
     ),
     key(
         "limits.transfer_bytes_per_second",
@@ -383,11 +399,13 @@ pub(crate) fn clamped(name: &str, text: &str) -> Result<(String, bool), String> 
 
 /// What `configuration` says that may be alike on all members, where it differs from the defaults.
 pub(crate) fn common(configuration: &Configuration) -> BTreeMap<String, String> {
-    let default = Configuration::default();
+    let (default, sizing) = (Configuration::default(), configuration.sizing_keys());
     let keys = Configuration::keys().iter().filter(|key| key.presence == Presence::Default);
     let values = keys.filter_map(|key| {
         let value = configuration.show(key.name);
-        (value != default.show(key.name)).then(|| (key.name.to_owned(), value))
+        let differs =
+            if sizing.contains(&key.name) { configuration.states(key.name) } else { value != default.show(key.name) };
+        differs.then(|| (key.name.to_owned(), value))
     });
     values.collect()
 }

@@ -9,10 +9,11 @@ mod keys;
 mod named_files;
 mod ports;
 mod reference;
+mod sizing;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) use named_files::{invalid_files, unreadable_files};
 pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};
 use settings::{Addresses, Section};
+pub(crate) use sizing::Need;
 
 use crate::protocols::components;
 use crate::scopes::ClientLimits;
@@ -56,6 +58,8 @@ pub(crate) struct Configuration {
     pub(crate) peers_tls: TlsFiles,
     /// Heartbeats and elections.
     pub(crate) timing: node::Timing,
+    /// `limits.memory_bytes`, from which the defaults of other bounds follow.
+    pub(crate) memory_bytes: Option<usize>,
     /// The member's bounds.
     pub(crate) limits: node::Limits,
     /// The bounds of its clients' connections.
@@ -70,6 +74,8 @@ pub(crate) struct Configuration {
     pub(crate) protocols: Sections,
     /// `NAME.quota_bytes` of each protocol.
     pub(crate) quotas: keys::quotas::Quotas,
+    /// The keys that the file sets.
+    pub(crate) stated: BTreeSet<String>,
 }
 
 /// One line of the list of members.
@@ -260,6 +266,7 @@ fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused
         _ => {}
     }
     if problems.is_empty() {
+        configuration.derive_defaults();
         problems =
             advice::contradictions(&configuration).into_iter().map(|problem| format!("{shown}: {problem}")).collect();
     }

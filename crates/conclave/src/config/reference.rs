@@ -103,5 +103,21 @@ pub(crate) fn page() -> String {
             }
         }
     }
-    text
+    text + &derived_defaults()
+}
+
+/// The defaults with some values of `limits.memory_bytes`.
+fn derived_defaults() -> String {
+    let sized = ["256MiB", "1GiB", "4GiB", "16GiB"].map(|memory| {
+        let mut configuration = Configuration::default();
+        configuration.read("limits.memory_bytes", memory).expect("it is within the range");
+        configuration.derive_defaults();
+        configuration
+    });
+    let row = |key| format!("| `{key}` | {} |\n", sized.each_ref().map(|one| one.show(key)).join(" | "));
+    format!(
+        "\n## Defaults that follow from the memory\n\n[Sizing](operations.md#sizing) has the rules.\n\n{}|---|---|---|---|---|\n{}",
+        row("limits.memory_bytes"),
+        sized[0].derived_keys().into_iter().map(row).collect::<String>()
+    )
 }

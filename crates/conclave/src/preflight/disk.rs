@@ -7,12 +7,12 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use node::{LOG_FOLDER, Limits, SNAPSHOT_FOLDER};
+use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use rustix::fs::{FallocateFlags, Mode, OFlags, fallocate, statfs, statvfs};
 
 use super::finding::{Check, Finding, size};
 use super::folder::existing;
-use crate::config::Configuration;
+use crate::config::{Configuration, Need};
 
 /// File systems that may lose synced data, by the number that `statfs` gives, with the reason.
 const UNSAFE: [(u64, &str, &str); 7] = [
@@ -25,16 +25,13 @@ const UNSAFE: [(u64, &str, &str); 7] = [
     (0x0102_1997, "9P", "synced data can be lost"),
 ];
 
-/// Room for the log besides `limits.snapshot_log_bytes`.
-const LOG_BYTES: u64 = 256 << 20;
-
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let data = configuration.data_folder();
     let existing = existing(&data);
     let kind = statfs(&existing).map(|facts| judge_kind(&data, u64::try_from(facts.f_type).unwrap_or(0)));
     let room = statvfs(&existing).map(|facts| {
         let free = facts.f_bavail.saturating_mul(facts.f_frsize);
-        judge_room(&data, free.saturating_add(used(&data)), &configuration.limits)
+        judge_room(&data, free.saturating_add(used(&data)), &configuration.need())
     });
     let told = |check, found: rustix::io::Result<Option<Finding>>| {
         let unknown =
@@ -57,9 +54,8 @@ fn used(data: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.blocks() * 512).sum()
 }
 
-fn judge_room(data: &Path, room: u64, limits: &Limits) -> Option<Finding> {
-    let log = limits.snapshot_log_bytes.saturating_mul(2).saturating_add(LOG_BYTES);
-    let all = limits.quota_hard_bytes.saturating_mul(3).saturating_add(log);
+fn judge_room(data: &Path, room: u64, need: &Need) -> Option<Finding> {
+    let (log, all) = (need.log_bytes, need.disk_bytes);
     let (data, free) = (data.display(), size(room));
     if room < log {
         let need = size(log);
@@ -69,7 +65,7 @@ fn judge_room(data: &Path, room: u64, limits: &Limits) -> Option<Finding> {
     } else if room < all {
         let message = format!(
             "{free} are free for {data}; with all data that quota.hard_bytes allows, three snapshots and the log need {}: free \
-             space, or lower quota.hard_bytes",
+             space, or lower limits.memory_bytes or quota.hard_bytes",
             size(all)
         );
         Some(Finding::warning(Check::Room, message))
@@ -145,14 +141,15 @@ mod tests {
 
     #[test]
     fn too_little_room_for_the_log_is_an_error_and_for_the_quota_a_warning() {
-        let limits = Limits { snapshot_log_bytes: 256 * MIB, quota_hard_bytes: 1024 * MIB, ..Limits::default() };
-        let judged = |room| judge_room(Path::new("d"), room, &limits);
+        let limits = node::Limits { quota_hard_bytes: 1024 * MIB, ..node::Limits::default() };
+        let need = Configuration { limits, ..Configuration::default() }.need();
+        let judged = |room| judge_room(Path::new("d"), room, &need);
         let error = "767 MiB are free for d, and the log alone needs 768 MiB: free space, or use another disk";
         assert_eq!(judged(767 * MIB), Some(Finding::error(Check::Room, error)));
         let warning = judged(768 * MIB).unwrap();
         assert_eq!(warning.severity, super::super::Severity::Warning);
-        assert!(warning.message.contains("the log need 3.7 GiB"), "{}", warning.message);
-        assert_eq!(judged(4 * 1024 * MIB), None);
+        assert!(warning.message.contains("the log need 9.5 GiB"), "{}", warning.message);
+        assert_eq!(judged(need.disk_bytes), None);
     }
 
     #[test]

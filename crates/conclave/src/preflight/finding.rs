@@ -116,7 +116,7 @@ pub(super) fn json(member: &str, findings: &[Finding]) -> serde_json::Result<Str
 }
 
 /// A number of bytes for people, rounded down to a tenth of its unit.
-pub(super) fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
     let (unit, name) = if bytes >= GIB { (GIB, "GiB") } else { (MIB, "MiB") };

@@ -22,7 +22,7 @@ pub(super) fn check(backup: &Path, configuration: &Configuration) -> Vec<Finding
             return vec![Finding::error(Check::Import, message)];
         }
     };
-    let bytes = tables.iter().map(|table| table.bytes).sum();
+    let bytes = tables.iter().map(|table| table.bytes + table.rows * configuration.limits.quota_row_bytes).sum();
     let mut findings: Vec<Finding> = judge_size(backup, bytes, &configuration.limits).into_iter().collect();
     for front_end in FRONT_ENDS {
         let settings = configuration.protocols.of(*front_end);
@@ -45,7 +45,8 @@ fn judge_size(backup: &Path, bytes: u64, limits: &Limits) -> Option<Finding> {
         return None;
     };
     let (backup, bytes, limit) = (backup.display(), size(bytes), size(limit));
-    Some(finding(Check::Import, format!("{backup} has {bytes} of data, {key} is {limit}: {effect}. Raise {key}")))
+    let raised = if limits.quota_row_bytes > 0 { "limits.memory_bytes" } else { key };
+    Some(finding(Check::Import, format!("{backup} has {bytes} of data, {key} is {limit}: {effect}. Raise {raised}")))
 }
 
 fn judge_longest(protocol: &str, longest: u64, key: &str, limit: usize) -> Option<Finding> {

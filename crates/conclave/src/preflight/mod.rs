@@ -34,6 +34,7 @@ use std::time::Duration;
 use anyhow::bail;
 use tokio::time::timeout;
 
+pub(crate) use self::finding::size;
 use self::finding::{Check, Finding, Severity};
 use crate::config::{self, Configuration};
 use crate::terminal::{self, Style};

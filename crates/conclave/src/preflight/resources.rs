@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use admin::container;
 use node::Limits;
 use rustix::process::{Resource, getrlimit};
 
@@ -15,29 +16,16 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     open_files::raise_limit();
     let files = OpenFiles::now().advice().map(|advice| Finding::warning(Check::Files, advice));
     let largest = getrlimit(Resource::Fsize).current.and_then(|limit| judge_file_size(limit, limits));
-    let processors = of_groups("cpu.max").iter().find_map(|limit| judge_processors(limit));
+    let processors = container::settings("cpu", "cpu.max").iter().find_map(|limit| judge_processors(limit));
     let mut findings: Vec<Finding> = [files, largest, processors].into_iter().flatten().collect();
     match fs::read_to_string("/proc/meminfo") {
         Ok(facts) => {
-            let allowed = of_groups("memory.max").iter().filter_map(|limit| limit.trim().parse().ok()).min();
-            findings.extend(judge_memory(bytes(&facts, "MemAvailable:"), allowed, limits));
+            findings.extend(judge_memory(bytes(&facts, "MemAvailable:"), container::memory_limit(), configuration));
             findings.extend(judge_swap(&facts));
         }
         Err(problem) => findings.push(Finding::skipped(Check::Memory, format!("cannot read /proc/meminfo: {problem}"))),
     }
     findings
-}
-
-/// A setting of this process's control group and of those above it (cgroup version 2).
-fn of_groups(setting: &str) -> Vec<String> {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let group = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let folder = std::path::Path::new("/sys/fs/cgroup").join(group);
-    folder
-        .ancestors()
-        .take_while(|folder| folder.starts_with("/sys/fs/cgroup"))
-        .filter_map(|folder| fs::read_to_string(folder.join(setting)).ok())
-        .collect()
 }
 
 /// A number of bytes in `/proc/meminfo`.
@@ -46,15 +34,21 @@ fn bytes(facts: &str, name: &str) -> Option<u64> {
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
-fn judge_memory(free: Option<u64>, limit: Option<u64>, limits: &Limits) -> Option<Finding> {
-    let quota = limits.quota_hard_bytes;
-    let too_little = |bytes: &u64| *bytes < quota;
+fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
+    let limits = &configuration.limits;
+    let need = configuration.need().memory_bytes().max(limits.memory_bytes.unwrap_or(0));
+    let too_little = |bytes: &u64| !container::has_room(*bytes, need);
     let least = if let Some(limit) = limit.filter(too_little) {
-        format!("this process may use {} (memory.max)", size(limit))
+        format!("its container (cgroup) allows {}", size(limit))
     } else {
         format!("{} of memory are free", size(free.filter(too_little)?))
     };
-    let message = format!("quota.hard_bytes is {}, but {least}: add memory, or lower quota.hard_bytes", size(quota));
+    let change = if limits.memory_bytes.is_some() { "lower" } else { "set" };
+    let message = format!(
+        "quota.hard_bytes is {} and the member may take {}, but {least}: add memory, or {change} limits.memory_bytes",
+        size(limits.quota_hard_bytes),
+        size(need)
+    );
     Some(Finding::warning(Check::Memory, message))
 }
 
@@ -104,15 +98,15 @@ mod tests {
     const GIB: u64 = 1 << 30;
 
     #[test]
-    fn the_quota_is_compared_with_the_memory() {
-        let limits = Limits { quota_hard_bytes: 8 * GIB, ..Limits::default() };
-        let judged = |free, limit| judge_memory(free, limit, &limits).map(|finding| finding.message);
-        let tail = "add memory, or lower quota.hard_bytes";
-        let of_group = format!("quota.hard_bytes is 8 GiB, but this process may use 4 GiB (memory.max): {tail}");
-        assert_eq!(judged(Some(GIB), Some(4 * GIB)), Some(of_group));
-        let of_machine = format!("quota.hard_bytes is 8 GiB, but 1 GiB of memory are free: {tail}");
-        assert_eq!(judged(Some(GIB), Some(9 * GIB)), Some(of_machine));
-        assert_eq!([judged(Some(8 * GIB), None), judged(None, None)], [None, None]);
+    fn the_need_is_compared_with_the_memory() {
+        let configuration = Configuration::default();
+        let need = configuration.need().memory_bytes();
+        let judged = |free, limit| judge_memory(free, limit, &configuration).map(|finding| finding.message);
+        let head = format!("quota.hard_bytes is 8 GiB and the member may take {}", size(need));
+        let told = |least| Some(format!("{head}, but {least}: add memory, or set limits.memory_bytes"));
+        assert_eq!(judged(Some(GIB), Some(12 * GIB)), told("its container (cgroup) allows 12 GiB"));
+        assert_eq!(judged(Some(GIB), Some(need)), told("1 GiB of memory are free"));
+        assert_eq!([judged(Some(need), None), judged(None, None)], [None, None]);
         assert_eq!(bytes("MemFree: 1 kB\nMemAvailable:    2048 kB\n", "MemAvailable:"), Some(2 << 20));
     }
 

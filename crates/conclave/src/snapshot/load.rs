@@ -113,7 +113,7 @@ fn check(parts: &[Part<'_>], report: &LoadReport, may_replace: bool) -> anyhow::
             may_replace || !present.holds_data,
             "the cluster has data of {name}: add --replace to replace them. Nothing was changed"
         );
-        check_room(&report, name, present, staged_bytes(source))?;
+        check_room(&report, name, present, source)?;
         report.state_bytes = (report.state_bytes + loaded.bytes).saturating_sub(present.bytes + present.staged_bytes);
     }
     Ok(())
@@ -161,17 +161,21 @@ async fn look(reached: &ClusterClient) -> anyhow::Result<(String, LoadReport)> {
 }
 
 /// Refuses a load that would fill the quota on its way, and keep other clients from writing until it fails.
-fn check_room(report: &LoadReport, name: &str, present: &DataUsage, needed: u64) -> anyhow::Result<()> {
+fn check_room(report: &LoadReport, name: &str, present: &DataUsage, source: &Source<'_>) -> anyhow::Result<()> {
+    let needed = staged_bytes(source);
     if let Some(limit) = report.protocol_quotas.get(name).filter(|limit| needed > **limit) {
         bail!(
             "quota exceeded: the load needs {needed} bytes, {name}.quota_bytes = {limit}. Raise it. Nothing was changed"
         );
     }
+    let limits = node::Limits { quota_row_bytes: report.quota_row_bytes, ..node::Limits::default() };
+    let needed = needed + limits.row_overhead(source.state, source.tables);
+    let raised = if report.quota_row_bytes > 0 { "limits.memory_bytes" } else { "the quota" };
     let (used, limit) = (report.state_bytes.saturating_sub(present.staged_bytes), report.quota_hard_bytes);
     ensure!(
         used + needed <= limit || needed <= report.quota_reserve_bytes,
         "quota exceeded: the load needs {needed} bytes beside the {used} bytes in use, quota.hard_bytes = {limit}. Delete data or \
-         raise the quota. Nothing was changed"
+         raise {raised}. Nothing was changed"
     );
     Ok(())
 }

@@ -29,6 +29,8 @@ pub struct HostOptions {
     pub certificates: Vec<CertificateFile>,
     /// The members that the configuration lists.
     pub members: Vec<Source>,
+    /// `limits.memory_bytes`, or the need of the other keys if that is more. `None` without the key.
+    pub memory_bytes: Option<u64>,
     /// `limits.learners`.
     pub learner_limit: usize,
     /// The continuous backup, if the member keeps one.
@@ -62,6 +64,9 @@ pub struct HostReport {
     pub disk_free_bytes: Option<u64>,
     /// The size of that file system.
     pub disk_bytes: Option<u64>,
+    /// Why the member's container has too little memory, if it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_shortage: Option<String>,
     /// The end of each certificate, by its configuration key.
     pub certificate_ends_unix_milliseconds: BTreeMap<String, u64>,
 }
@@ -138,7 +143,12 @@ impl Host {
             let seconds = if file.has_authorities { ends.max() } else { ends.min() }?;
             Some((file.key.clone(), seconds.saturating_mul(1000)))
         };
+        let memory_shortage = crate::container::shortage(self.options.memory_bytes);
+        if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
+            tracing::warn!("{shortage}");
+        }
         let files = HostReport {
+            memory_shortage,
             disk_free_bytes: disk.as_ref().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
             disk_bytes: disk.as_ref().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize)),
             certificate_ends_unix_milliseconds: self.options.certificates.iter().filter_map(end).collect(),

@@ -6,6 +6,7 @@
 //! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
 //! | `routes` | the table of all routes, by role, and the index |
 //! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
+//! | `container` | the limits of the process's cgroup |
 //! | `metrics` | `/metrics` |
 //! | `activity` | `/clients` and `/slow` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
@@ -29,6 +30,7 @@ pub mod archive;
 pub mod client;
 mod clients;
 mod connections;
+pub mod container;
 #[cfg(debug_assertions)]
 mod debug;
 mod diary;

@@ -21,6 +21,9 @@ pub struct LoadReport {
     pub state_bytes: u64,
     /// `quota.hard_bytes`.
     pub quota_hard_bytes: u64,
+    /// Bytes that this quota adds for each row.
+    #[serde(default)]
+    pub quota_row_bytes: u64,
     /// Bytes that each protocol may hold although the quota is full.
     pub quota_reserve_bytes: u64,
     /// `NAME.quota_bytes` by the name, where it is set.
@@ -45,8 +48,9 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let report = LoadReport {
         quota_reserve_bytes: handle.limits().quota_reserve_bytes(),
         protocol_quotas: quotas.filter_map(|quota| Some((quota.name.to_owned(), quota.bytes?))).collect(),
-        state_bytes: view.bytes(),
+        state_bytes: handle.limits().counted_bytes(&view),
         quota_hard_bytes: handle.limits().quota_hard_bytes,
+        quota_row_bytes: handle.limits().quota_row_bytes,
         request_bytes: handle.limits().request_bytes,
         protocols: frontend::datasets(&front_ends).iter().map(holdings).collect(),
     };

@@ -48,6 +48,14 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             Problem::warning("backup_failing", "members whose backup fails", "Read `backup` in `/status`."),
             report.backup.as_ref().is_some_and(|backup| backup.failing.is_some()),
         ),
+        own(
+            Problem::warning(
+                "memory_limit",
+                "members whose container has too little memory",
+                "Add memory, or set limits.memory_bytes to the container's limit.",
+            ),
+            report.host.as_ref().is_some_and(|host| host.memory_shortage.is_some()),
+        ),
         disconnected,
     ];
     let cannot_join = |why: &str| own(Problem::critical("cannot_join", "members that cannot join", why), true);
@@ -60,7 +68,12 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
 
 fn quotas(report: &Report) -> [Problem; 2] {
     let is_full = |bytes: u64, quota: u64| bytes > quota - quota / QUOTA_LEFT;
-    let advice = "Delete data, or raise the quota.";
+    let is_sized = report.memory.as_ref().is_some_and(|memory| memory.limit_bytes.is_some());
+    let advice = if is_sized {
+        "Delete data, or raise limits.memory_bytes. A quota that the file sets does not follow it."
+    } else {
+        "Delete data, or raise the quota."
+    };
     let mut full = Problem::critical("quota_full", "quotas that are full", advice);
     let mut soft = Problem::warning("soft_quota_exceeded", "soft quotas that are exceeded", advice);
     if is_full(report.state_bytes, report.quota_hard_bytes) {

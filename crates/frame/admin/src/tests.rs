@@ -204,3 +204,12 @@ fn the_problem_of_a_full_disk_names_what_takes_the_room() {
     assert!(advice.starts_with("m2 has snapshots 3.0 GiB, log 1.0 MiB, reserve 2 B, free 4 B."), "{advice}");
     assert!(advice.contains("data 123 B and history 45 B"), "{advice}");
 }
+
+#[test]
+fn a_container_with_too_little_memory_is_a_problem() {
+    let host = crate::HostReport { memory_shortage: Some("too little".to_owned()), ..crate::HostReport::default() };
+    let has_problem = |host| {
+        member_problems(&Report { host, ..Report::of(&leading()) }).iter().any(|problem| problem.kind == "memory_limit")
+    };
+    assert_eq!([Some(host), Some(crate::HostReport::default()), None].map(has_problem), [true, false, false]);
+}

@@ -74,14 +74,14 @@ pub enum ProtocolState {
 impl ViewReport {
     /// The report on all that the member serves. A service with an empty summary is not in use, and is left out.
     pub(crate) async fn of_all(admin: &Admin, member: &Handle, wait: Duration) -> ViewReport {
-        let mut report = ViewReport::of(member, admin.served().collect(), wait).await;
+        let mut report = ViewReport::of(admin, member, admin.served().collect(), wait).await;
         let is_protocol = |name: &str| admin.front_ends().any(|front_end| front_end.name() == name);
         report.protocols.retain(|one| is_protocol(&one.name) || one.summary != Summary::default());
         report
     }
 
     /// Waits at most `wait` for the summaries of these protocols and services.
-    async fn of(member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
+    async fn of(admin: &Admin, member: &Handle, slots: Vec<&Arc<ProtocolSlot>>, wait: Duration) -> ViewReport {
         let deadline = Instant::now() + wait;
         let has_caught_up = member.has_caught_up();
         let mut requested = Vec::new();
@@ -107,7 +107,7 @@ impl ViewReport {
             protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });
         }
         let status = member.status();
-        let mut problems = member_problems(&Report::of(&status));
+        let mut problems = member_problems(&admin.report_of(member));
         problems.extend(mixed_versions(&status));
         problems.extend((!has_caught_up).then(not_caught_up));
         ViewReport { member: status.name.clone(), problems, protocols }
@@ -198,7 +198,7 @@ pub(crate) async fn protocol(
 ) -> Result<Response, Refusal> {
     let slot = find(&shared.admin, &name)?;
     let Some(member) = shared.admin.handle.get() else { return Ok(starting(&shared.admin)) };
-    let report = ViewReport::of(member, vec![slot], SUMMARY_TIMEOUT).await.for_role(role);
+    let report = ViewReport::of(&shared.admin, member, vec![slot], SUMMARY_TIMEOUT).await.for_role(role);
     Ok(Json(&report.protocols[0]).into_response())
 }
 

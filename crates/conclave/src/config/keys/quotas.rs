@@ -13,7 +13,7 @@ use crate::protocols::datasets;
 pub(crate) type Quotas = BTreeMap<&'static str, Option<usize>>;
 
 /// The protocols that have a key. One without tables has all its data in a shared protocol, whose key applies.
-fn with_tables() -> impl Iterator<Item = Dataset> {
+pub(in crate::config) fn with_tables() -> impl Iterator<Item = Dataset> {
     datasets().into_iter().filter(|data| !data.protocol.tables().is_empty())
 }
 

@@ -4,6 +4,7 @@
 mod connections;
 #[cfg(debug_assertions)]
 mod panics;
+mod sizing;
 
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Read as _, Write as _};

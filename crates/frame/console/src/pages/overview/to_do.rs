@@ -83,6 +83,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
     Some(match (problem.kind.as_str(), &open.protocol) {
         ("no_quorum", None) => task(words::no_quorum(language, members), words::NO_QUORUM_ADVICE).at("why"),
         ("disk_full", None) => task(words::disk_full(language, members), words::DISK_FULL_ADVICE),
+        ("memory_limit", None) => task(words::memory_limit(language, members), words::MEMORY_LIMIT_ADVICE),
         ("state_diverged", None) => task(words::diverged(language, members), words::DIVERGED_ADVICE).at("why"),
         ("damaged_log", None) => task(words::damaged(language, members), words::DAMAGED_ADVICE).at("why"),
         ("stalled_links", None) => task(words::stalled_links(language, subjects), words::STALLED_LINKS_ADVICE),

@@ -1,0 +1,114 @@
+//! Tests of the limits that follow from `limits.memory_bytes`, and of the need of configurations.
+
+use settings::GIB;
+
+use super::*;
+use crate::config::reference::example;
+use crate::config::{Loaded, common, parse};
+
+/// A member with all protocols. The lines begin in the section `[limits]`.
+fn load(lines: &str) -> Loaded {
+    parse("conclave.toml".as_ref(), &format!("{}\n[limits]\n{lines}\n", example())).unwrap()
+}
+
+fn small(lines: &str) -> Loaded {
+    load(&format!("memory_bytes = \"256MiB\"\n{lines}"))
+}
+
+#[test]
+fn the_derived_limits_fit_any_memory_and_use_it() {
+    let mut last_quota = 0;
+    for memory in [256 * MIB, 300_000_001, GIB, 12 * GIB, 1024 * GIB] {
+        let Loaded { configuration, warnings } = load(&format!("memory_bytes = {memory}"));
+        assert_eq!(warnings, [""; 0]);
+        assert!((memory - 4 * MIB..=memory).contains(&configuration.need().memory_bytes()), "{memory}");
+        assert!(configuration.limits.quota_hard_bytes > last_quota);
+        last_quota = configuration.limits.quota_hard_bytes;
+    }
+}
+
+#[test]
+fn the_least_memory_is_of_use() {
+    let (configuration, usual) = (small("").configuration, Configuration::default());
+    let limits = configuration.node_options().limits;
+    assert!(limits.quota_hard_bytes >= 20 * MIB && configuration.clients.connections >= 1000);
+    assert_eq!((limits.quota_row_bytes, limits.total_history_bytes), (ROW_BYTES, limits.history_bytes));
+    assert_eq!((limits.request_bytes, limits.change_bytes), (usual.limits.request_bytes, usual.limits.change_bytes));
+    for key in configuration.derived_keys().into_iter().filter(|key| key.ends_with(".log_bytes")) {
+        assert!(configuration.number(key).unwrap() <= limits.quota_reserve_bytes() / 2, "{key} fills its reserve");
+    }
+    for &front_end in FRONT_ENDS {
+        let [own, usual] = [&configuration, &usual].map(|one| front_end.largest_request(one.protocols.of(front_end)));
+        assert_eq!(own, usual);
+    }
+}
+
+#[test]
+fn nothing_is_derived_without_the_key() {
+    let (configuration, usual) = (load("").configuration, Configuration::default());
+    assert_eq!(configuration.limits, usual.limits);
+    assert!(common(&configuration).is_empty());
+}
+
+#[test]
+fn a_stated_history_applies_to_each_protocol() {
+    for loaded in
+        [load("history_bytes = \"512MiB\""), load("history_revisions = 100"), small("history_bytes = \"512MiB\"")]
+    {
+        let limits = loaded.configuration.limits;
+        assert_eq!((limits.short_history_bytes, limits.total_history_bytes), (512 * MIB, u64::MAX));
+    }
+}
+
+#[test]
+fn stated_keys_stay_and_take_their_room_from_the_quota() {
+    let usual = small("").configuration.limits.quota_hard_bytes;
+    let Loaded { configuration, warnings } = small("client_connections = 2000");
+    assert_eq!((configuration.clients.connections, warnings.len()), (2000, 0));
+    assert!(configuration.limits.quota_hard_bytes < usual && configuration.need().memory_bytes() <= 256 * MIB);
+    let Loaded { configuration, warnings } = small("client_connections = 20000");
+    assert_eq!((configuration.clients.connections, configuration.limits.quota_hard_bytes), (20_000, usual / 2));
+    assert!(warnings[0].starts_with("limits.memory_bytes is 256 MiB, but the other keys allow "), "{warnings:?}");
+    assert!(warnings[0].ends_with("lower or remove limits.client_connections"), "{warnings:?}");
+}
+
+#[test]
+fn a_stated_quota_counts_no_rows() {
+    let Loaded { configuration, warnings } = small("[quota]\nhard_bytes = \"8GiB\"");
+    assert_eq!((configuration.limits.quota_hard_bytes, configuration.limits.quota_row_bytes), (8 * GIB, 0));
+    assert!(warnings[0].ends_with("quota.hard_bytes"), "{warnings:?}");
+    assert_eq!(small("[quota]\nhard_bytes = \"64KiB\"").configuration.limits.quota_soft_bytes, 64 * KIB);
+}
+
+#[test]
+fn no_derived_limit_overrides_a_stated_key() {
+    let limits =
+        small("request_bytes = \"30MiB\"\nchange_bytes = \"31MiB\"\nsegment_bytes = \"256MiB\"").configuration.limits;
+    assert!(limits.queue_bytes > limits.request_bytes && limits.peer_queue_bytes > limits.change_bytes);
+    let usual = Configuration::default();
+    for (key, other) in usual.memory_keys().iter().flat_map(|key| key.unless.iter().map(move |other| (key, other))) {
+        let (section, name) = other.split_once('.').unwrap();
+        let stated = small(&format!("[{section}]\n{name} = {:?}", usual.show(other))).configuration;
+        assert_eq!(stated.show(key.name), usual.show(key.name));
+    }
+}
+
+#[test]
+fn the_file_of_a_new_member_gets_the_stated_keys_and_no_derived_one() {
+    let copied = common(&small("threads = 8").configuration);
+    assert_eq!(copied.keys().collect::<Vec<_>>(), ["limits.memory_bytes", "limits.threads"]);
+}
+
+#[test]
+fn the_kubernetes_manifest_has_room_for_its_configuration() {
+    let manifest = include_str!("../../../../../packaging/kubernetes.yaml");
+    let text = manifest.split_once("conclave.toml: |\n").unwrap().1.split_once("\n---").unwrap().0;
+    let loaded = parse("conclave.toml".as_ref(), &format!("member = \"conclave-0\"\n{text}")).unwrap();
+    let quantities = |name: &str| -> Vec<u64> {
+        let words = manifest.split(name).skip(1).map(|rest| rest.split(' ').next().unwrap());
+        words.map(|word| read_bytes(&format!("{word}B")).unwrap()).collect()
+    };
+    let (need, memory) = (loaded.configuration.need(), loaded.configuration.limits.memory_bytes.unwrap());
+    assert_eq!(quantities(" memory: "), [memory; 2], "the request and the limit");
+    assert!(need.memory_bytes() <= memory && need.disk_bytes <= quantities(" storage: ")[0], "{need:?}");
+}

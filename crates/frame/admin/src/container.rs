@@ -1,0 +1,127 @@
+//! Limits of the process's control group (cgroup), and whether the member fits into them. Knows no configuration file.
+
+use std::fs;
+use std::path::Path;
+
+const GROUPS: &str = "/proc/self/cgroup";
+const MOUNTS: &str = "/proc/self/mountinfo";
+
+/// Version 1 shows a number above this for a group without a limit.
+const UNLIMITED: u64 = 1 << 60;
+
+/// The kernel rounds a limit down to whole pages, which have at most this size.
+const PAGE_BYTES: u64 = 64 * 1024;
+
+/// The file `name` of this process's group and of each group above it. Version 1 has a hierarchy for each `controller`.
+#[must_use]
+pub fn settings(controller: &str, name: &str) -> Vec<String> {
+    settings_in(|file| Some(String::from_utf8_lossy(&fs::read(file).ok()?).into_owned()), controller, name)
+}
+
+fn settings_in(read: impl Fn(&Path) -> Option<String>, controller: &str, name: &str) -> Vec<String> {
+    let [groups, mounts] = [GROUPS, MOUNTS].map(|file| read(Path::new(file)).unwrap_or_default());
+    let has_controller = |list: &str| list.split(',').any(|one| one == controller);
+    let of_mount = |line: &str| {
+        let (place, system) = line.split_once(" - ")?;
+        let is_unified = system.starts_with("cgroup2 ");
+        if !(is_unified || system.starts_with("cgroup ") && has_controller(system.rsplit(' ').next()?)) {
+            return None;
+        }
+        let mut fields = place.split(' ').skip(3);
+        let (root, mounted) = (fields.next()?, Path::new(fields.next()?));
+        let mut groups = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+        let (_, group) = groups.find(|(list, _)| if is_unified { list.is_empty() } else { has_controller(list) })?;
+        // A container may see its group under the host's name, with only that group mounted.
+        let below = Path::new(group).strip_prefix(root.replace("\\134", "\\")).ok()?;
+        let files = below.ancestors().map(|group| mounted.join(group).join(name));
+        Some(files.filter_map(|file| read(&file)).collect::<Vec<_>>())
+    };
+    mounts.lines().filter_map(of_mount).flatten().collect()
+}
+
+/// The memory beyond which the kernel kills this process. `None`: no group has a limit.
+#[must_use]
+pub fn memory_limit() -> Option<u64> {
+    least_limit(|name| settings("memory", name))
+}
+
+fn least_limit(settings: impl Fn(&str) -> Vec<String>) -> Option<u64> {
+    let files = ["memory.max", "memory.limit_in_bytes", "memory.stat"].map(settings).concat();
+    // Version 1 also tells the limit of the groups that a container cannot see.
+    let lines = files.iter().flat_map(|file| file.lines());
+    let limits = lines.filter_map(|line| line.trim_start_matches("hierarchical_memory_limit ").parse().ok());
+    limits.filter(|bytes| *bytes < UNLIMITED).min()
+}
+
+/// Whether a group's `limit` has room for `bytes`.
+#[must_use]
+pub fn has_room(limit: u64, bytes: u64) -> bool {
+    bytes < limit.saturating_add(PAGE_BYTES)
+}
+
+/// Why the group of this process is too small for the member, if it is. `planned_bytes` is [`crate::HostOptions::memory_bytes`].
+pub(crate) fn shortage(planned_bytes: Option<u64>) -> Option<String> {
+    let limit = memory_limit()?;
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let held =
+        status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    judge(limit, planned_bytes, held.unwrap_or(0) * 1024)
+}
+
+/// Few members ever reach the default limits. So without a plan, a member is judged by what it holds: a snapshot can double that.
+fn judge(limit: u64, planned_bytes: Option<u64>, held_bytes: u64) -> Option<String> {
+    let allowed = format!("the container (cgroup) allows {} MiB of memory", limit >> 20);
+    match planned_bytes {
+        Some(bytes) => (!has_room(limit, bytes)).then(|| {
+            let planned = bytes.div_ceil(1 << 20);
+            format!("{allowed}, but the member may take {planned} MiB: add memory, or lower limits.memory_bytes")
+        }),
+        None => (held_bytes > limit / 2)
+            .then(|| format!("{allowed}, and the member holds more than half: add memory, or set limits.memory_bytes")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The limit of a process in these groups, if the group `root` is mounted with these files.
+    fn limit(groups: &str, root: &str, system: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let mounts = format!("1 0 8:1 / / rw - ext4 disk rw\n2 1 0:2 {root} /groups rw shared:1 - {system}\n");
+        let files = [files, &[(GROUPS, groups), (MOUNTS, mounts.as_str())]].concat();
+        let read = |path: &Path| {
+            files.iter().find(|(file, _)| Path::new("/groups").join(file) == path).map(|(_, text)| format!("{text}\n"))
+        };
+        least_limit(|name| settings_in(read, "memory", name))
+    }
+
+    #[test]
+    fn the_lowest_limit_of_nested_groups_counts_in_both_versions() {
+        let files =
+            [("a/b/c/memory.max", "max"), ("a/b/memory.max", "900"), ("a/memory.max", "500"), ("z/memory.max", "1")];
+        assert_eq!(limit("0::/a/b/c\n", "/", "cgroup2 cgroup2 rw", &files), Some(500));
+        assert_eq!(limit("0::/\n", "/", "cgroup2 cgroup2 rw", &[("memory.max", "700")]), Some(700));
+        let (groups, system) = ("5:cpu:/z\n4:memory:/pod/a\n0::/\n", "cgroup cgroup rw,memory");
+        let none = ("pod/a/memory.limit_in_bytes", "9223372036854771712");
+        assert_eq!(limit(groups, "/", system, &[none]), None);
+        assert_eq!(limit(groups, "/", system, &[none, ("pod/memory.limit_in_bytes", "300")]), Some(300));
+        assert_eq!(limit(groups, "/pod", system, &[("a/memory.limit_in_bytes", "200")]), Some(200));
+        assert_eq!(
+            limit(groups, "/pod/a", system, &[("memory.stat", "rss 5\nhierarchical_memory_limit 100")]),
+            Some(100)
+        );
+    }
+
+    #[test]
+    fn a_member_is_judged_by_its_setting_or_else_by_what_it_holds() {
+        const MIB: u64 = 1 << 20;
+        assert!(
+            judge(255 * MIB, Some(256 * MIB), 0)
+                .unwrap()
+                .contains("255 MiB of memory, but the member may take 256 MiB")
+        );
+        assert_eq!(judge(256 * MIB, Some(256 * MIB + 100), 250 * MIB), None);
+        assert_eq!(judge(256 * MIB, None, 128 * MIB), None);
+        assert!(judge(256 * MIB, None, 129 * MIB).unwrap().ends_with("set limits.memory_bytes"));
+    }
+}
