@@ -226,6 +226,24 @@ pub(crate) fn count_publications(state: &State, prefix: &[u8]) -> usize {
     state.count(INSTANCES, Bound::Included(prefix), Bound::Excluded(&end_of(prefix)))
 }
 
+/// Whether a service has more than `limit` instances. The publications of one address are one instance, but each slot counts.
+///
+/// It visits rows only while the rest could exceed the limit.
+pub(crate) fn has_more_instances(state: &State, prefix: &[u8], limit: u64) -> bool {
+    let (mut most, mut rows) = (count_publications(state, prefix) as u64, state.prefix(INSTANCES, prefix));
+    let mut previous = Vec::new();
+    while most > limit {
+        let Some((key, _)) = rows.next() else { return true };
+        let (address, session) = split_instance_key(key);
+        if address != previous {
+            address.clone_into(&mut previous);
+        } else if !is_slot(session) {
+            most -= 1;
+        }
+    }
+    false
+}
+
 pub(crate) fn is_superseded(publication: &Row) -> bool {
     decode::<PublicationHealth>(publication).is_superseded
 }

@@ -154,7 +154,7 @@ impl Decider<'_, '_> {
         if let Some(old) = &moved {
             self.vacate(old);
         }
-        self.check_service_size(&service.key(), in_service, 1)
+        self.check_service_size(&service.key(), in_service, true)
     }
 
     fn now(&self) -> u64 {

@@ -14,10 +14,10 @@ use crate::read::has_session;
 use crate::reply::Refusal;
 use crate::tables::{
     self, INSTANCES, NO_SESSION, OVERRIDES, PROTOCOL, Publication, address_key, count_publications, decode,
-    instance_key, is_slot, is_superseded, service_of, split_instance_key,
+    has_more_instances, instance_key, is_slot, is_superseded, service_of, split_instance_key,
 };
 
-/// A client that moves has two publications for a while. So known addresses may exceed the limit of a service by this factor.
+/// A client that moves has two publications for a while. So the publications may exceed the limit of a service by this factor.
 const MOVING_FACTOR: u64 = 4;
 
 /// A time to live between a second and a day.
@@ -70,12 +70,12 @@ impl Decider<'_, '_> {
         };
         let reason = if new.is_empty() { Reason::asked("was deregistered", &client) } else { displaced };
         let dropped: Vec<Vec<u8>> = old.into_iter().filter(|key| !new.contains_key(key)).collect();
-        let mut factor = MOVING_FACTOR;
+        let mut adds_instance = false;
         // New instances come first, so that the service is not empty in between.
         for (key, instance) in new {
             let address = split_instance_key(&key).0;
             if count_publications(self.state(), address) == 0 {
-                factor = 1;
+                adds_instance = true;
             } else if self.state().get(INSTANCES, &key).is_none() {
                 self.supersede(address);
             }
@@ -86,7 +86,7 @@ impl Decider<'_, '_> {
             let removed = self.remove(&key, reason);
             self.outcome.affected.extend(removed);
         }
-        self.check_service_size(&prefix, in_service, factor)
+        self.check_service_size(&prefix, in_service, adds_instance)
     }
 
     /// Supersedes the newest publication that a session has at an address, and says whether that changed it.
@@ -170,8 +170,9 @@ impl Decider<'_, '_> {
         let (prefix, key) = (service.key(), instance_key(&service, &instance.address, NO_SESSION));
         let (in_service, timeouts) = (count_publications(self.state(), &prefix), timeouts.map(Timeouts::clamped));
         let lease = timeouts.map_or(LeaseId::NONE, |timeouts| self.grant_own(&key, timeouts, instance.healthy));
+        let adds_instance = count_publications(self.state(), split_instance_key(&key).0) == 0;
         self.store(&service, &key, &Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
-        self.check_service_size(&prefix, in_service, 1)
+        self.check_service_size(&prefix, in_service, adds_instance)
     }
 
     /// Starts the time of an instance that lives by beats. It keeps its lease.
@@ -275,9 +276,11 @@ impl Decider<'_, '_> {
         }
     }
 
-    pub(super) fn check_service_size(&self, prefix: &[u8], before: usize, factor: u64) -> Result<(), Refusal> {
-        let limit = self.limits.service_instances;
-        let is_exceeded = exceeds(before, count_publications(self.state(), prefix), limit.saturating_mul(factor));
+    /// `before` counts the publications of the service before this decision.
+    pub(super) fn check_service_size(&self, prefix: &[u8], before: usize, adds_instance: bool) -> Result<(), Refusal> {
+        let (limit, after) = (self.limits.service_instances, count_publications(self.state(), prefix));
+        let is_exceeded = exceeds(before, after, limit.saturating_mul(MOVING_FACTOR))
+            || adds_instance && exceeds(before, after, limit) && has_more_instances(self.state(), prefix, limit);
         if is_exceeded { Err(Refusal::TooManyServiceInstances { limit }) } else { Ok(()) }
     }
 }

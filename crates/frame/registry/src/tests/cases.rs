@@ -98,6 +98,20 @@ fn the_clients_of_a_full_service_can_move_but_not_without_a_limit() {
 }
 
 #[test]
+fn an_instance_that_has_moved_counts_once_against_the_limit() {
+    let mut ensemble = Ensemble::new();
+    ensemble.limits.service_instances = 4;
+    for session in 1..=3 {
+        ensemble.ask(publish("a", session, &[1, 2])).unwrap();
+    }
+    ensemble.ask(publish("a", 4, &[3])).unwrap();
+    ensemble.ask(register("a", 4, BEATS)).unwrap();
+    ensemble.ask(register("a", 1, BEATS)).unwrap();
+    assert_eq!(ensemble.ask(publish("a", 5, &[5])), Err(Refusal::TooManyServiceInstances { limit: 4 }));
+    assert_eq!(ensemble.ask(register("a", 5, BEATS)), Err(Refusal::TooManyServiceInstances { limit: 4 }));
+}
+
+#[test]
 fn a_beat_does_not_rely_on_the_publication_of_a_session() {
     let mut ensemble = Ensemble::new();
     ensemble.ask(publish("a", 1, &[1])).unwrap();
