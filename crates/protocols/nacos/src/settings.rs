@@ -32,6 +32,7 @@ pub(crate) struct ConnectionSettings {
     pub(crate) push_attempts: usize,
     pub(crate) pushes_in_flight: usize,
     pub(crate) waiting_pushes: usize,
+    pub(crate) balance_interval: Duration,
 }
 
 impl Default for Settings {
@@ -61,6 +62,7 @@ impl Default for ConnectionSettings {
             push_attempts: 50,
             pushes_in_flight: 128,
             waiting_pushes: 200_000,
+            balance_interval: Duration::from_secs(10),
         }
     }
 }
@@ -152,5 +154,11 @@ const CONNECTION_KEYS: &[SettingKey<Settings>] = &[
         Kind::Count(Number::Word(|s| &mut s.connection.waiting_pushes), 1, 100_000_000),
         Presence::Default,
         "Maximum number of waiting pushes on one connection. Beyond it the connection is closed.",
+    ),
+    key(
+        "nacos.balance_interval",
+        Kind::Time(|s| &mut s.connection.balance_interval, seconds(0), seconds(3600)),
+        Presence::Default,
+        "Pause between two rounds in which a member with too many gRPC clients asks some to move. 0s turns this off.",
     ),
 ];

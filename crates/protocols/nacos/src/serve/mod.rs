@@ -1,5 +1,6 @@
 //! The server of both ports, the state that its connections share, and the caller of an operation. Decides nothing: changes go to the leader.
 
+mod balance;
 pub(crate) mod config;
 pub(crate) mod grpc;
 pub(crate) mod http;
@@ -23,7 +24,7 @@ use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use self::grpc::{Session, Sessions};
+use self::grpc::{Session, Sessions, Transit};
 use self::ports::PortAdvice;
 use self::transport::Handler;
 use crate::auth::Auth;
@@ -55,6 +56,9 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) shutdown: Receiver<bool>,
     pub(crate) sessions: Sessions,
+    transit: Transit,
+    /// A random number, by which other members notice a restart.
+    run: u64,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) counters: Counters,
     pub(crate) configs: config::Configs,
@@ -109,6 +113,8 @@ impl OpenedFrontEnd for OpenPorts {
         let incoming = Incoming::new(listen_on(ports)?, options);
         let shared = Arc::new_cyclic(|this| Shared {
             this: Weak::clone(this),
+            transit: Transit::new(member.memory(), member.limits().client_memory_bytes),
+            run: node::random(),
             member,
             settings,
             shutdown,
@@ -130,6 +136,7 @@ impl OpenedFrontEnd for OpenPorts {
 async fn run(shared: Arc<Shared>, incoming: Incoming) {
     // Dropping the set ends its tasks.
     let mut background = JoinSet::new();
+    background.spawn(balance::run(Arc::clone(&shared)));
     background.spawn(config::run(Arc::clone(&shared)));
     background.spawn(isolation::run(Arc::clone(&shared)));
     background.spawn(naming::run(Arc::clone(&shared)));

@@ -21,7 +21,7 @@ const SHARED: &str = "this connection has had a stream already. \
 
 /// The numbers of the ports, and a throttle for each log line.
 pub(super) struct PortAdvice {
-    main: u16,
+    pub(super) main: u16,
     grpc: u16,
     wrong_port_lines: LogThrottle,
     missing_port_lines: LogThrottle,

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
+use prost::encoding::{self, WireType};
 use serde::Serialize;
 
 use crate::error::Error;
@@ -79,6 +80,25 @@ impl Payload {
     pub(crate) fn new(type_name: &str, json: impl Into<Bytes>) -> Payload {
         let metadata = Metadata { type_name: type_name.to_owned(), ..Metadata::default() };
         Payload { metadata, body: Any { value: json.into() } }
+    }
+
+    /// The bytes of this message, with gRPC's prefix, before and behind a list of `bytes` in place of its empty `hosts`.
+    ///
+    /// `None`: it has no such field, or would have 4 GiB.
+    pub(crate) fn around_hosts(&self, bytes: usize) -> Option<[Bytes; 2]> {
+        // No string contains this, because its quotes are escaped.
+        const EMPTY: &[u8] = br#""hosts":[]"#;
+        let json = &self.body.value;
+        let end = memchr::memmem::find(json, EMPTY)? + EMPTY.len();
+        let (json_bytes, mut head) = (json.len() - "[]".len() + bytes, Vec::new());
+        encoding::message::encode(2, &self.metadata, &mut head);
+        let any_bytes = encoding::key_len(2) + prost::length_delimiter_len(json_bytes) + json_bytes;
+        for (tag, length) in [(3, any_bytes), (2, json_bytes)] {
+            encoding::encode_key(tag, WireType::LengthDelimited, &mut head);
+            encoding::encode_varint(length as u64, &mut head);
+        }
+        let length = u32::try_from(head.len() + json_bytes).ok()?.to_be_bytes();
+        Some([[&[0][..], &length, &head, &json[..end - "[]".len()]].concat().into(), json.slice(end..)])
     }
 }
 
@@ -169,6 +189,16 @@ mod tests {
         let own = BTreeMap::from([("count", 2)]);
         assert_eq!(success("A", &own).body.value, r#"{"resultCode":200,"errorCode":0,"success":true,"count":2}"#);
         assert_eq!(success("A", &NoFields {}).body.value, r#"{"resultCode":200,"errorCode":0,"success":true}"#);
+    }
+
+    #[test]
+    fn a_message_around_a_list_equals_the_whole_message() {
+        let message = |hosts: &str| Payload::new("A", format!(r#"{{"name":"\"hosts\":[]","hosts":{hosts},"a":1}}"#));
+        for bytes in (80..130).chain(16_330..16_390) {
+            let (hosts, [before, behind]) = ("1".repeat(bytes), message("[]").around_hosts(bytes).unwrap());
+            let whole = grpc::unary::encode(&message(&hosts)).unwrap();
+            assert_eq!([&before[..], hosts.as_bytes(), &behind[..]].concat(), whole);
+        }
     }
 
     #[test]

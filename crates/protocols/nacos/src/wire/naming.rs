@@ -1,7 +1,8 @@
 //! Messages of service discovery, as JSON. Knows no connection, and checks no name.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::{Arc, LazyLock, OnceLock, Weak};
 
 use registry::{Listed, Metadata, ServiceName};
 use serde::{Deserialize, Serialize, Serializer};
@@ -110,22 +111,60 @@ impl Host {
 
 /// A list of [`Host`] as JSON. Clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct Hosts(Arc<RawValue>);
+pub(crate) struct Hosts(Arc<Encoded>);
+
+/// [`Hosts`] for as long as another value holds them.
+pub(crate) struct WeakHosts(Weak<Encoded>);
+
+#[derive(Debug)]
+struct Encoded {
+    json: Box<RawValue>,
+    digest: OnceLock<u64>,
+}
 
 impl Hosts {
     pub(crate) fn new(service: &ServiceName, instances: Vec<Listed>) -> Hosts {
-        let hosts: Vec<Host> = instances.into_iter().map(|listed| Host::new(service, listed)).collect();
-        Hosts(to_raw_value(&hosts).expect("the keys of metadata are strings").into())
+        Hosts::of(&instances.into_iter().map(|listed| Host::new(service, listed)).collect::<Vec<_>>())
+    }
+
+    pub(crate) fn of(hosts: &impl Serialize) -> Hosts {
+        let json = to_raw_value(hosts).expect("the keys of metadata are strings");
+        Hosts(Arc::new(Encoded { json, digest: OnceLock::new() }))
+    }
+
+    /// Leaves the empty list that [`super::Payload::around_hosts`] replaces.
+    pub(crate) fn take(&mut self) -> Hosts {
+        std::mem::replace(self, Hosts::of(&[(); 0]))
+    }
+
+    pub(crate) fn json(&self) -> &[u8] {
+        self.0.json.get().as_bytes()
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.0.get().len()
+        self.json().len()
+    }
+
+    /// Stands for the content within this process. Its key is secret, so no client can make two lists with one digest.
+    pub(crate) fn digest(&self) -> u64 {
+        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        *self.0.digest.get_or_init(|| KEY.hash_one(self.json()))
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakHosts {
+        WeakHosts(Arc::downgrade(&self.0))
+    }
+}
+
+impl WeakHosts {
+    pub(crate) fn upgrade(&self) -> Option<Hosts> {
+        self.0.upgrade().map(Hosts)
     }
 }
 
 impl Serialize for Hosts {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.as_ref().serialize(serializer)
+        self.0.json.serialize(serializer)
     }
 }
 

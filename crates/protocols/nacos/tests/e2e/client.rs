@@ -55,7 +55,7 @@ impl Payload {
 }
 
 impl Message {
-    fn acknowledgement(&self) -> Payload {
+    pub(crate) fn acknowledgement(&self) -> Payload {
         let body = json!({"requestId": self.body["requestId"], "resultCode": 200, "errorCode": 0});
         Payload::new(&self.type_name.replace("Request", "Response"), &body)
     }
@@ -66,7 +66,13 @@ pub(crate) struct Transport(Channel);
 
 impl Transport {
     pub(crate) async fn to(address: &str) -> Transport {
-        Transport(within(Channel::from_shared(format!("http://{address}")).unwrap().connect()).await.unwrap())
+        Transport::with_window(address, None).await
+    }
+
+    /// The member can send `window` bytes on a stream that is not read.
+    pub(crate) async fn with_window(address: &str, window: Option<u32>) -> Transport {
+        let endpoint = Channel::from_shared(format!("http://{address}")).unwrap().initial_stream_window_size(window);
+        Transport(within(endpoint.connect()).await.unwrap())
     }
 
     async fn ready(&self) -> Grpc<Channel> {
@@ -155,6 +161,10 @@ impl Client {
             "{response:?}"
         );
         response.body
+    }
+
+    pub(crate) fn has_push(&self) -> bool {
+        !self.pushes.is_empty()
     }
 
     /// The next push but a detection. `None`: the stream has ended.

@@ -56,7 +56,7 @@ const PERMITTED: [(&str, &str, &str); 24] = [
     ("POST PUT DELETE", "", "/v2/console/namespace?namespaceId=n /v3/admin/core/namespace?namespaceId=n"),
     ("GET", "/v1/core/cluster/", "self nodes simple/nodes"),
     ("GET", "/v2/core/", "cluster/node/self cluster/node/list loader/cluster loader/current"),
-    ("GET POST", "/v2/core/loader/", "reloadClient reloadCurrent"),
+    ("GET POST", "/v2/core/loader/", "reloadClient reloadCurrent smartReloadCluster"),
 ];
 
 /// These routes need a login, also if they name no configuration.
@@ -101,6 +101,9 @@ async fn http_routes_refuse_a_client_without_a_login_and_a_user_of_another_names
     }
     let (app, detail) = (token("app").await, send(&member, &admin, "GET", "/v1/cs/configs?show=all").await.json());
     let id = &detail["id"];
+    assert_eq!(send(&member, "", "HEAD", "/actuator/health").await.status, 200);
+    let greeting = send(&member, "stale", "GET", "/v1/ns/health/server").await.json();
+    assert!(greeting["msg"].as_str().unwrap().contains("healthy! total services: 0, local port:"), "{greeting}");
     assert_refused(&member, "", &LOGGED_IN).await;
     assert_refused(&member, "", &PERMITTED).await;
     assert_refused(&member, &app, &PERMITTED).await;

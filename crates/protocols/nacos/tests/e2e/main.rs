@@ -16,6 +16,7 @@ mod member;
 mod naming;
 mod operations;
 mod ports;
+mod pushes;
 
 use test_kit::{eventually, within};
 

@@ -59,6 +59,11 @@ impl Member {
         Member::new(cluster(1, keys).start_one().await)
     }
 
+    pub(crate) async fn with_memory(keys: &[(&str, &str)], client_memory_bytes: usize) -> Member {
+        let limits = node::Limits { client_memory_bytes, ..test_kit::long_timeouts() };
+        Member::new(cluster(1, keys).limits(limits).start_one().await)
+    }
+
     pub(crate) async fn three(keys: &[(&str, &str)]) -> [Member; 3] {
         cluster(3, keys).start_array().await.map(Member::new)
     }

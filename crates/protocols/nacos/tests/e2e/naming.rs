@@ -9,7 +9,7 @@ use crate::http_naming::{ask, ok};
 use crate::{Client, Member, eventually};
 
 /// No lease expires during a test.
-const LONG_SESSIONS: &[(&str, &str)] = &[("nacos.session_timeout", "1h")];
+pub(crate) const LONG_SESSIONS: &[(&str, &str)] = &[("nacos.session_timeout", "1h")];
 
 pub(crate) fn registration(service: &str, port: u16) -> Value {
     json!({ "serviceName": service, "type": "registerInstance", "instance": { "ip": "127.0.0.1", "port": port } })
@@ -30,17 +30,17 @@ fn deregistration(service: &str, port: u16) -> Value {
     json!({ "serviceName": service, "type": "deregisterInstance", "instance": { "ip": "127.0.0.1", "port": port } })
 }
 
-fn batch(service: &str, ports: std::ops::Range<u16>) -> Value {
+pub(crate) fn batch(service: &str, ports: std::ops::Range<u16>) -> Value {
     let instances: Vec<Value> = ports.map(|port| json!({ "ip": "127.0.0.1", "port": port })).collect();
     json!({ "serviceName": service, "type": "batchRegisterInstance", "instances": instances })
 }
 
-fn subscription(service: &str, clusters: &str) -> Value {
+pub(crate) fn subscription(service: &str, clusters: &str) -> Value {
     json!({ "serviceName": service, "clusters": clusters, "subscribe": true })
 }
 
 /// Acknowledges pushes until one lists these ports, and returns its `serviceInfo`.
-async fn pushed(client: &mut Client, expected: &[u64]) -> Value {
+pub(crate) async fn pushed(client: &mut Client, expected: &[u64]) -> Value {
     loop {
         let push = client.acknowledged_push().await;
         assert_eq!(push.type_name, "NotifySubscriberRequest");

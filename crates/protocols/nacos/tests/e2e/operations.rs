@@ -5,8 +5,8 @@ use frontend::view::Page;
 use frontend::{FrontEnd as _, UnknownSubject};
 use serde_json::json;
 
-use crate::http_naming::{ok, without_checks};
-use crate::{Client, Member};
+use crate::http_naming::{ask, ok, without_checks};
+use crate::{Client, Member, eventually};
 
 /// The MD5 of `a`.
 const MD5: &str = "0cc175b9c0f1b6a831c399e269772661";
@@ -44,6 +44,39 @@ async fn an_operator_sees_a_connection_and_moves_it() {
     ok(&member, "POST /v3/admin/core/loader/reloadClient", &form).await;
     let push = client.push().await;
     assert_eq!((push.type_name.as_str(), &push.body["serverIp"]), ("ConnectResetRequest", &json!("127.0.0.2")));
+}
+
+#[tokio::test]
+async fn an_operator_sees_the_loads_of_all_members_and_evens_them_out() {
+    let [full, asked, other] = Member::three(&[("nacos.balance_interval", "0s")]).await;
+    let (holder, mut client) = (Client::connect(&full, "lock").await, Client::connect(&full, "config").await);
+    let lock = json!({"key": "job", "lockType": "NACOS_LOCK"});
+    holder.ok("LockOperationRequest", json!({"lockInstance": lock, "lockOperationEnum": "ACQUIRE"})).await;
+    eventually("the loads of all members", async || {
+        let loads = ok(&asked, "GET /v2/core/loader/cluster", &[]).await;
+        loads["completed"] == true && loads["max"] == 2 && loads["min"] == 0
+    })
+    .await;
+    let path = "/v2/core/loader/smartReloadCluster?loaderFactor";
+    assert_eq!(ask(&asked, &format!("GET {path}=NaN"), &[]).await.status, 400);
+    // A member that is late has no part in a call.
+    eventually("a reset", async || ok(&asked, &format!("GET {path}=0.1f"), &[]).await == "Ok" && client.has_push())
+        .await;
+    let reset = client.push().await.body;
+    let to = format!("{}:{}", reset["serverIp"].as_str().unwrap(), reset["serverPort"].as_str().unwrap());
+    assert!([&asked.address, &other.address].contains(&&to) && !holder.has_push(), "{reset}");
+    let _stopped = other.stop().await;
+    assert_eq!(ok(&asked, &format!("GET {path}=1"), &[]).await, "Fail");
+}
+
+#[tokio::test]
+async fn a_member_with_all_clients_asks_some_to_move_and_names_no_address() {
+    let (members, mut clients) = (Member::three(&[("nacos.balance_interval", "20ms")]).await, Vec::new());
+    for _ in 0..15 {
+        clients.push(Client::connect(&members[0], "config").await);
+    }
+    let push = clients[0].push().await;
+    assert_eq!((push.type_name.as_str(), push.body.get("serverIp")), ("ConnectResetRequest", None));
 }
 
 #[tokio::test]

@@ -1,7 +1,8 @@
 //! The stream of a connection: its set-up, its pushes and their acknowledgements, and the detection of dead clients. Knows no push's content.
 
-use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use axum::body::Body;
@@ -11,16 +12,14 @@ use frontend::wait_for_shutdown;
 use grpc::budget::{Reserved, Resident, SMALL_BYTES, with_guard};
 use grpc::unary;
 use http_body::Frame;
-use http_body_util::StreamBody;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at};
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 use tracing::{debug, info};
 
 use super::push::Maker;
 use super::reader::{Reader, incomplete};
+use super::transit::{Pieces, UNREAD};
 use super::{Push, Session, Stage};
 use crate::serve::transport::Transport;
 use crate::serve::{config, naming, ports};
@@ -38,15 +37,61 @@ const FAILED: &str = "the task of the connection failed";
 /// The memory of a label beside its text.
 const LABEL_BYTES: usize = 128;
 
-/// Frames are boxed, because a channel allocates room for 32 of them whatever its limit.
-type Output = mpsc::Sender<Box<Frame<Bytes>>>;
+/// Items are boxed, because a channel allocates room for 32 of them whatever its limit.
+type Output = mpsc::Sender<Item>;
+
+enum Item {
+    Frame(Box<Frame<Bytes>>),
+    List(Box<ListPush>),
+}
+
+impl From<Frame<Bytes>> for Item {
+    fn from(frame: Frame<Bytes>) -> Item {
+        Item::Frame(Box::new(frame))
+    }
+}
+
+/// A push around a shared list.
+struct ListPush {
+    pieces: Pieces,
+    session: Arc<Session>,
+    /// Dropped after the last piece.
+    _writing: oneshot::Sender<()>,
+}
+
+/// The body of the stream's response.
+struct Frames {
+    items: mpsc::Receiver<Item>,
+    list: Option<Box<ListPush>>,
+}
+
+impl http_body::Body for Frames {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        loop {
+            if let Some(list) = &mut self.list
+                && let Some(piece) = list.pieces.next()
+            {
+                return Poll::Ready(Some(piece.map(Frame::data).inspect_err(|_| list.session.send_away(UNREAD))));
+            }
+            self.list = None;
+            match ready!(self.items.poll_recv(context)) {
+                Some(Item::Frame(frame)) => return Poll::Ready(Some(Ok(*frame))),
+                Some(Item::List(list)) => self.list = Some(list),
+                None => return Poll::Ready(None),
+            }
+        }
+    }
+}
 
 /// Answers the call that opens the stream. Its task ends with the connection.
 pub(in crate::serve) fn open(transport: Arc<Transport>, body: Body) -> Response<Body> {
     if !advance(&transport, |stage| matches!(stage, Stage::NoStream), Stage::Opening) {
         return ports::note_shared_connection(&transport).into_http();
     }
-    let (output, frames) = mpsc::channel(1);
+    let (output, items) = mpsc::channel(1);
     tokio::spawn(async move {
         let settings = transport.shared.settings.connection;
         let mut reader = Reader::new(body, ("nacos.max_setup_bytes", settings.max_setup_bytes));
@@ -57,9 +102,9 @@ pub(in crate::serve) fn open(transport: Arc<Transport>, body: Body) -> Response<
             Err(status) => status,
         };
         // A client that reads nothing gets no status.
-        let _ = timeout(settings.unread_timeout, output.send(Box::new(trailers(&status)))).await;
+        let _ = timeout(settings.unread_timeout, output.send(trailers(&status).into())).await;
     });
-    response(Body::new(StreamBody::new(ReceiverStream::new(frames).map(|frame| Ok::<_, Infallible>(*frame)))))
+    response(Body::new(Frames { items, list: None }))
 }
 
 /// The response to a gRPC call. `body` ends with [`trailers`].
@@ -105,7 +150,7 @@ impl Registration {
         if setup.ability_table.is_some() {
             // It is the first message, so the channel has room.
             let message = unary::encode(&Payload::new("SetupAckRequest", SETUP_ACKNOWLEDGEMENT))?;
-            let _ = output.try_send(Box::new(Frame::data(message)));
+            let _ = output.try_send(Frame::data(message).into());
         }
         let session = Arc::new(Session::new(&transport, setup, &client_ip));
         transport.shared.sessions.lock().insert(session.id, Arc::clone(&session));
@@ -127,7 +172,7 @@ impl Registration {
         if cause == STOPPING {
             // The member's stop bounds the wait.
             let message = unary::encode(&session.reset_request(None).payload(0))?;
-            let _ = output.send(Box::new(Frame::data(message))).await;
+            let _ = output.send(Frame::data(message).into()).await;
         }
         Ok(session.close_cause().unwrap_or(cause))
     }
@@ -172,7 +217,7 @@ async fn read_setup(transport: &Transport, reader: &mut Reader) -> Result<(Setup
 /// The three loops of an open session. Each returns a cause to close it.
 struct Stream<'a> {
     transport: &'a Transport,
-    session: &'a Session,
+    session: &'a Arc<Session>,
     output: &'a Output,
     /// Wakes after each push that was sent.
     sent: Notify,
@@ -252,9 +297,19 @@ impl Stream<'_> {
             return Ok(());
         };
         let request_id = self.session.queue().begin(key, &push, Instant::now());
-        let message = unary::encode(&push.payload(request_id)).map_err(|_| FAILED)?;
-        room.send(Box::new(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message })));
+        let payload = push.payload(request_id);
         self.sent.notify_waiters();
+        let Some(loan) = push.list else {
+            let message = unary::encode(&payload).map_err(|_| FAILED)?;
+            room.send(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message }).into());
+            return Ok(());
+        };
+        let pieces = Pieces::new(payload.around_hosts(loan.bytes).ok_or(FAILED)?, loan, &self.transport.account);
+        let ((writing, written), session) = (oneshot::channel(), Arc::clone(self.session));
+        room.send(Item::List(Box::new(ListPush { pieces, session, _writing: writing })));
+        // So a connection sends one list at a time, and a slow one gets no repetition of a list that it still reads.
+        let _ = timeout(patience, written).await.map_err(|_| UNACKNOWLEDGED)?;
+        self.session.queue().note_written(Instant::now());
         Ok(())
     }
 

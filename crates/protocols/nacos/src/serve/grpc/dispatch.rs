@@ -1,6 +1,5 @@
 //! Dispatch of unary calls by their type, within the memory of their connection. Knows no field of a request.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -16,6 +15,7 @@ use tonic::Status;
 
 use super::connection::{response, trailers};
 use super::reader::Reader;
+use super::transit::{Loan, Pieces};
 use super::{Call, Session, Stage, config, locks, naming, unknown};
 use crate::auth::{Credentials, authenticate};
 use crate::error::Error;
@@ -32,6 +32,7 @@ enum Subject {
     Health,
     Config,
     Naming,
+    Subscription,
     Locks,
 }
 
@@ -52,7 +53,7 @@ const REQUEST_TYPES: &[(&str, Subject, Repeat)] = &[
     ("ServiceQueryRequest", Subject::Naming, Repeat::Allowed),
     ("ConfigBatchListenRequest", Subject::Config, Repeat::Never),
     ("InstanceRequest", Subject::Naming, Repeat::Never),
-    ("SubscribeServiceRequest", Subject::Naming, Repeat::Allowed),
+    ("SubscribeServiceRequest", Subject::Subscription, Repeat::Allowed),
     ("ConfigPublishRequest", Subject::Config, Repeat::Never),
     ("ConfigRemoveRequest", Subject::Config, Repeat::Never),
     ("ConfigFuzzyWatchRequest", Subject::Config, Repeat::Never),
@@ -63,12 +64,22 @@ const REQUEST_TYPES: &[(&str, Subject, Repeat)] = &[
     ("LockOperationRequest", Subject::Locks, Repeat::Never),
 ];
 
+/// A response before it is encoded.
+pub(super) struct Answer {
+    pub(super) payload: Payload,
+    /// Takes the place of the empty `hosts` in `payload`.
+    pub(super) list: Option<Arc<Loan>>,
+}
+
+impl From<Payload> for Answer {
+    fn from(payload: Payload) -> Answer {
+        Answer { payload, list: None }
+    }
+}
+
 /// Answers a call whose message came in one frame.
 pub(in crate::serve) async fn answer_message(transport: Arc<Transport>, message: Bytes) -> unary::Response {
-    match answer(&transport, message, None).await {
-        Ok(message) => unary::Response::Message(message),
-        Err(status) => unary::Response::Http(status.into_http()),
-    }
+    answer(&transport, message, None).await.unwrap_or_else(|status| unary::Response::Http(status.into_http()))
 }
 
 /// Answers any other call. Its message is read once there is memory for it.
@@ -79,17 +90,24 @@ pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body)
         answer(&transport, message, reserved).await
     };
     match answered.await {
-        Ok(message) => {
-            let frames = [Frame::data(message), trailers(&Status::ok(""))].map(Ok::<_, Infallible>);
-            response(Body::new(StreamBody::new(tokio_stream::iter(frames))))
-        }
+        Ok(unary::Response::Message(message)) => in_pieces(std::iter::once(Ok(message))),
+        Ok(unary::Response::Http(response)) => response,
         Err(status) => status.into_http(),
     }
 }
 
-/// The response with its prefix. `reserved` is the memory of the request, and then that of the response.
-async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Reserved>) -> Result<Bytes, Status> {
-    let payload = match Payload::read(message, transport.shared.settings.connection.max_setup_bytes) {
+fn in_pieces(pieces: impl Iterator<Item = Result<Bytes, Status>> + Send + 'static) -> Response<Body> {
+    let frames = pieces.map(|piece| piece.map(Frame::data)).chain([Ok(trailers(&Status::ok("")))]);
+    response(Body::new(StreamBody::new(tokio_stream::iter(frames))))
+}
+
+/// The encoded response. `reserved` is the memory of the request, and then that of the response.
+async fn answer(
+    transport: &Transport,
+    message: Bytes,
+    mut reserved: Option<Reserved>,
+) -> Result<unary::Response, Status> {
+    let answered = match Payload::read(message, transport.shared.settings.connection.max_setup_bytes) {
         Ok(request) => {
             let is_health_check = request.metadata.type_name == HEALTH_CHECK;
             match dispatch(transport, request, &mut reserved).await {
@@ -104,26 +122,31 @@ async fn answer(transport: &Transport, message: Bytes, mut reserved: Option<Rese
         }
         Err(error) => Err(error),
     };
-    let payload = payload.unwrap_or_else(|error| wire::error_response(&error));
+    let Answer { payload, list } = answered.unwrap_or_else(|error| wire::error_response(&error).into());
+    if let Some(loan) = list {
+        let around =
+            payload.around_hosts(loan.bytes).ok_or_else(|| Status::resource_exhausted("the answer is too large"))?;
+        return Ok(unary::Response::Http(in_pieces(Pieces::new(around, loan, &transport.account))));
+    }
     if payload.is_refusal() {
         transport.member.count_refusal();
     }
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {
-        return Ok(message);
+        return Ok(unary::Response::Message(message));
     }
     let mut reserved = reserved.unwrap_or_else(|| transport.account.charge(0));
     reserved.resize(message.len());
-    Ok(with_guard(message, reserved))
+    Ok(unary::Response::Message(with_guard(message, reserved)))
 }
 
-async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option<Reserved>) -> Result<Payload, Error> {
+async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option<Reserved>) -> Result<Answer, Error> {
     let (shared, started) = (&transport.shared, Instant::now());
     let Payload { metadata, body } = request;
     if metadata.type_name == SERVER_CHECK {
         let checked = Box::pin(check_server(transport)).await;
         shared.counters.grpc_request(SERVER_CHECK, started.elapsed());
-        return checked;
+        return checked.map(Answer::from);
     }
     let session = session_of(transport).await?;
     session.note_activity(started);
@@ -144,7 +167,7 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
         transport.member.note_user(call.caller.user.as_deref());
     }
     let mut answered = run(&call, subject).await;
-    let bytes = answered.as_ref().map_or(0, |payload| payload.body.value.len());
+    let bytes = answered.as_ref().map_or(0, |answer| answer.payload.body.value.len());
     if bytes > SMALL_BYTES && repeat == Repeat::Allowed {
         // A call never waits for memory while it holds some.
         drop((values, reserved.take()));
@@ -163,13 +186,18 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
 }
 
 /// Boxes the futures of the subjects, like the rare waits in this file, so that a call holds only its own.
-async fn run(call: &Call<'_>, subject: Subject) -> Result<Payload, Error> {
-    match subject {
+async fn run(call: &Call<'_>, subject: Subject) -> Result<Answer, Error> {
+    let payload = match subject {
         Subject::Health => Ok(wire::success("HealthCheckResponse", &NoFields {})),
         Subject::Config => Box::pin(config::answer(call)).await,
         Subject::Naming => Box::pin(naming::answer(call)).await,
-        Subject::Locks => Box::pin(locks::answer(call)).await,
-    }
+        Subject::Subscription => return Box::pin(naming::subscribe(call)).await,
+        Subject::Locks => {
+            call.session.note_lock();
+            Box::pin(locks::answer(call)).await
+        }
+    };
+    payload.map(Answer::from)
 }
 
 /// A refusal makes the client try its next server.

@@ -8,6 +8,7 @@ mod naming;
 mod push;
 mod reader;
 mod session;
+pub(super) mod transit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::push::Push;
 pub(super) use self::reader::incomplete;
 pub(crate) use self::session::{Session, Sessions};
+pub(super) use self::transit::Transit;
 use super::{Caller, Shared};
 use crate::error::Error;
 

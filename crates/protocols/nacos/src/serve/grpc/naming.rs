@@ -3,6 +3,8 @@
 use registry::{Instance, ServiceName};
 
 use super::Call;
+use super::dispatch::Answer;
+use super::transit::PIECE_BYTES;
 use crate::error::Error;
 use crate::serve::naming::{self, Watched};
 use crate::wire::naming::{
@@ -14,6 +16,7 @@ const REGISTER: &str = "registerInstance";
 const REGISTER_BATCH: &str = "batchRegisterInstance";
 const DEREGISTER: &str = "deregisterInstance";
 
+const SUBSCRIBE_RESPONSE: &str = "SubscribeServiceResponse";
 const FUZZY_WATCH_RESPONSE: &str = "NamingFuzzyWatchResponse";
 const TOO_MANY_PATTERNS: u32 = 50_310;
 const TOO_MANY_MATCHES: u32 = 50_311;
@@ -25,7 +28,6 @@ pub(crate) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
         "PersistentInstanceRequest" => ("InstanceResponse", persistent_instance(call).await),
         "BatchInstanceRequest" => ("BatchInstanceResponse", batch(call).await),
         "ServiceQueryRequest" => ("QueryServiceResponse", query(call)),
-        "SubscribeServiceRequest" => ("SubscribeServiceResponse", subscribe(call).await),
         "ServiceListRequest" => ("ServiceListResponse", list(call).await),
         "NamingFuzzyWatchRequest" => (FUZZY_WATCH_RESPONSE, fuzzy_watch(call).await),
         _ => return Err(call.unknown()),
@@ -104,16 +106,25 @@ fn query(call: &Call<'_>) -> Result<Payload, Error> {
     Ok(wire::success("QueryServiceResponse", &InstanceList { service_info, message: None }))
 }
 
-async fn subscribe(call: &Call<'_>) -> Result<Payload, Error> {
+/// Answers a subscription or its end. A large list is shared with the pushes, unless it would have to wait.
+pub(super) async fn subscribe(call: &Call<'_>) -> Result<Answer, Error> {
     let (service, request) = parse(call)?;
     let (shared, caller, clusters) = (call.shared, &call.caller, &request.clusters);
-    let service_info = if request.subscribe {
-        naming::subscribe(shared, caller, call.session, &service, clusters).await?
+    let listed = if request.subscribe {
+        naming::subscribe(shared, caller, call.session, &service, clusters).await
     } else {
         naming::unsubscribe(shared, call.session, &service, clusters);
-        naming::query(shared, caller, &service, clusters, false)?
+        naming::query(shared, caller, &service, clusters, false)
     };
-    Ok(wire::success("SubscribeServiceResponse", &InstanceList { service_info, message: Some("success") }))
+    let mut service_info = match listed {
+        Err(error @ Error::Denied(_)) => return Ok(wire::refusal(SUBSCRIBE_RESPONSE, &error, &NoFields {}).into()),
+        other => other?,
+    };
+    let hosts = &mut service_info.hosts;
+    let loan = if hosts.bytes() > PIECE_BYTES { shared.transit.lane(hosts.bytes()).lend(hosts, None) } else { None };
+    let list = loan.inspect(|_| drop(hosts.take()));
+    let payload = wire::success(SUBSCRIBE_RESPONSE, &InstanceList { service_info, message: Some("success") });
+    Ok(Answer { payload, list })
 }
 
 async fn list(call: &Call<'_>) -> Result<Payload, Error> {

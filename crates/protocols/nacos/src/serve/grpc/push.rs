@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde::Serialize;
 
+use super::transit::Loan;
 use crate::wire::{self, Payload};
 
 type Action = Arc<dyn Fn(&Bytes) + Send + Sync>;
@@ -24,6 +25,8 @@ pub(crate) struct Push {
     type_name: &'static str,
     /// The JSON behind `requestId`.
     tail: Bytes,
+    /// Takes the place of the empty `hosts` in `tail`.
+    pub(crate) list: Option<Arc<Loan>>,
     action: Option<Action>,
 }
 
@@ -31,7 +34,7 @@ impl Push {
     /// `fields` is a struct with the fields beside `requestId`, `headers` and `module`.
     pub(crate) fn new(type_name: &'static str, module: &'static str, fields: &impl Serialize) -> Push {
         let head = format!(r#","headers":{{}},"module":"{module}""#);
-        Push { type_name, tail: wire::object(head.as_bytes(), fields).into(), action: None }
+        Push { type_name, tail: wire::object(head.as_bytes(), fields).into(), list: None, action: None }
     }
 
     /// Runs `action` when the client acknowledges this push.
@@ -48,7 +51,7 @@ impl Push {
             }
             action(json);
         };
-        Push { type_name: self.type_name, tail: self.tail, action: Some(Arc::new(both)) }
+        Push { action: Some(Arc::new(both)), ..self }
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -133,6 +136,13 @@ impl Queue {
         self.last_request_id += 1;
         self.attempts.insert(self.last_request_id, Attempt { key, sent: now, action: push.action.clone() });
         self.last_request_id
+    }
+
+    /// Starts the timeout of the newest attempt anew, because its last byte leaves only now.
+    pub(super) fn note_written(&mut self, now: Instant) {
+        if let Some(attempt) = self.attempts.get_mut(&self.last_request_id) {
+            attempt.sent = now;
+        }
     }
 
     /// Ends a push, or queues it again if its key was added meanwhile.
@@ -250,6 +260,15 @@ mod tests {
             assert!(queue.acknowledge(second, now).is_some());
         }
         assert_eq!(queue.len(), 0);
+    }
+
+    #[test]
+    fn the_timeout_of_a_long_push_begins_at_its_last_byte() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        add(&mut queue, "a", 1);
+        send(&mut queue, start);
+        queue.note_written(start + 2 * TIMEOUT);
+        assert_eq!(queue.deadline(TIMEOUT), Some(start + 3 * TIMEOUT));
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub(crate) struct Session {
     /// Numbers the keys of [`Session::deliver`].
     deliveries: AtomicU64,
     was_reset: AtomicBool,
+    uses_locks: AtomicBool,
     close_cause: OnceLock<&'static str>,
     closing: Notify,
 }
@@ -65,6 +66,7 @@ impl Session {
             pushed: Notify::new(),
             deliveries: AtomicU64::new(0),
             was_reset: AtomicBool::new(false),
+            uses_locks: AtomicBool::new(false),
             close_cause: OnceLock::new(),
             closing: Notify::new(),
         }
@@ -150,6 +152,21 @@ impl Session {
     /// Whether the member has asked the client to move. The client then registers its instances elsewhere.
     pub(crate) fn was_reset(&self) -> bool {
         self.was_reset.load(Ordering::Acquire)
+    }
+
+    /// Closes the session of a living client. Its instances stay while it connects again.
+    pub(super) fn send_away(&self, cause: &'static str) {
+        self.was_reset.store(true, Ordering::Release);
+        self.close(cause);
+    }
+
+    pub(super) fn note_lock(&self) {
+        self.uses_locks.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the client may be moved for the balance. On a new connection, it could not release its locks.
+    pub(crate) fn is_movable(&self) -> bool {
+        !self.was_reset() && !self.uses_locks.load(Ordering::Relaxed)
     }
 
     pub(crate) fn waiting_pushes(&self) -> usize {

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use super::response::{self, Refusal, Reply, Response};
 use super::{Call, Version};
 use crate::auth::{self, Action, Resource};
-use crate::metrics::{self, Machine};
+use crate::metrics;
+use crate::serve::balance::{self, Load};
 use crate::serve::now_milliseconds;
 
 /// The name under which `members.nacos` stands among a member's addresses.
@@ -22,21 +23,29 @@ const ADDRESS_KEY: &str = "nacos";
 pub(super) async fn route(call: &Call) -> Reply {
     match call.route() {
         ("GET", "/actuator/prometheus") => prometheus(call).await,
-        ("GET", "/actuator/health") => Ok(response::json(&json!({"status": "UP"}))),
+        ("GET" | "HEAD", "/actuator/health") => Ok(response::json(&json!({"status": "UP"}))),
         ("GET", "/v1/core/cluster/health" | "/v2/core/cluster/node/self/health") => Ok(data(call, &json!("UP"))),
         (method, path) => match path.split_once("/core/") {
-            Some((_, rest)) => administer(call, method, rest),
+            Some((_, rest)) => administer(call, method, rest).await,
             None => Ok(response::unknown_path(call)),
         },
     }
 }
 
-fn administer(call: &Call, method: &str, path: &str) -> Reply {
+async fn administer(call: &Call, method: &str, path: &str) -> Reply {
+    let authorize = || auth::authorize(&call.shared, &call.caller, Action::Write, Resource::Admin);
     let handler: fn(&Call) -> Reply = match (method, path) {
         ("GET", "cluster/self" | "cluster/node/self") => own_node,
         ("GET", "cluster/nodes" | "cluster/node/list") => nodes,
         ("GET", "cluster/simple/nodes") => addresses,
-        ("GET", "loader/cluster") => load,
+        ("GET", "loader/cluster") => {
+            authorize()?;
+            return Ok(load(call).await);
+        }
+        ("GET" | "POST", "loader/smartReloadCluster") => {
+            authorize()?;
+            return relieve(call).await;
+        }
         ("GET", "loader/current") => connections,
         ("GET" | "POST", "loader/reloadClient") => move_client,
         ("GET" | "POST", "loader/reloadCurrent") => move_clients,
@@ -45,7 +54,7 @@ fn administer(call: &Call, method: &str, path: &str) -> Reply {
         }
         _ => return Ok(response::unknown_path(call)),
     };
-    auth::authorize(&call.shared, &call.caller, Action::Write, Resource::Admin)?;
+    authorize()?;
     handler(call)
 }
 
@@ -70,7 +79,7 @@ fn data(call: &Call, data: &Value) -> Response {
 }
 
 /// The members that serve Nacos, each with its address.
-fn serving(status: &Status) -> impl Iterator<Item = (&MemberStatus, &str)> {
+pub(in crate::serve) fn serving(status: &Status) -> impl Iterator<Item = (&MemberStatus, &str)> {
     status.members.iter().filter_map(|member| Some((member, member.client.get(ADDRESS_KEY)?.as_str())))
 }
 
@@ -78,7 +87,7 @@ fn node_state(member: &MemberStatus) -> &'static str {
     if member.connected { "UP" } else { "DOWN" }
 }
 
-fn own_address(status: &Status) -> &str {
+pub(in crate::serve) fn own_address(status: &Status) -> &str {
     serving(status).find(|(member, _)| member.id == status.id).map_or("", |(_, address)| address)
 }
 
@@ -134,28 +143,47 @@ fn loader_data(call: &Call, data: &Value) -> Response {
     if call.version == Version::V3 { response::success(data) } else { response::json(data) }
 }
 
-/// The load of this member. Members do not ask each other, so `completed` is true only for a single member.
-fn load(call: &Call) -> Reply {
-    let (status, machine, count) = (call.shared.member.status(), Machine::read(), call.shared.sessions.len());
-    let members = serving(&status).count().max(1);
-    let metric = json!({
-        "conCount": count.to_string(),
-        "sdkConCount": count.to_string(),
-        "cpu": call.shared.counters.cpu_usage(&machine).to_string(),
-        "load": machine.load.to_string(),
+/// The loads of all members that answer.
+async fn load(call: &Call) -> Response {
+    let mut loads = balance::loads(&call.shared).await;
+    loads.sort_by(|one, other| one.address.cmp(&other.address));
+    let detail = loads.iter().map(|load| {
+        let metric = json!({
+            "conCount": load.clients().to_string(),
+            "sdkConCount": load.clients().to_string(),
+            "cpu": load.cpu_usage.to_string(),
+            "load": load.load_average.to_string(),
+        });
+        json!({"address": load.address, "metric": metric})
     });
+    let (members, counts) = (serving(&call.shared.member.status()).count().max(1), || loads.iter().map(Load::clients));
+    let total: usize = counts().sum();
     let figures = json!({
-        "detail": [{"address": own_address(&status), "metric": metric}],
+        "detail": detail.collect::<Value>(),
         "memberCount": members,
-        "metricsCount": 1,
-        "completed": members == 1,
-        "total": count,
-        "min": count,
-        "avg": count,
-        "max": count,
-        "threshold": count as f64 * 1.1,
+        "metricsCount": loads.len(),
+        "completed": loads.len() >= members,
+        "total": total,
+        "min": counts().min(),
+        "avg": total / loads.len(),
+        "max": counts().max(),
+        "threshold": (total / loads.len()) as f64 * 1.1,
     });
-    Ok(loader_data(call, &figures))
+    loader_data(call, &figures)
+}
+
+/// Evens out the clients of all members. Java's numbers may end in `f`.
+async fn relieve(call: &Call) -> Reply {
+    let given = call.parameters.or("loaderFactor", "0.1");
+    let factor = given.trim_end_matches(['f', 'F']).parse::<f64>().ok().filter(|factor| *factor >= 0.0);
+    let invalid = || Refusal::invalid(format!("invalid loaderFactor {given:.40}: give a number from 0, such as 0.1"));
+    Ok(match (balance::relieve(&call.shared, factor.ok_or_else(invalid)?).await, call.version) {
+        (true, Version::V3) => response::success(&Value::Null),
+        (false, Version::V3) => {
+            response::envelope(response::SERVER_ERROR, Some("server error"), "a member is not ready: try again")
+        }
+        (is_done, _) => response::text(if is_done { "Ok" } else { "Fail" }),
+    })
 }
 
 fn connections(call: &Call) -> Reply {

@@ -44,12 +44,20 @@ pub(super) async fn route(call: &Call) -> Reply {
             "/v1/console/health/readiness" | "/v2/console/health/readiness" | "/v3/admin/core/state/readiness",
         ) => check_readiness(call).await.map(|()| healthy(call)),
         ("GET", "/v1/console/server/state" | "/v3/admin/core/state") => Ok(call.data(&state(call))),
+        (_, "/v1/ns/health/server") => Ok(greeting(call)),
         _ => Ok(response::unknown_path(call)),
     }
 }
 
 fn healthy(call: &Call) -> response::Response {
     if call.version == Version::V1 { response::text("OK") } else { response::success("ok") }
+}
+
+/// The message is that of Nacos, because scripts compare it.
+fn greeting(call: &Call) -> response::Response {
+    let (services, port) = (registry::counts(&call.shared.member.view()).services, call.shared.advice.main);
+    let message = format!("Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{port}");
+    response::json(&BTreeMap::from([("msg", message)]))
 }
 
 /// A member without a quorum is ready, because it answers queries.

@@ -26,6 +26,7 @@ use bytes::Bytes;
 use grpc::budget::{Account, SMALL_BYTES, with_guard};
 use serde::Serialize;
 
+pub(super) use self::cluster::{own_address, serving};
 use self::parameters::Parameters;
 use self::response::{Refusal, Reply, Response};
 use super::{Caller, Shared};
@@ -137,7 +138,8 @@ enum Area {
 }
 
 /// The first prefix that a path has gives its area. [`Area::Console`] refuses the paths that have none.
-const AREAS: [(&str, Area); 18] = [
+const AREAS: [(&str, Area); 19] = [
+    ("/v1/ns/health/server", Area::Console),
     ("/v1/ns/", Area::Naming),
     ("/v1/cs/", Area::Config),
     ("/v2/ns/", Area::Naming),

@@ -23,6 +23,9 @@ const CACHE_MILLISECONDS: u64 = 10_000;
 /// The list of a service with fewer publications is encoded for each request.
 const CACHED_PUBLICATIONS: usize = 32;
 
+/// Each push has its own copy of a list up to this size. With its other fields, it needs no reservation.
+pub(super) const COPIED_BYTES: usize = grpc::budget::SMALL_BYTES / 2;
+
 /// From this size on, the response to a subscription may be older than the state.
 const LARGE_PUBLICATIONS: usize = 1000;
 
@@ -105,7 +108,11 @@ pub(crate) fn query(
 ) -> Result<ServiceInfo, Error> {
     authorize(shared, caller, Action::Read, service)?;
     names::check_clusters(clusters)?;
-    Ok(list(shared, service, clusters, healthy_only))
+    let list = list(shared, service, clusters, healthy_only);
+    if let Some(session) = &caller.session {
+        shared.naming.subscriptions.note_answer(session.id, service, clusters, list.last_ref_time);
+    }
+    Ok(list)
 }
 
 /// The list for the response to a subscription. A large one may be `nacos.push_delay` old, because a push follows.
@@ -120,18 +127,37 @@ pub(super) fn first_list(shared: &Shared, service: &ServiceName, clusters: &str)
         .map_or_else(|| list(shared, service, clusters, false), |entry| entry.list)
 }
 
-pub(super) fn list(shared: &Shared, service: &ServiceName, clusters: &str, healthy_only: bool) -> ServiceInfo {
+fn list(shared: &Shared, service: &ServiceName, clusters: &str, healthy_only: bool) -> ServiceInfo {
     let (last_ref_time, view) = (shared.naming.clock.now(), shared.member.view());
     if registry::publication_count(&view, service) < CACHED_PUBLICATIONS {
         return encode(&view, service, clusters, healthy_only, last_ref_time);
     }
-    let (filter, version) = ((service.clone(), clusters.to_owned(), healthy_only), registry::version(&view, service));
+    cached(shared, &view, service, clusters, healthy_only, last_ref_time)
+}
+
+/// The list for a push. The cache holds one above [`COPIED_BYTES`] for the subscribers, also if it has few instances.
+pub(super) fn pushed_list(shared: &Shared, service: &ServiceName, clusters: &str) -> ServiceInfo {
+    let (last_ref_time, view) = (shared.naming.clock.now(), shared.member.view());
+    cached(shared, &view, service, clusters, false, last_ref_time)
+}
+
+fn cached(
+    shared: &Shared,
+    view: &State,
+    service: &ServiceName,
+    clusters: &str,
+    healthy_only: bool,
+    last_ref_time: u64,
+) -> ServiceInfo {
+    let (filter, version) = ((service.clone(), clusters.to_owned(), healthy_only), registry::version(view, service));
     if let Some(entry) = shared.naming.lists.get(&filter).filter(|entry| entry.version == version) {
         return ServiceInfo { last_ref_time, ..entry.list };
     }
-    let list = encode(&view, service, clusters, healthy_only, last_ref_time);
-    let entry = Entry { version, encoded: Instant::now(), list: list.clone() };
-    shared.naming.lists.insert(filter, entry, shared.settings.naming.list_cache_bytes);
+    let list = encode(view, service, clusters, healthy_only, last_ref_time);
+    if list.hosts.bytes() > COPIED_BYTES || registry::publication_count(view, service) >= CACHED_PUBLICATIONS {
+        let entry = Entry { version, encoded: Instant::now(), list: list.clone() };
+        shared.naming.lists.insert(filter, entry, shared.settings.naming.list_cache_bytes);
+    }
     list
 }
 

@@ -12,10 +12,11 @@ use registry::ServiceName;
 use tokio::sync::Notify;
 
 use super::publishers::connection_closed;
+use super::pushes::{Edition, Told, Wait};
 use super::{Naming, NamingSettings, authorize, lists, lock, names, newest_view};
 use crate::auth::Action;
 use crate::error::Error;
-use crate::serve::grpc::{Push, Session};
+use crate::serve::grpc::Session;
 use crate::serve::{Caller, Shared};
 use crate::wire::naming::ServiceInfo;
 
@@ -40,14 +41,26 @@ pub(crate) struct Subscriber {
 pub(super) struct Subscription {
     pub(super) session: Arc<Session>,
     pub(super) clusters: String,
-    /// The newest list with its time, until the client acknowledges it.
-    pub(super) pending: Mutex<Option<(u64, Push)>>,
+    /// The newest list, until the client acknowledges it.
+    pub(super) pending: Mutex<Option<Arc<Edition>>>,
+    pub(super) told: Mutex<Told>,
+    pub(super) wait: Mutex<Wait>,
     /// Whether it gets a push although its service has not changed.
     is_due: AtomicBool,
     /// The start of the subscription, until its first list is repeated.
     started: Mutex<Option<Instant>>,
     _memory: Charge,
     _count: node::WatchCount,
+}
+
+impl Subscription {
+    fn take_due(&self) -> bool {
+        let is_due = self.is_due.swap(false, Ordering::Relaxed);
+        if is_due {
+            lock(&self.told).forget();
+        }
+        is_due
+    }
 }
 
 #[derive(Default)]
@@ -119,6 +132,8 @@ impl Subscriptions {
                 session: Arc::clone(session),
                 clusters: clusters.to_owned(),
                 pending: Mutex::default(),
+                told: Mutex::default(),
+                wait: Mutex::default(),
                 is_due: AtomicBool::new(true),
                 started: Mutex::new(Some(Instant::now())),
                 _memory: session.member.share().try_reserve(SUBSCRIPTION_BYTES + 3 * name_bytes)?,
@@ -147,6 +162,17 @@ impl Subscriptions {
         }
     }
 
+    /// Notes that a connection got a list of this time, apart from the rounds of pushes.
+    pub(super) fn note_answer(&self, connection: ConnectionId, service: &ServiceName, clusters: &str, time: u64) {
+        let mut index = lock(&self.index);
+        let found = index.services.get(service).and_then(|all| all.get(&(connection, clusters.to_owned())));
+        if let Some(subscription) = found.filter(|subscription| lock(&subscription.told).note_answer(time)) {
+            subscription.is_due.store(true, Ordering::Relaxed);
+            index.due.entry(service.clone()).or_insert(false);
+            self.added.notify_one();
+        }
+    }
+
     /// Makes all subscriptions due, after changes were lost.
     pub(super) fn note_unknown_changes(&self) {
         let mut index = lock(&self.index);
@@ -167,12 +193,17 @@ impl Subscriptions {
         }
     }
 
-    /// The subscriptions that are due, by service. They are not due afterwards.
-    pub(super) fn take_due(&self) -> Vec<(ServiceName, Vec<Arc<Subscription>>)> {
+    /// The subscriptions that are due, by service. They are not due afterwards. A service that pauses stays due.
+    pub(super) fn take_due(&self, pauses: impl Fn(&ServiceName) -> bool) -> Vec<(ServiceName, Vec<Arc<Subscription>>)> {
         let mut index = lock(&self.index);
-        let due = std::mem::take(&mut index.due).into_iter().map(|(service, has_changed)| {
+        let (later, due) = std::mem::take(&mut index.due).into_iter().partition(|(service, _)| pauses(service));
+        index.due = later;
+        if !index.due.is_empty() {
+            self.added.notify_one();
+        }
+        let due = due.into_iter().map(|(service, has_changed)| {
             let all = index.services.get(&service).into_iter().flat_map(BTreeMap::values);
-            let due = all.filter(|one| one.is_due.swap(false, Ordering::Relaxed) || has_changed).cloned().collect();
+            let due = all.filter(|one| one.take_due() || has_changed).cloned().collect();
             (service, due)
         });
         due.collect()
@@ -225,8 +256,10 @@ pub(crate) async fn subscribe(
     names::check_clusters(clusters)?;
     // The client may come from a member that is ahead of this one, and must not get an older list.
     newest_view(caller).await;
+    // The list comes first, so that the first push is newer.
+    let list = lists::first_list(shared, service, clusters);
     shared.naming.subscriptions.add(session, service, clusters, &shared.settings.naming)?;
-    Ok(lists::first_list(shared, service, clusters))
+    Ok(list)
 }
 
 /// Ends a subscription, if the connection has it.
