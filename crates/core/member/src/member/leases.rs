@@ -193,6 +193,15 @@ impl Deadlines {
         expired
     }
 
+    /// Leases whose time has run out, also [deferred](Deadlines::defer) ones, as [`Deadlines::take_due`] gives them. They stay.
+    pub(super) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool)> {
+        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(LOOKS);
+        near.filter_map(move |&(_, lease)| {
+            let deadline = self.leases[&lease];
+            (deadline.at <= awake).then_some((lease, deadline.is_renewed()))
+        })
+    }
+
     /// Whether there is no lease, not even one that is still to be taken over.
     pub(super) fn is_empty(&self) -> bool {
         self.leases.is_empty() && self.filling.is_none()

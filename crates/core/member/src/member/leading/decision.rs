@@ -60,6 +60,9 @@ impl LeaderState {
                 let deleted = postponed.ok().and_then(|decided| decided.delta);
                 let most = SHORT_DELETION_TURNS * limits.deleted_per_turn as u64;
                 let is_short = deleted.is_some_and(|delta| self.working.unnamed_deletions(&delta, most) <= most);
+                if matches!(&task, Task::Request(request) if !request.is_urgent) {
+                    self.expire_before_background(context, protocol);
+                }
                 self.decide_in_background(context, Arc::clone(protocol), task, call, is_short);
             }
         }

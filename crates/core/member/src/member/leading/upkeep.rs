@@ -1,11 +1,13 @@
 //! Periodic decisions of the leader: lease expiry and lease checkpoints. It may not know what hangs on a lease.
 
+use std::sync::Arc;
+
 use state::Lease;
 
 use super::report::Tally;
 use super::task::Task;
 use super::{DecisionContext, LeaderState};
-use crate::ProtocolId;
+use crate::{LeaseRenewal, Protocol, ProtocolId};
 
 impl LeaderState {
     /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
@@ -46,6 +48,25 @@ impl LeaderState {
             } else {
                 self.deadlines.ran_out(id, ttl_milliseconds, context.awake);
                 self.deadlines.restore_renewed(id, is_renewed);
+            }
+        }
+    }
+
+    /// Ends one step's worth of a protocol's overdue leases, before its next request goes to the background. Otherwise a row of long
+    /// requests would keep them for ever. Leases with keep-alives stay, because these may wait behind that request.
+    pub(super) fn expire_before_background(&mut self, context: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>) {
+        if protocol.lease_renewal() != LeaseRenewal::Logged {
+            return;
+        }
+        let (limits, owner) = (context.limits, protocol.id());
+        let most = self.spent.saturating_add(limits.step_rows as u64);
+        for (id, is_renewed) in self.deadlines.overdue(context.awake).collect::<Vec<_>>() {
+            if self.spent >= most || !self.takes_more(limits) || self.waits_for_background(owner, context.protocols) {
+                break;
+            }
+            if self.working.lease(id).is_some_and(|lease| lease.owner == owner.0) {
+                self.deadlines.forget(id);
+                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
             }
         }
     }

@@ -207,6 +207,21 @@ fn a_lease_does_not_end_while_its_sign_of_life_waits_for_the_background() {
 }
 
 #[test]
+fn a_lease_ends_between_two_decisions_in_the_background() {
+    let mut ensemble = shared(limits());
+    ensemble.done(ensemble.leader(), &Ask::Grant(-1, 500));
+    ensemble.holds_jobs = true;
+    let long = [1, 2].map(|byte| post_to(&mut ensemble, ANNEX, 0, vec![byte; 110_000].into()));
+    for has_lease in [true, false] {
+        ensemble.pass(Duration::from_secs(1));
+        let (leader, job) = ensemble.jobs.pop().expect("a decision is under way");
+        assert_eq!(ensemble.seat(leader).member.committed.lease(LeaseId(-1)).is_some(), has_lease);
+        ensemble.step(leader, job.run());
+    }
+    assert!(long.into_iter().all(|tag| wait(&mut ensemble, tag).0.is_ok()));
+}
+
+#[test]
 fn a_renewal_in_the_turn_of_the_deadline_keeps_the_lease() {
     let mut ensemble = shared(limits());
     let leader = ensemble.leader();
