@@ -14,6 +14,8 @@ const LOOKUP_STEPS: usize = 4;
 const NUMBER_STEPS: usize = 16;
 /// Bytes beside a string's own: its counters, and its places in the list and the map.
 const STRING_BYTES: usize = 96;
+/// Steps are reported in multiples of this number.
+const REPORTED_STEPS: u64 = 4096;
 
 /// The budget of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +30,10 @@ pub struct Limits {
 pub struct Heap {
     limits: Limits,
     steps: u64,
+    reported_steps: u64,
+    /// Beyond these steps, a report is due or the limit is passed.
+    unchecked_steps: u64,
+    report: fn(u64),
     memory_bytes: u64,
     strings: Vec<Rc<[u8]>>,
     string_ids: BTreeMap<Rc<[u8]>, StringId>,
@@ -37,7 +43,17 @@ pub struct Heap {
 impl Heap {
     /// An empty heap.
     pub fn new(limits: Limits) -> Heap {
-        Heap { limits, steps: 0, memory_bytes: 0, strings: Vec::new(), string_ids: BTreeMap::new(), tables: Vec::new() }
+        Heap {
+            limits,
+            steps: 0,
+            reported_steps: 0,
+            unchecked_steps: 0,
+            report: |_| {},
+            memory_bytes: 0,
+            strings: Vec::new(),
+            string_ids: BTreeMap::new(),
+            tables: Vec::new(),
+        }
     }
 
     /// The steps so far, at most the limit.
@@ -45,10 +61,29 @@ impl Heap {
         self.steps.min(self.limits.steps)
     }
 
+    /// Calls `report` every few thousand steps, with their number. It may unwind, and so interrupt the run.
+    pub fn report_steps(&mut self, report: fn(u64)) {
+        self.report = report;
+    }
+
+    /// The part of [`Heap::steps`] that no report has named.
+    pub fn unreported_steps(&self) -> u64 {
+        self.steps() - self.reported_steps
+    }
+
     /// Charges steps, before the work.
     #[inline]
     pub fn charge_steps(&mut self, steps: usize) -> Result<(), Refusal> {
         self.steps = self.steps.saturating_add(steps as u64);
+        if self.steps > self.unchecked_steps { self.check_steps() } else { Ok(()) }
+    }
+
+    #[cold]
+    fn check_steps(&mut self) -> Result<(), Refusal> {
+        let due = self.unreported_steps() / REPORTED_STEPS * REPORTED_STEPS;
+        self.reported_steps += due;
+        self.unchecked_steps = self.reported_steps.saturating_add(REPORTED_STEPS).min(self.limits.steps);
+        (self.report)(due);
         if self.steps > self.limits.steps { Err(Refusal::Steps) } else { Ok(()) }
     }
 
