@@ -1,13 +1,14 @@
 //! Keys and scripts in the console, with their labels. Knows no page, and decides nothing: a change is a transaction of the port.
 
 use std::future::ready;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row, Scan,
-    readable_state,
+    Step, readable_state,
 };
 use frontend::view::{Browser, Labels, ProblemLabel, Text};
 use node::{Failure, Handle, StreamId, View};
@@ -15,7 +16,7 @@ use resp::{Password, Value, format_double};
 use state::{State, TableId};
 
 use crate::command::{self, Watch};
-use crate::tables::{self, Data, PROTOCOL};
+use crate::tables::{self, Data, PROTOCOL, Shape};
 use crate::view;
 
 const KEYS: Collection =
@@ -70,7 +71,7 @@ impl Browser for RedisBrowser {
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         let ((view, table), mut scan) = (self.admit(caller, collection)?, Scan::new(query));
         if table == tables::KEYS {
-            scan.table(&view, table, KEYS.separator, |row, stored| key_row(&view, &row.name, stored));
+            list_keys(&view, &mut scan, query.search.as_ref().is_some_and(|search| search.in_values));
         } else {
             scan.table(&view, table, None, script_row);
         }
@@ -87,7 +88,7 @@ impl Browser for RedisBrowser {
         let data = tables::Entry::of(stored).data;
         let is_string = matches!(data, Data::String(_));
         let entry = Entry {
-            value: Some(text(&data)),
+            value: Some(text(&view, &data)),
             version: stored.modified().to_string(),
             can_put: is_string,
             can_delete: true,
@@ -150,6 +151,23 @@ impl RedisBrowser {
     }
 }
 
+/// [`Scan::table`], with a search that also sees the elements of spread values.
+fn list_keys(state: &State, scan: &mut Scan<'_>, searches_values: bool) {
+    /// The bytes that can be searched in the time of reading an element's row.
+    const ELEMENT_BYTES: usize = 256;
+    let mut rows = state.range(tables::KEYS, Bound::Included(&scan.start()), Bound::Unbounded);
+    while let Some((name, stored)) = rows.next() {
+        let spread = tables::Entry::spread_of(stored).filter(|_| searches_values);
+        let lines = spread.map(|spread| text(state, &Data::Spread(spread)));
+        let value = lines.as_deref().unwrap_or(stored.value());
+        match scan.offer(name, value, KEYS.separator, |row| key_row(state, &row.name, stored)) {
+            Step::Next => scan.charge(spread.map_or(0, |spread| spread.elements * ELEMENT_BYTES)),
+            Step::Seek(next) => rows = state.range(tables::KEYS, Bound::Included(&next), Bound::Unbounded),
+            Step::Stop => break,
+        }
+    }
+}
+
 fn key_row(state: &State, name: &[u8], stored: &state::Row) -> Row {
     Row { fields: view::key(state, name, stored).fields, ..Row::new(name) }
 }
@@ -159,7 +177,7 @@ fn script_row(row: Row, stored: &state::Row) -> Row {
 }
 
 /// A string as it is, and a collection with one line for each element.
-fn text(data: &Data<'_>) -> Vec<u8> {
+fn text(state: &State, data: &Data<'_>) -> Vec<u8> {
     let line = |first: &[u8], second: &[u8]| [first, b" ", second, b"\n"].concat();
     match data {
         Data::String(bytes) => bytes.to_vec(),
@@ -168,5 +186,16 @@ fn text(data: &Data<'_>) -> Vec<u8> {
         Data::SortedSet(elements) => {
             elements.iter().flat_map(|(score, member)| line(format_double(*score).as_bytes(), member)).collect()
         }
+        Data::Spread(spread) => match spread.shape {
+            Shape::Hash => spread.pairs(state).iter().flat_map(|(field, value)| line(field, value)).collect(),
+            Shape::List => {
+                let elements = spread.ordered(state, 0..spread.elements);
+                text(state, &Data::List(elements.iter().map(|(_, element)| &element[..]).collect()))
+            }
+            Shape::SortedSet => {
+                let elements = spread.scored(state, 0..spread.elements);
+                text(state, &Data::SortedSet(elements.iter().map(|(score, member)| (*score, &member[..])).collect()))
+            }
+        },
     }
 }

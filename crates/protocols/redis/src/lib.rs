@@ -1,4 +1,4 @@
-//! Locks and other coordination keys by Redis's protocol: strings, small collections, expiry by leases, transactions and scripts.
+//! Locks and other coordination keys by Redis's protocol: strings, collections, expiry by leases, transactions and scripts.
 //!
 //! It is no cache: each write is a commit. `docs/redis.md` lists the commands, and `docs/protocols.md` has the job of each module.
 

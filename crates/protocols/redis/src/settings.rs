@@ -55,9 +55,9 @@ const LIMIT_KEYS: &[SettingKey<Settings>] = &[
     ),
     key(
         "redis.max_elements",
-        Kind::Count(Number::Word(|s| &mut s.limits.max_elements), 16, 100_000),
+        Kind::Count(Number::Word(|s| &mut s.limits.max_elements), 0, 100_000),
         Presence::Default,
-        "Maximum number of elements in a hash, list or sorted set. Fair locks and read locks need its square as `redis.max_work`.",
+        "Maximum number of elements in a hash, list or sorted set. With 0, it follows from the limits of work, steps and memory: 4096 by default.",
     ),
     key(
         "redis.max_reply_bytes",
@@ -85,8 +85,7 @@ const LIMIT_KEYS: &[SettingKey<Settings>] = &[
     ),
     key(
         "redis.max_script_steps",
-        // Nothing interrupts a script, so the leader decides nothing else for that long.
-        Kind::Count(Number::Word(|s| &mut s.limits.max_script_steps), 1000, 1_000_000),
+        Kind::Count(Number::Word(|s| &mut s.limits.max_script_steps), 1000, 16_000_000),
         Presence::Default,
         "Maximum number of steps of one run of a script. Beyond it the script is rolled back.",
     ),

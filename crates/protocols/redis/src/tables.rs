@@ -1,12 +1,17 @@
 //! The rows, and the numbers that the log and the snapshots hold. These numbers never change. Decides nothing.
 
 mod entry;
+mod spread;
 
 use frontend::DecisionLog;
 use node::ProtocolId;
 use state::{History, State, TableId, TableSpec};
 
 pub(crate) use self::entry::{Data, Entry};
+pub(crate) use self::spread::{End, Shape, Spread};
+
+/// Bytes that can be copied or compared in the time of reading a row.
+pub(crate) const BYTES_PER_WORK: usize = 256;
 
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(15);
 
@@ -20,6 +25,10 @@ pub(crate) const SCRIPTS: TableId = TableId(0xd2);
 pub(crate) const SCRIPT_ORDER: TableId = TableId(0xd3);
 /// The [`scan_key`] of each key, without a value. Clients take only a number as the cursor of `SCAN`, so keys need a numeric order.
 pub(crate) const SCAN_ORDER: TableId = TableId(0xd4);
+/// The elements of [`Spread`] values, from [`FIRST_ELEMENT`] on. With a new table, the port would serve nothing during an upgrade.
+pub(crate) const ELEMENTS: TableId = SCAN_ORDER;
+/// Each [`scan_key`] is lower.
+pub(crate) const FIRST_ELEMENT: &[u8] = &[0x80];
 
 pub(crate) const SPECS: [TableSpec; 5] = [
     TableSpec { id: KEYS, name: "redis_keys", history: History::EventsOnly },

@@ -63,7 +63,7 @@ pub(crate) fn key(state: &State, name: &[u8], row: &Row) -> Resource {
     let entry = Entry::header_of(row);
     let resource = Resource::new(name)
         .field("type", entry.data.type_name())
-        .field("value_bytes", row.value().len() - Entry::HEADER_BYTES)
+        .field("value_bytes", Entry::bytes_of(row))
         .field("remaining_milliseconds", remaining_milliseconds(state, &entry));
     // A subject is text, so it would name another key.
     if name.is_empty() || str::from_utf8(name).is_err() { resource } else { resource.subject(tables::subject(name)) }

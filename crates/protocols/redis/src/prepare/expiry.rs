@@ -9,7 +9,7 @@ use state::{LeaseId, Transaction};
 use super::arguments::{integer, option};
 use super::keyspace::{self, Ttl, Writer};
 use super::{Outcome, Refusal};
-use crate::tables::{self, DECISIONS, Entry};
+use crate::tables::{self, DECISIONS, Entry, KEYS};
 
 /// The unit of a time in a command.
 #[derive(Clone, Copy)]
@@ -122,12 +122,16 @@ pub(super) fn end_lease(context: &Context, transaction: &mut Transaction<'_>, le
     let key = state.lease_rows(lease).next().map(|(_, key)| key.to_vec());
     if let (Some(key), Some(granted)) = (key, state.lease(lease)) {
         let kind = tables::entry(state, &key).map_or("none", |entry| entry.data.type_name());
+        let spread = state.get(KEYS, &key).and_then(Entry::spread_of);
         let evidence = format!("type {kind}, TTL {} ms", granted.ttl_milliseconds);
         let (subject, action, cause) = (tables::subject(&key), "expired", "no renewal or deletion within the TTL");
         // A renewal of a key is a new grant, which the leader's facts about renewals do not count.
         let context = Context { expiry: None, ..*context };
         let decision = Decision { subject: &subject, action, cause, evidence: &evidence, is_routine: false };
         DECISIONS.record(&context, transaction, decision);
+        if let Some(spread) = spread {
+            spread.delete(transaction);
+        }
         keyspace::remove(transaction, &key, lease);
     }
     transaction.revoke(lease);

@@ -7,13 +7,15 @@ use resp::Value;
 use state::Row;
 
 use super::arguments::{integer, is, option};
-use super::keyspace::{BYTES_PER_WORK, Reader, Writer};
+use super::keyspace::{Reader, Writer};
 use super::limits::Replies;
 use super::{Outcome, Refusal};
-use crate::tables::{Entry, KEYS, SCAN_ORDER, split_scan_key};
+use crate::tables::{BYTES_PER_WORK, Entry, FIRST_ELEMENT, KEYS, SCAN_ORDER, split_scan_key};
 
 /// The keys that `SCAN` looks at without `COUNT`, as in Redis.
 const DEFAULT_COUNT: usize = 10;
+/// The most work of one page of `SCAN`, whatever its `COUNT`. Other connections wait for the thread meanwhile.
+const PAGE_WORK: usize = 8192;
 
 pub(super) fn del(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     let mut deleted = 0;
@@ -105,9 +107,11 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let cursor = str::from_utf8(&arguments[0]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
     let start = cursor.ok_or_else(|| Refusal::error("ERR invalid cursor"))?.to_be_bytes();
     let options = ScanOptions::parse(&arguments[1..])?;
-    let mut rows = reader.state.range(SCAN_ORDER, Bound::Included(&start), Bound::Unbounded);
+    let mut rows =
+        reader.state.range(SCAN_ORDER, Bound::Included(FIRST_ELEMENT.min(&start)), Bound::Excluded(FIRST_ELEMENT));
     // A page ends early instead of failing, and leaves half of each limit to the script that may have asked.
-    let (work_kept, most_bytes) = (reader.work_left() / 2, reader.limits.max_reply_bytes / 2);
+    let work_kept = (reader.work_left() / 2).max(reader.work_left().saturating_sub(PAGE_WORK));
+    let most_bytes = reader.limits.max_reply_bytes / 2;
     let (mut found, mut bytes, mut seen, mut last, mut next) = (Vec::new(), 0, 0, None, 0);
     while let Some((row_key, _)) = rows.next() {
         let (position, key) = split_scan_key(row_key).expect("each row begins with a cursor");

@@ -4,15 +4,44 @@
 
 use state::{LeaseId, Row, State, Transaction, Work};
 
+use super::limits::PACKED_ELEMENTS;
+use super::load_rules::FENCING_TOKENS;
 use super::{Limits, Outcome};
-use crate::tables::{Data, Entry, KEYS, PROTOCOL, SCAN_ORDER, scan_key};
+use crate::tables::{BYTES_PER_WORK, Data, Entry, KEYS, PROTOCOL, SCAN_ORDER, Spread, scan_key};
 
 /// Elements that can be compared in the time of reading a row.
 const COMPARED_PER_WORK: usize = 64;
 /// Elements that can be decoded in that time. The state counts their bytes.
 const DECODED_PER_WORK: usize = 32;
-/// Bytes that can be compared in that time.
-pub(super) const BYTES_PER_WORK: usize = 256;
+/// A value stays in one row up to these bytes or these elements. A change of it then costs about as much as one of a spread value.
+const SMALL_BYTES: usize = 1 << 10;
+const SMALL_ELEMENTS: usize = 8;
+/// The most work of writing the rows of one element, without its bytes.
+const SPREAD_WORK: usize = 8;
+
+/// The elements of a hash, list or sorted set. A missing key has none.
+pub(super) enum Elements<T> {
+    /// In the key's row.
+    Packed(Vec<T>),
+    /// A change writes the element's rows at once. So only a limit, which rolls back, may keep the command from [`Writer::put`].
+    Spread(Spread),
+}
+
+impl<T> Elements<T> {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Elements::Packed(elements) => elements.len(),
+            Elements::Spread(spread) => spread.elements,
+        }
+    }
+
+    pub(super) fn into_data<'a>(self, packed: fn(Vec<T>) -> Data<'a>) -> Data<'a> {
+        match self {
+            Elements::Packed(elements) => packed(elements),
+            Elements::Spread(spread) => Data::Spread(spread),
+        }
+    }
+}
 
 /// A state, and the work that a request has left.
 #[derive(Clone, Copy)]
@@ -20,15 +49,20 @@ pub(super) struct Reader<'a> {
     pub(super) state: &'a State,
     pub(super) limits: &'a Limits,
     began: Work,
+    exempt_work: u64,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(state: &'a State, limits: &'a Limits) -> Reader<'a> {
-        Reader { state, limits, began: Work::so_far() }
+        Reader { state, limits, began: Work::so_far(), exempt_work: 0 }
     }
 
     pub(super) fn work_left(&self) -> usize {
-        let used = usize::try_from(Work::since(self.began).cost()).unwrap_or(usize::MAX);
+        let work = Work::since(self.began);
+        if work.bytes_written > self.limits.written_bytes() {
+            return 0;
+        }
+        let used = usize::try_from(work.cost().saturating_sub(self.exempt_work)).unwrap_or(usize::MAX);
         self.limits.max_work.saturating_sub(used)
     }
 
@@ -56,7 +90,8 @@ impl<'a> Reader<'a> {
 
     pub(super) fn data<'r>(&self, row: Option<&'r Row>) -> Outcome<Option<Data<'r>>> {
         let data = row.map(|row| Entry::of(row).data);
-        self.spend(data.as_ref().map_or(0, Data::elements) / DECODED_PER_WORK)?;
+        let packed = data.as_ref().filter(|data| !matches!(data, Data::Spread(_)));
+        self.spend(packed.map_or(0, Data::elements) / DECODED_PER_WORK)?;
         Ok(data)
     }
 }
@@ -76,17 +111,24 @@ pub(super) struct Writer<'a, 'state> {
     pub(super) transaction: &'a mut Transaction<'state>,
     pub(super) limits: &'a Limits,
     began: Work,
+    /// The part of the work so far that `redis.max_work` does not limit. The leader counts it like any other.
+    pub(super) exempt_work: u64,
     random: u64,
 }
 
 impl<'a, 'state> Writer<'a, 'state> {
     pub(super) fn new(transaction: &'a mut Transaction<'state>, limits: &'a Limits, random: u64) -> Self {
-        Writer { transaction, limits, began: Work::so_far(), random }
+        Writer { transaction, limits, began: Work::so_far(), exempt_work: 0, random }
     }
 
     /// Sees the writes so far.
     pub(super) fn reader(&self) -> Reader<'_> {
-        Reader { state: self.transaction.state(), limits: self.limits, began: self.began }
+        Reader {
+            state: self.transaction.state(),
+            limits: self.limits,
+            began: self.began,
+            exempt_work: self.exempt_work,
+        }
     }
 
     /// The leader's Unix time in milliseconds. It stands still during a request.
@@ -100,10 +142,12 @@ impl<'a, 'state> Writer<'a, 'state> {
             self.delete(key, before);
             return Ok(());
         }
-        // After a limit was lowered, a holder can still renew and release its lock.
-        if before.is_none_or(|row| Entry::HEADER_BYTES + data.bytes() > row.value().len()) {
-            self.limits.check_value(data.type_name(), data.bytes())?;
-            self.limits.check_elements(data.type_name(), data.elements())?;
+        // After a limit was lowered, or at the quota, a holder can still renew and release its lock.
+        let grows = before.is_none_or(|row| data.bytes() > Entry::bytes_of(row));
+        let spread = if grows { self.make_room(key, data)?.map(Data::Spread) } else { None };
+        let is_spread = matches!(data, Data::Spread(_));
+        if !is_spread {
+            self.delete_elements(before);
         }
         if before.is_none() {
             self.limits.check_name("key", key)?;
@@ -120,15 +164,45 @@ impl<'a, 'state> Writer<'a, 'state> {
                 (lease, Some(deadline))
             }
         };
-        self.transaction.put(KEYS, key, &data.encode(deadline), lease);
+        let value = spread.as_ref().unwrap_or(data).encode(deadline);
+        // A script that changes the score of each member leaves one change in the history.
+        let is_repeated = is_spread
+            && before.is_some_and(|row| row.value() == value && row.modified() == self.transaction.revision());
+        if !is_repeated {
+            self.transaction.put(KEYS, key, &value, lease);
+        }
         if old_lease != lease && old_lease != LeaseId::NONE {
             self.transaction.revoke(old_lease);
         }
         Ok(())
     }
 
+    /// Checks the limits of a value that has grown, and spreads it if that is due.
+    fn make_room(&mut self, key: &[u8], data: &Data<'_>) -> Outcome<Option<Spread>> {
+        let (elements, bytes, is_spread) = (data.elements(), data.bytes(), matches!(data, Data::Spread(_)));
+        // A load keeps a token's row, but would not keep the rows of elements.
+        let may_spread = self.transaction.state().formats() >= Spread::FORMATS && !key.starts_with(FENCING_TOKENS);
+        self.limits.check_value(data.type_name(), bytes)?;
+        self.limits.check_elements(data.type_name(), elements, is_spread || may_spread)?;
+        if is_spread || !may_spread || elements <= SMALL_ELEMENTS {
+            return Ok(None);
+        }
+        // A request that changes very many values leaves some of them to later requests.
+        let has_time = self.reader().work_left() > self.limits.max_work / 2 + elements * SPREAD_WORK;
+        let is_due = elements > PACKED_ELEMENTS || (bytes > SMALL_BYTES && has_time);
+        Ok(if is_due { Spread::create(self.transaction, data) } else { None })
+    }
+
+    /// A request can delete as many large keys as small ones.
+    fn delete_elements(&mut self, before: Option<&Row>) {
+        if let Some(spread) = before.and_then(Entry::spread_of) {
+            self.exempt_work += Work::of(|| spread.delete(self.transaction)).1.cost();
+        }
+    }
+
     /// Deletes the row `before`, and says whether there was one.
     pub(super) fn delete(&mut self, key: &[u8], before: Option<&Row>) -> bool {
+        self.delete_elements(before);
         if let Some(row) = before {
             remove(self.transaction, key, row.lease());
         }
@@ -142,7 +216,7 @@ impl<'a, 'state> Writer<'a, 'state> {
     }
 }
 
-/// Deletes a key with its lease.
+/// Deletes a key with its lease. The caller deletes the elements of a spread value.
 pub(super) fn remove(transaction: &mut Transaction<'_>, key: &[u8], lease: LeaseId) {
     transaction.delete(KEYS, key);
     transaction.delete(SCAN_ORDER, &scan_key(key));

@@ -8,6 +8,14 @@ use crate::script;
 /// The memory of a reply's element, beside its bytes.
 const ELEMENT_BYTES: usize = size_of::<Value>();
 
+/// The elements of a value that lies in one row. Scripts of locks run a command for each element, and each command reads that row.
+pub(super) const PACKED_ELEMENTS: usize = 128;
+
+/// The work, the steps and the memory that a script of a lock has for each element. That covers a reader with three holds.
+const WORK_PER_ELEMENT: usize = 64;
+const STEPS_PER_ELEMENT: usize = 1024;
+const MEMORY_BYTES_PER_ELEMENT: usize = 2048;
+
 /// Each field has the key `redis.FIELD`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
@@ -15,7 +23,7 @@ pub(crate) struct Limits {
     pub(crate) max_key_bytes: usize,
     /// Of a string, a message, and a whole hash, list or sorted set.
     pub(crate) max_value_bytes: usize,
-    /// Of a hash, list or sorted set. Scripts of locks run a command for each element, and each command reads all elements.
+    /// Of a hash, list or sorted set. With 0 it follows from other limits: see [`Limits::elements`].
     pub(crate) max_elements: usize,
     /// Of a reply that joins several values.
     pub(crate) max_reply_bytes: usize,
@@ -36,12 +44,11 @@ impl Default for Limits {
         let word = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
         Limits {
             max_key_bytes: 4 << 10,
-            max_value_bytes: 64 << 10,
-            // The root of `max_work`. Otherwise a lock could gain more waiters or readers than any script can remove.
-            max_elements: 128,
+            max_value_bytes: 256 << 10,
+            max_elements: 0,
             max_reply_bytes: 1 << 20,
-            // Two default steps. With one script's steps on top, a request stays below the four that the leader decides at once.
-            max_work: 16_384,
+            // Beyond an eighth of it, the leader decides in the background.
+            max_work: 256 << 10,
             max_scripts: 1000,
             max_script_bytes: 64 << 10,
             max_script_steps: word(script::Limits::DEFAULT.steps),
@@ -65,14 +72,32 @@ impl Limits {
         check_bytes(what, bytes, "max_value_bytes", self.max_value_bytes)
     }
 
-    pub(super) fn check_elements(&self, type_name: &str, elements: usize) -> Outcome<()> {
-        if elements <= self.max_elements {
+    /// The most elements of a value. By default, a lock gains no more waiters or readers than one script can visit.
+    pub(super) fn elements(&self, may_spread: bool) -> usize {
+        match self.max_elements {
+            0 if may_spread => (self.max_work / WORK_PER_ELEMENT)
+                .min(self.max_script_steps / STEPS_PER_ELEMENT)
+                .min(self.max_script_memory_bytes / MEMORY_BYTES_PER_ELEMENT)
+                .max(PACKED_ELEMENTS),
+            0 => PACKED_ELEMENTS,
+            stated => stated,
+        }
+    }
+
+    pub(super) fn check_elements(&self, type_name: &str, elements: usize, may_spread: bool) -> Outcome<()> {
+        let limit = self.elements(may_spread);
+        if elements <= limit {
             return Ok(());
         }
+        let until = if limit < self.elements(true) { " until `conclave upgrade finish`" } else { "" };
         Err(Refusal::Limit(format!(
-            "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {}. Nothing was changed",
-            self.max_elements
+            "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {limit}{until}. Nothing was changed"
         )))
+    }
+
+    /// The written bytes that use up a request's work. The leader holds them in memory before it checks `limits.change_bytes`.
+    pub(super) fn written_bytes(&self) -> u64 {
+        (self.max_work as u64).saturating_mul(32).max(8 << 20)
     }
 
     pub(super) fn check_script(&self, source: &[u8]) -> Outcome<()> {

@@ -1,27 +1,67 @@
-//! Commands on lists, for the queues of fair locks. A list lies in one row. Knows no row's format, and no command that blocks.
+//! Commands on lists, for the queues of fair locks. Knows no row's format, and no command that blocks.
+
+use std::ops::Range;
 
 use bytes::Bytes;
 use resp::{Value, errors};
 use state::Row;
 
 use super::arguments::{integer, places};
-use super::keyspace::{Reader, Ttl, Writer};
+use super::keyspace::{Elements, Reader, Ttl, Writer};
 use super::{Outcome, Refusal};
-use crate::tables::Data;
+use crate::tables::{Data, End, Shape};
 
-#[derive(Clone, Copy)]
-enum End {
-    Head,
-    Tail,
-}
+type List<'a> = Elements<&'a [u8]>;
+
+/// An element, behind a number that rises from the head to the tail.
+type Found = (u64, Bytes);
 
 /// A missing key is an empty list.
-fn list<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<Vec<&'r [u8]>> {
+fn list<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<List<'r>> {
     match reader.data(row)? {
-        None => Ok(Vec::new()),
-        Some(Data::List(elements)) => Ok(elements),
+        None => Ok(List::Packed(Vec::new())),
+        Some(Data::List(elements)) => Ok(List::Packed(elements)),
+        Some(Data::Spread(spread)) if spread.shape == Shape::List => Ok(List::Spread(spread)),
         Some(_) => Err(Refusal::wrong_type()),
     }
+}
+
+fn at(reader: &Reader<'_>, elements: &List<'_>, places: Range<usize>) -> Vec<Found> {
+    match elements {
+        List::Packed(elements) => places.map(|place| (place as u64, Bytes::copy_from_slice(elements[place]))).collect(),
+        List::Spread(spread) => spread.ordered(reader.state, places),
+    }
+}
+
+fn reply((_, element): Found) -> Value {
+    Value::Bulk(element)
+}
+
+/// Stores a list without the elements `unwanted`, which are in the list's order.
+fn remove(
+    writer: &mut Writer<'_, '_>,
+    key: &[u8],
+    row: &Row,
+    mut elements: List<'_>,
+    unwanted: &[Found],
+) -> Outcome<()> {
+    match &mut elements {
+        _ if unwanted.is_empty() => return Ok(()),
+        List::Packed(elements) => {
+            let (mut places, mut unwanted) = (0.., unwanted.iter().peekable());
+            elements.retain(|_| {
+                let place = places.next();
+                unwanted.next_if(|(order, _)| Some(*order) == place).is_none()
+            });
+        }
+        List::Spread(spread) => {
+            for (order, element) in unwanted {
+                writer.reader().spend(0)?;
+                spread.remove_ordered(writer.transaction, *order, element);
+            }
+        }
+    }
+    writer.put(key, Some(row), &elements.into_data(Data::List), Ttl::Keep)
 }
 
 pub(super) fn llen(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
@@ -32,25 +72,32 @@ pub(super) fn llen(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 pub(super) fn lindex(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let Some(row) = reader.row(&arguments[0])? else { return Ok(Value::Null) };
     let (elements, index) = (list(reader, Some(&row))?, integer(&arguments[1])?);
-    Ok(elements[places(index, index, elements.len())].first().map_or(Value::Null, Value::bulk))
+    Ok(at(reader, &elements, places(index, index, elements.len())).pop().map_or(Value::Null, reply))
 }
 
 pub(super) fn lrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let (start, stop) = (integer(&arguments[1])?, integer(&arguments[2])?);
     let row = reader.row(&arguments[0])?;
     let elements = list(reader, row.as_ref())?;
-    Ok(Value::bulks(&elements[places(start, stop, elements.len())]))
+    Ok(Value::Array(at(reader, &elements, places(start, stop, elements.len())).into_iter().map(reply).collect()))
 }
 
 fn push(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End) -> Outcome {
     let row = writer.reader().row(&arguments[0])?;
     let (present, pushed) = (list(&writer.reader(), row.as_ref())?, arguments[1..].iter().map(|element| &element[..]));
-    let elements: Vec<&[u8]> = match end {
-        End::Head => pushed.rev().chain(present).collect(),
-        End::Tail => present.into_iter().chain(pushed).collect(),
+    let elements = match (present, end) {
+        (List::Packed(present), End::Head) => List::Packed(pushed.rev().chain(present).collect()),
+        (List::Packed(present), End::Tail) => List::Packed(present.into_iter().chain(pushed).collect()),
+        (List::Spread(mut spread), _) => {
+            for element in pushed {
+                writer.reader().spend(0)?;
+                spread.push(writer.transaction, end, element);
+            }
+            List::Spread(spread)
+        }
     };
     let length = elements.len();
-    writer.put(&arguments[0], row.as_ref(), &Data::List(elements), Ttl::Keep)?;
+    writer.put(&arguments[0], row.as_ref(), &elements.into_data(Data::List), Ttl::Keep)?;
     Ok(Value::count(length))
 }
 
@@ -74,16 +121,16 @@ fn pop(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End, command: &str
     let Some(row) = writer.reader().row(&arguments[0])? else {
         return Ok(if count.is_some() { Value::NullArray } else { Value::Null });
     };
-    let mut elements = list(&writer.reader(), Some(&row))?;
+    let elements = list(&writer.reader(), Some(&row))?;
     let taken = count.unwrap_or(1).min(elements.len());
-    let popped: Vec<&[u8]> = match end {
-        End::Head => elements.drain(..taken).collect(),
-        End::Tail => elements.drain(elements.len() - taken..).rev().collect(),
-    };
-    if taken > 0 {
-        writer.put(&arguments[0], Some(&row), &Data::List(elements), Ttl::Keep)?;
+    let first = if matches!(end, End::Head) { 0 } else { elements.len() - taken };
+    let mut popped = at(&writer.reader(), &elements, first..first + taken);
+    remove(writer, &arguments[0], &row, elements, &popped)?;
+    if matches!(end, End::Tail) {
+        popped.reverse();
     }
-    Ok(if count.is_some() { Value::bulks(popped) } else { popped.first().map_or(Value::Null, Value::bulk) })
+    let mut replies = popped.into_iter().map(reply);
+    Ok(if count.is_some() { Value::Array(replies.collect()) } else { replies.next().unwrap_or(Value::Null) })
 }
 
 pub(super) fn lpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
@@ -96,19 +143,14 @@ pub(super) fn rpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome 
 
 /// A positive count removes from the head, a negative one from the tail, and 0 removes all.
 pub(super) fn lrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (count, unwanted) = (integer(&arguments[1])?, &arguments[2][..]);
-    let row = writer.reader().row(&arguments[0])?;
-    let mut elements = list(&writer.reader(), row.as_ref())?;
-    let equal = elements.iter().filter(|element| **element == unwanted).count();
+    let (count, unwanted) = (integer(&arguments[1])?, &arguments[2]);
+    let Some(row) = writer.reader().row(&arguments[0])? else { return Ok(Value::Integer(0)) };
+    let elements = list(&writer.reader(), Some(&row))?;
+    let mut found = at(&writer.reader(), &elements, 0..elements.len());
+    found.retain(|(_, element)| element == unwanted);
+    let equal = found.len();
     let removed = if count == 0 { equal } else { usize::try_from(count.unsigned_abs()).unwrap_or(equal).min(equal) };
-    if removed > 0 {
-        let (removed_matches, mut seen) = (if count < 0 { equal - removed..equal } else { 0..removed }, 0);
-        elements.retain(|element| {
-            let is_equal = *element == unwanted;
-            seen += usize::from(is_equal);
-            !is_equal || !removed_matches.contains(&(seen - 1))
-        });
-        writer.put(&arguments[0], row.as_ref(), &Data::List(elements), Ttl::Keep)?;
-    }
+    let first = if count < 0 { equal - removed } else { 0 };
+    remove(writer, &arguments[0], &row, elements, &found[first..first + removed])?;
     Ok(Value::count(removed))
 }

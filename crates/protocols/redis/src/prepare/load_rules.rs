@@ -1,12 +1,12 @@
 //! Rules for Redis's keys in `conclave snapshot load`. Knows no step of a load.
 
 use frontend::live::load::LoadRules;
-use state::{LeaseId, State, TableId, TableSpec};
+use state::{Formats, LeaseId, State, TableId, TableSpec};
 
-use crate::tables::{Data, Entry, KEYS, SCAN_ORDER, split_scan_key};
+use crate::tables::{Data, ELEMENTS, Entry, FIRST_ELEMENT, KEYS, SCAN_ORDER, Spread, split_scan_key};
 
 /// The start of the keys in which Redisson counts the tokens of its fenced locks.
-const FENCING_TOKENS: &[u8] = b"redisson_lock_token:";
+pub(super) const FENCING_TOKENS: &[u8] = b"redisson_lock_token:";
 
 /// The rules for Redis.
 pub(crate) struct RedisLoadRules;
@@ -15,6 +15,10 @@ impl LoadRules for RedisLoadRules {
     /// Scripts are a cache.
     fn holds_data(&self, state: &State, _: &[TableSpec]) -> bool {
         !state.is_empty(KEYS)
+    }
+
+    fn formats_of(&self, table: TableId, key: &[u8]) -> Formats {
+        if table == ELEMENTS && key >= FIRST_ELEMENT { Spread::FORMATS } else { Formats::First }
     }
 
     /// No fencing token is given twice. Other counters are loaded as they are, because a semaphore or a latch also counts down.

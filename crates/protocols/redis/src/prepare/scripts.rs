@@ -5,13 +5,13 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use resp::{Value, errors};
-use state::LeaseId;
+use state::{LeaseId, Work};
 
 use super::arguments::{integer, option};
-use super::keyspace::{BYTES_PER_WORK, Writer};
+use super::keyspace::Writer;
 use super::{Outcome, Refusal, dispatch};
 use crate::script::{self, Host};
-use crate::tables::{SCRIPT_ORDER, SCRIPTS};
+use crate::tables::{BYTES_PER_WORK, SCRIPT_ORDER, SCRIPTS};
 
 /// The most scripts that a new one evicts. With two, the cache shrinks after its limit was lowered.
 const EVICTED_AT_ONCE: usize = 2;
@@ -20,11 +20,20 @@ const EVICTED_AT_ONCE: usize = 2;
 struct Calls<'w, 'a, 'state> {
     writer: &'w mut Writer<'a, 'state>,
     is_read_only: bool,
+    /// The work of the thread when the last command ended.
+    resumed: Work,
+    /// The work of the interpreter. While the script runs, only `redis.max_script_steps` limits it.
+    own_work: u64,
 }
 
 impl Host for Calls<'_, '_, '_> {
     fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String> {
-        match dispatch::run_in_script(self.writer, arguments, self.is_read_only) {
+        let own_work = Work::since(self.resumed).cost();
+        self.own_work += own_work;
+        self.writer.exempt_work += own_work;
+        let outcome = dispatch::run_in_script(self.writer, arguments, self.is_read_only);
+        self.resumed = Work::so_far();
+        match outcome {
             Ok(reply) | Err(Refusal::Error(reply)) => Ok(reply),
             Err(Refusal::Limit(line)) => Err(line),
         }
@@ -41,7 +50,10 @@ fn keys_and_values(arguments: &[Bytes]) -> Outcome<(&[Bytes], &[Bytes])> {
 
 fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_only: bool) -> Outcome {
     let ((keys, values), limits) = (keys_and_values(arguments)?, writer.limits);
-    let reply = script::run(source, keys, values, limits.of_scripts(), &mut Calls { writer, is_read_only });
+    let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0 };
+    let reply = script::run(source, keys, values, limits.of_scripts(), &mut calls);
+    // Otherwise a transaction could hold any number of long scripts.
+    calls.writer.exempt_work -= calls.own_work;
     let reply = reply.map_err(Refusal::Limit)?;
     limits.check_reply(&reply)?;
     Ok(reply)

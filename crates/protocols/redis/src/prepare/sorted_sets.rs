@@ -1,25 +1,29 @@
-//! Commands on sorted sets, for the timeouts of fair locks and semaphores. A sorted set lies in one row. Knows no row's format.
+//! Commands on sorted sets, for the timeouts of fair locks and semaphores. Knows no row's format.
 
-use std::ops::{Bound, RangeBounds as _};
+use std::ops::Range;
 
 use bytes::Bytes;
 use resp::{Value, Version};
 use state::Row;
 
 use super::arguments::{double, integer, option, places};
-use super::keyspace::{Reader, Ttl, Writer};
+use super::keyspace::{Elements, Reader, Ttl, Writer};
+use super::limits::PACKED_ELEMENTS;
 use super::{Outcome, Refusal};
-use crate::tables::Data;
+use crate::tables::{Data, Shape};
 
 /// A score and a member. No score is NaN, so they have a total order.
 type Element<'a> = (f64, &'a [u8]);
-type Scores = (Bound<f64>, Bound<f64>);
+type SortedSet<'a> = Elements<Element<'a>>;
+/// The least and the greatest score of a range, and whether it includes each.
+type Scores = ((f64, bool), (f64, bool));
 
 /// A missing key is an empty sorted set.
-fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<Vec<Element<'r>>> {
+fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<SortedSet<'r>> {
     match reader.data(row)? {
-        None => Ok(Vec::new()),
-        Some(Data::SortedSet(elements)) => Ok(elements),
+        None => Ok(SortedSet::Packed(Vec::new())),
+        Some(Data::SortedSet(elements)) => Ok(SortedSet::Packed(elements)),
+        Some(Data::Spread(spread)) if spread.shape == Shape::SortedSet => Ok(SortedSet::Spread(spread)),
         Some(_) => Err(Refusal::wrong_type()),
     }
 }
@@ -29,6 +33,64 @@ fn place(reader: &Reader<'_>, elements: &[Element<'_>], member: &[u8]) -> Outcom
     Ok(elements.iter().position(|(_, present)| *present == member))
 }
 
+fn score_of(reader: &Reader<'_>, elements: &SortedSet<'_>, member: &[u8]) -> Outcome<Option<f64>> {
+    match elements {
+        SortedSet::Packed(elements) => Ok(place(reader, elements, member)?.map(|place| elements[place].0)),
+        SortedSet::Spread(spread) => reader.spend(0).map(|()| spread.score(reader.state, member)),
+    }
+}
+
+/// The places of the members with these scores.
+fn between(reader: &Reader<'_>, elements: &SortedSet<'_>, scores: Scores) -> Range<usize> {
+    let rank = |bound: f64, counts_equal: bool| match elements {
+        SortedSet::Packed(elements) => {
+            elements.partition_point(|(score, _)| if counts_equal { *score <= bound } else { *score < bound })
+        }
+        SortedSet::Spread(spread) => spread.rank(reader.state, bound, counts_equal),
+    };
+    let ((least, has_least), (most, has_most)) = scores;
+    let end = rank(most, has_most);
+    rank(least, !has_least).min(end)..end
+}
+
+fn at(reader: &Reader<'_>, elements: &SortedSet<'_>, places: Range<usize>) -> Vec<(f64, Bytes)> {
+    match elements {
+        SortedSet::Packed(elements) => {
+            elements[places].iter().map(|(score, member)| (*score, Bytes::copy_from_slice(member))).collect()
+        }
+        SortedSet::Spread(spread) => spread.scored(reader.state, places),
+    }
+}
+
+fn remove(writer: &mut Writer<'_, '_>, elements: &mut SortedSet<'_>, member: &[u8]) -> Outcome<()> {
+    match elements {
+        SortedSet::Packed(elements) => {
+            if let Some(place) = place(&writer.reader(), elements, member)? {
+                elements.remove(place);
+            }
+        }
+        SortedSet::Spread(spread) => {
+            writer.reader().spend(0)?;
+            spread.remove_member(writer.transaction, member);
+        }
+    }
+    Ok(())
+}
+
+/// `present` is the member's score so far.
+fn set<'a>(writer: &mut Writer<'_, '_>, elements: &mut SortedSet<'a>, present: Option<f64>, new: Element<'a>) {
+    let (score, member) = new;
+    match elements {
+        SortedSet::Packed(elements) => {
+            if let Some(present) = present {
+                elements.remove(elements.partition_point(|element| *element < (present, member)));
+            }
+            elements.insert(elements.partition_point(|element| *element < new), new);
+        }
+        SortedSet::Spread(spread) => spread.set_score(writer.transaction, member, present, score),
+    }
+}
+
 fn score(word: &[u8]) -> Outcome<f64> {
     double(word).ok_or_else(|| Refusal::error("ERR value is not a valid float"))
 }
@@ -36,8 +98,8 @@ fn score(word: &[u8]) -> Outcome<f64> {
 /// A `(` before a bound excludes it.
 fn scores(least: &[u8], most: &[u8]) -> Outcome<Scores> {
     let bound = |word: &[u8]| match word.strip_prefix(b"(") {
-        Some(number) => double(number).map(Bound::Excluded),
-        None => double(word).map(Bound::Included),
+        Some(number) => double(number).map(|score| (score, false)),
+        None => double(word).map(|score| (score, true)),
     };
     bound(least).zip(bound(most)).ok_or_else(|| Refusal::error("ERR min or max is not a float"))
 }
@@ -45,7 +107,7 @@ fn scores(least: &[u8], most: &[u8]) -> Outcome<Scores> {
 pub(super) fn zscore(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let row = reader.row(&arguments[0])?;
     let elements = sorted_set(reader, row.as_ref())?;
-    Ok(place(reader, &elements, &arguments[1])?.map_or(Value::Null, |place| Value::Double(elements[place].0)))
+    Ok(score_of(reader, &elements, &arguments[1])?.map_or(Value::Null, Value::Double))
 }
 
 pub(super) fn zcard(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
@@ -56,7 +118,7 @@ pub(super) fn zcard(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 pub(super) fn zcount(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let scores = scores(&arguments[1], &arguments[2])?;
     let row = reader.row(&arguments[0])?;
-    Ok(Value::count(sorted_set(reader, row.as_ref())?.iter().filter(|(score, _)| scores.contains(score)).count()))
+    Ok(Value::count(between(reader, &sorted_set(reader, row.as_ref())?, scores).len()))
 }
 
 /// The options of `ZADD`.
@@ -120,24 +182,24 @@ fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[By
         Ok((score(&pair[0])?, &pair[1][..]))
     });
     let given = given.collect::<Outcome<Vec<Element<'_>>>>()?;
-    let row = writer.reader().row(key)?;
-    let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
-    let (before, mut changed, mut last_score) = (elements.len(), 0, None);
-    for (given, member) in given {
-        let place = place(&writer.reader(), &elements, member)?;
-        let present = place.map(|place| elements[place].0);
-        last_score = options.new_score(present, given)?;
-        if let Some(score) = last_score.filter(|score| Some(*score) != present) {
-            if let Some(place) = place {
-                elements.remove(place);
+    let (mut added, mut changed, mut last_score) = (0, 0, None);
+    // In parts, so that the sorted set is spread before searches in its row take long.
+    for part in given.chunks(PACKED_ELEMENTS) {
+        let row = writer.reader().row(key)?;
+        let (mut elements, changed_before) = (sorted_set(&writer.reader(), row.as_ref())?, changed);
+        for &(given, member) in part {
+            let present = score_of(&writer.reader(), &elements, member)?;
+            // Only an increment can fail here, and it is the only pair of its command.
+            last_score = options.new_score(present, given)?;
+            if let Some(score) = last_score.filter(|score| Some(*score) != present) {
+                set(writer, &mut elements, present, (score, member));
+                added += usize::from(present.is_none());
+                changed += 1;
             }
-            elements.insert(elements.partition_point(|element| *element < (score, member)), (score, member));
-            changed += 1;
         }
-    }
-    let added = elements.len() - before;
-    if changed > 0 {
-        writer.put(key, row.as_ref(), &Data::SortedSet(elements), Ttl::Keep)?;
+        if changed > changed_before {
+            writer.put(key, row.as_ref(), &elements.into_data(Data::SortedSet), Ttl::Keep)?;
+        }
     }
     if options.increments {
         return Ok(last_score.map_or(Value::Null, Value::Double));
@@ -158,35 +220,35 @@ pub(super) fn zincrby(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outco
 fn shrink(
     writer: &mut Writer<'_, '_>,
     key: &[u8],
-    remove: impl FnOnce(&Reader<'_>, &mut Vec<Element<'_>>) -> Outcome<()>,
+    remove: impl FnOnce(&mut Writer<'_, '_>, &mut SortedSet<'_>) -> Outcome<()>,
 ) -> Outcome {
     let row = writer.reader().row(key)?;
     let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
     let before = elements.len();
-    remove(&writer.reader(), &mut elements)?;
+    remove(writer, &mut elements)?;
     let removed = before - elements.len();
     if removed > 0 {
-        writer.put(key, row.as_ref(), &Data::SortedSet(elements), Ttl::Keep)?;
+        writer.put(key, row.as_ref(), &elements.into_data(Data::SortedSet), Ttl::Keep)?;
     }
     Ok(Value::count(removed))
 }
 
 pub(super) fn zrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    shrink(writer, &arguments[0], |reader, elements| {
-        for member in &arguments[1..] {
-            if let Some(place) = place(reader, elements, member)? {
-                elements.remove(place);
-            }
-        }
-        Ok(())
+    shrink(writer, &arguments[0], |writer, elements| {
+        arguments[1..].iter().try_for_each(|member| remove(writer, elements, member))
     })
 }
 
 pub(super) fn zremrangebyscore(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     let scores = scores(&arguments[1], &arguments[2])?;
-    shrink(writer, &arguments[0], |_, elements| {
-        elements.retain(|(score, _)| !scores.contains(score));
-        Ok(())
+    shrink(writer, &arguments[0], |writer, elements| {
+        let places = between(&writer.reader(), elements, scores);
+        if let SortedSet::Packed(elements) = elements {
+            elements.drain(places);
+            return Ok(());
+        }
+        let unwanted = at(&writer.reader(), elements, places);
+        unwanted.iter().try_for_each(|(_, member)| remove(writer, elements, member))
     })
 }
 
@@ -232,21 +294,25 @@ fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Out
         RangeOptions { .. } => (Some(scores(to, from)?), (0, -1)),
     };
     let row = reader.row(&arguments[0])?;
-    let mut elements = sorted_set(reader, row.as_ref())?;
-    if options.is_reversed {
-        elements.reverse();
-    }
+    let elements = sorted_set(reader, row.as_ref())?;
+    let length = elements.len();
+    // Ranks and offsets count in the direction of the reply.
+    let turned =
+        |places: Range<usize>| if options.is_reversed { length - places.end..length - places.start } else { places };
+    let ranked = scores.map_or(places(ranks.0, ranks.1, length), |scores| turned(between(reader, &elements, scores)));
     let (offset, count) = options.limit.filter(|_| options.is_by_score).unwrap_or((0, -1));
     let all_if_negative = |number: i64| usize::try_from(number).unwrap_or(usize::MAX);
-    let ranked = elements[places(ranks.0, ranks.1, elements.len())].iter();
-    let found = ranked.filter(|(score, _)| scores.is_none_or(|scores| scores.contains(score)));
-    let found: Vec<&Element<'_>> = found.skip(all_if_negative(offset)).take(all_if_negative(count)).collect();
+    let start = ranked.start.saturating_add(all_if_negative(offset)).min(ranked.end);
+    let mut found = at(reader, &elements, turned(start..start.saturating_add(all_if_negative(count)).min(ranked.end)));
+    if options.is_reversed {
+        found.reverse();
+    }
     if options.has_scores && !found.is_empty() {
         return Ok(Value::Map(
-            found.iter().map(|(score, member)| (Value::bulk(member), Value::Double(*score))).collect(),
+            found.into_iter().map(|(score, member)| (Value::Bulk(member), Value::Double(score))).collect(),
         ));
     }
-    Ok(Value::bulks(found.iter().map(|(_, member)| member)))
+    Ok(Value::Array(found.into_iter().map(|(_, member)| Value::Bulk(member)).collect()))
 }
 
 pub(super) fn zrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {

@@ -36,11 +36,11 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// The steps are less work than the default of `limits.step_rows`.
-    pub(crate) const DEFAULT: Limits = Limits { steps: 200_000, memory_bytes: 8 << 20 };
+    /// Enough for a lock with 4,096 waiters or readers.
+    pub(crate) const DEFAULT: Limits = Limits { steps: 4 << 20, memory_bytes: 8 << 20 };
 }
 
-/// Runs a script in a fresh state, and counts its steps as [`Work`].
+/// Runs a script in a fresh state, and counts its steps as [`Work`] while it runs. So the leader can interrupt it.
 ///
 /// After an `Ok` the writes stay, as in Redis, even if the reply is an error. After an `Err` the caller rolls them back and
 /// answers with that error: the script is over a limit, or it uses an unsupported part of Lua.
@@ -85,8 +85,9 @@ fn with_heap<T>(
     work: impl FnOnce(&mut Heap) -> Result<T, Refusal>,
 ) -> Result<T, String> {
     let mut heap = Heap::new(lua::Limits { steps: limits.steps, memory_bytes: limits.memory_bytes });
+    heap.report_steps(|steps| Work::add(steps / STEPS_PER_ROW));
     let result = if source.starts_with(b"#!") { Err(Refusal::Unsupported("a shebang line")) } else { work(&mut heap) };
-    Work::add(heap.steps() / STEPS_PER_ROW);
+    Work::add(heap.unreported_steps() / STEPS_PER_ROW);
     result.map_err(|refusal| refusal_error(refusal, limits))
 }
 

@@ -31,7 +31,7 @@ impl Host for Commands {
 
 fn run_on(commands: &mut Commands, source: &str) -> Result<Value, String> {
     let (keys, arguments) = (["k1", "k2"].map(Bytes::from), ["30000", "owner", "ECHO"].map(Bytes::from));
-    run(source.as_bytes(), &keys, &arguments, Limits::DEFAULT, commands)
+    run(source.as_bytes(), &keys, &arguments, Limits { steps: 200_000, ..Limits::DEFAULT }, commands)
 }
 
 fn reply(source: &str) -> String {
@@ -114,6 +114,13 @@ fn steps_count_as_work() {
     let cost = |source: &str| Work::of(|| run_on(&mut Commands::default(), source).is_ok()).1.cost();
     assert!(cost("return redis.call('get', KEYS[1]) == ARGV[1]") < 32);
     assert_eq!(cost("while true do end"), 6250);
+}
+
+#[test]
+fn the_leader_can_interrupt_a_script_that_calls_no_command() {
+    let endless = || Work::limited(1000, || refusal("while true do end"));
+    let (outcome, work) = Work::of(|| std::panic::catch_unwind(endless));
+    assert!(outcome.unwrap_err().is::<OverBudget>() && work.cost() < 1200, "{work:?}");
 }
 
 #[test]

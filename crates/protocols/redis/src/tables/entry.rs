@@ -1,4 +1,4 @@
-//! The row of one key: its type, its deadline and its whole value. Knows no command.
+//! The row of one key: its type, its deadline and its value. Knows no command.
 //!
 //! ```text
 //! u8 type, u64 deadline in Unix milliseconds (0 for none), then by type; all big-endian:
@@ -6,13 +6,16 @@
 //! 1 hash        field and value of each pair, in the order of insertion
 //! 2 list        each element
 //! 3 sorted set  f64 score and member of each element, by score and then by member
+//! 4, 5, 6       a spread hash, list or sorted set: u64 ID, insertions, elements and bytes
 //! ```
 //!
 //! Each field, value, element and member stands behind its u32 length.
 
 use state::{LeaseId, Row, State};
 
-const OWN_ROWS: &str = "only this protocol writes its rows";
+use super::{Shape, Spread};
+
+pub(super) const OWN_ROWS: &str = "only this protocol writes its rows";
 
 /// The remaining time of a key whose deadline has passed while its lease lasts. With 0 or 1, waiting clients ask again without a pause.
 const OVERDUE_MILLISECONDS: u64 = 50;
@@ -34,6 +37,8 @@ pub(crate) enum Data<'a> {
     Hash(Vec<(&'a [u8], &'a [u8])>),
     List(Vec<&'a [u8]>),
     SortedSet(Vec<(f64, &'a [u8])>),
+    /// One of these three, with its elements in rows of their own.
+    Spread(Spread),
 }
 
 impl<'a> Entry<'a> {
@@ -54,11 +59,11 @@ impl<'a> Entry<'a> {
             1 => Data::Hash(Vec::new()),
             2 => Data::List(Vec::new()),
             3 => Data::SortedSet(Vec::new()),
-            _ => return None,
+            _ => Data::Spread(Spread::decode(kind, std::mem::take(&mut rest))?),
         };
         while !rest.is_empty() {
             match &mut data {
-                Data::String(_) => return None,
+                Data::String(_) | Data::Spread(_) => return None,
                 Data::Hash(pairs) => pairs.push((take_item(&mut rest)?, take_item(&mut rest)?)),
                 Data::List(elements) => elements.push(take_item(&mut rest)?),
                 Data::SortedSet(elements) => {
@@ -72,9 +77,20 @@ impl<'a> Entry<'a> {
         Some(Entry { deadline_unix_milliseconds, lease, data })
     }
 
-    /// The type and the TTL in a row, with an empty value. It takes no time for a large value.
+    /// The type and the TTL in a row. The value is empty unless it is spread, so a large one takes no time.
     pub(crate) fn header_of(row: &'a Row) -> Entry<'a> {
-        Entry::decode(&row.value()[..Entry::HEADER_BYTES], row.lease()).expect(OWN_ROWS)
+        Entry::decode(&row.value()[..Entry::HEADER_BYTES], row.lease()).unwrap_or_else(|| Entry::of(row))
+    }
+
+    /// The value in a row, if it is spread.
+    pub(crate) fn spread_of(row: &Row) -> Option<Spread> {
+        let value = row.value();
+        Spread::decode(value[0], &value[Entry::HEADER_BYTES..])
+    }
+
+    /// [`Data::bytes`] of a row, without decoding its elements.
+    pub(crate) fn bytes_of(row: &Row) -> usize {
+        Entry::spread_of(row).map_or(row.value().len() - Entry::HEADER_BYTES, |spread| spread.bytes)
     }
 
     /// The answer of `PTTL`. `None` without a TTL.
@@ -93,9 +109,9 @@ impl Data<'_> {
     pub(crate) fn type_name(&self) -> &'static str {
         match self {
             Data::String(_) => "string",
-            Data::Hash(_) => "hash",
-            Data::List(_) => "list",
-            Data::SortedSet(_) => "zset",
+            Data::Hash(_) | Data::Spread(Spread { shape: Shape::Hash, .. }) => "hash",
+            Data::List(_) | Data::Spread(Spread { shape: Shape::List, .. }) => "list",
+            Data::SortedSet(_) | Data::Spread(Spread { shape: Shape::SortedSet, .. }) => "zset",
         }
     }
 
@@ -106,31 +122,36 @@ impl Data<'_> {
             Data::Hash(pairs) => pairs.len(),
             Data::List(elements) => elements.len(),
             Data::SortedSet(elements) => elements.len(),
+            Data::Spread(spread) => spread.elements,
         }
     }
 
-    /// The bytes of the encoded value, without [`Entry::HEADER_BYTES`].
+    /// The bytes of the value if it lies in one row, without [`Entry::HEADER_BYTES`].
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Data::String(bytes) => bytes.len(),
             Data::Hash(pairs) => pairs.iter().map(|(field, value)| 8 + field.len() + value.len()).sum(),
             Data::List(elements) => elements.iter().map(|element| 4 + element.len()).sum(),
             Data::SortedSet(elements) => elements.iter().map(|(_, member)| 12 + member.len()).sum(),
+            Data::Spread(spread) => spread.bytes,
         }
     }
 
     /// The value of a row.
     pub(crate) fn encode(&self, deadline_unix_milliseconds: Option<u64>) -> Vec<u8> {
-        let mut row = Vec::with_capacity(Entry::HEADER_BYTES + self.bytes());
+        let bytes = if matches!(self, Data::Spread(_)) { size_of::<Spread>() } else { self.bytes() };
+        let mut row = Vec::with_capacity(Entry::HEADER_BYTES + bytes);
         row.push(match self {
             Data::String(_) => 0,
             Data::Hash(_) => 1,
             Data::List(_) => 2,
             Data::SortedSet(_) => 3,
+            Data::Spread(spread) => spread.shape as u8,
         });
         row.extend(deadline_unix_milliseconds.unwrap_or(0).to_be_bytes());
         match self {
             Data::String(bytes) => row.extend_from_slice(bytes),
+            Data::Spread(spread) => row.extend_from_slice(spread.encode().as_flattened()),
             Data::Hash(pairs) => {
                 for (field, value) in pairs {
                     put_item(field, &mut row);

@@ -91,3 +91,25 @@ async fn the_console_shows_collections_as_lines_and_does_not_edit_them() {
     assert_eq!(names(Some(Search { text: b"member".to_vec(), in_values: true })), ["z"]);
     member.stop().await;
 }
+
+#[tokio::test]
+async fn the_console_shows_and_searches_large_collections_until_they_expire() {
+    let member = Member::alone(&[]).await;
+    let (mut client, browser, caller) = (member.client().await, member.view.browser().unwrap(), operator());
+    // The leader decides on the sorted set in the background.
+    for (command, count, form) in [("HSET", 200, "f# v"), ("RPUSH", 200, "e#"), ("ZADD", 4096, "# m#")] {
+        let lines: Vec<String> = (0..count).map(|number| form.replace('#', &number.to_string())).collect();
+        assert_eq!(client.shown(&format!("{command} large {}", lines.join(" "))).await, count.to_string());
+        let shown = browser.read(&caller, "keys", b"large").unwrap().value.unwrap();
+        assert_eq!(String::from_utf8(shown).unwrap(), lines.join("\n") + "\n");
+        assert!(why(&member, "large").unwrap().contains(&format!("(elements: {count})")));
+        let search = Some(Search { text: b"199".to_vec(), in_values: true });
+        assert_eq!(
+            browser.list(&caller, "keys", &Query { search, limit: 9, ..Query::default() }).unwrap().rows.len(),
+            1
+        );
+        client.check(&[("PEXPIRE large 1", "1")]).await;
+        eventually("the key expires", async || client.shown("EXISTS large").await == "0").await;
+    }
+    member.stop().await;
+}

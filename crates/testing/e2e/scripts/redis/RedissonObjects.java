@@ -3,6 +3,8 @@ package trial;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -13,10 +15,13 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** Redisson's further locks, its semaphore, its latch and its watchdog, with one client at each of two addresses. */
+/** Redisson's further locks, its semaphores, its latch and its watchdog, with one client at each of two addresses. */
 public class RedissonObjects {
     /** Longer than the test may take. A waiter goes on only if it hears of the release. */
     private static final long LONG_SECONDS = 600;
+
+    /** The waiters, readers or permits of one object. Redisson's asynchronous calls take a number in place of a thread. */
+    private static final int CROWD = Integer.getInteger("crowd", 1000);
 
     private static final ExecutorService OTHER_THREAD = Executors.newSingleThreadExecutor();
 
@@ -37,6 +42,9 @@ public class RedissonObjects {
             semaphore();
             latch();
             watchdog();
+            manyWaiters();
+            manyReaders();
+            manyPermits();
             System.exit(0);
         } catch (Exception | AssertionError error) {
             error.printStackTrace();
@@ -47,6 +55,8 @@ public class RedissonObjects {
     private static RedissonClient connect(String address) {
         Config config = new Config().setNettyThreads(2).setLockWatchdogTimeout(6000);
         config.useSingleServer().setAddress("redis://" + address).setTimeout(60_000);
+        // Each waiter of a fair lock has a channel. By default, a client subscribes to at most 250.
+        config.useSingleServer().setSubscriptionsPerConnection(CROWD).setSubscriptionTimeout(60_000);
         return Redisson.create(config);
     }
 
@@ -116,6 +126,61 @@ public class RedissonObjects {
         check(latch.getCount() == 1 && !waiter.isDone(), "a latch is closed until its count is 0");
         latch.countDown();
         check(waiter.get(), "the latch opens");
+    }
+
+    private static RedissonClient clientOf(int thread) {
+        return thread % 2 == 0 ? first : second;
+    }
+
+    private static void manyWaiters() throws Exception {
+        RLock held = first.getFairLock("crowd");
+        var queue = first.getList("redisson_lock_queue:{crowd}");
+        held.lockAsync(LONG_SECONDS, SECONDS, CROWD).get();
+        List<Future<Void>> turns = new ArrayList<>();
+        for (int thread = 0; thread < CROWD; thread++) {
+            Future<Void> turn = clientOf(thread).getFairLock("crowd").lockAsync(LONG_SECONDS, SECONDS, thread);
+            turns.add(turn);
+            while (queue.size() <= thread) {
+                if (turn.isDone()) {
+                    turn.get();
+                    check(false, "waiter " + thread + " waits");
+                }
+            }
+        }
+        held.unlockAsync(CROWD).get();
+        for (int thread = 0; thread < CROWD; thread++) {
+            turns.get(thread).get();
+            check(queue.size() == CROWD - 1 - thread, "waiter " + thread + " gets the fair lock in its turn");
+            clientOf(thread).getFairLock("crowd").unlockAsync(thread).get();
+        }
+    }
+
+    private static void manyReaders() throws Exception {
+        RLock writer = first.getReadWriteLock("crowd-read").writeLock();
+        for (int thread = 0; thread < CROWD; thread++) {
+            clientOf(thread).getReadWriteLock("crowd-read").readLock().lockAsync(LONG_SECONDS, SECONDS, thread).get();
+        }
+        for (int thread = 0; thread < CROWD; thread++) {
+            check(!writer.tryLock(0, LONG_SECONDS, SECONDS), "reader " + thread + " keeps a writer out");
+            clientOf(thread).getReadWriteLock("crowd-read").readLock().unlockAsync(thread).get();
+        }
+        check(writer.tryLock(0, LONG_SECONDS, SECONDS), "the writer follows the last of many readers");
+    }
+
+    private static void manyPermits() throws Exception {
+        var one = first.getPermitExpirableSemaphore("crowd-permits");
+        var other = second.getPermitExpirableSemaphore("crowd-permits");
+        one.trySetPermits(CROWD);
+        List<String> permits = new ArrayList<>();
+        while (permits.size() < CROWD) {
+            permits.add(one.acquire(LONG_SECONDS, SECONDS));
+        }
+        check(other.tryAcquire() == null && other.acquiredPermits() == CROWD, "all permits are taken");
+        other.release(permits);
+        check(one.acquire(CROWD, 1, SECONDS).size() == CROWD, "one call takes all permits");
+        while (other.availablePermits() < CROWD) {
+            Thread.sleep(50);
+        }
     }
 
     /** A lock without a lease is renewed: its time to live grows. */

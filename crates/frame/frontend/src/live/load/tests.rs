@@ -47,8 +47,17 @@ impl Protocol for Keys {
     }
 }
 
+/// Older members cannot read the key `modern`.
+struct Rules;
+
+impl LoadRules for Rules {
+    fn formats_of(&self, _: TableId, key: &[u8]) -> Formats {
+        if key == b"modern" { Formats::Sixth } else { Formats::First }
+    }
+}
+
 fn imports() -> LiveImport {
-    LiveImport::new(&[Arc::new(Keys(OWN)), Arc::new(Keys(OTHER))])
+    LiveImport::new(&[Arc::new(Keys(OWN)), Arc::new(Keys(OTHER))]).with_rules(OWN, &Rules)
 }
 
 fn empty() -> State {
@@ -259,4 +268,14 @@ fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() 
     }
     assert!(request::Report::read(&leader.decide(&Request::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
     assert_eq!(leader.state().hash(), hash);
+}
+
+#[tokio::test]
+async fn a_row_is_loaded_only_if_all_members_can_read_it() {
+    let (mut backup, mut upgraded, older) = (empty(), empty(), Leader::new(empty()));
+    put(&mut backup, OWN, "modern", 0);
+    assert!(older.load(&backup, false).await.unwrap_err().contains("older members cannot read"));
+    assert_eq!(rows(&older.state(), OWN), []);
+    upgraded.write_as(Formats::Sixth);
+    Leader::new(upgraded).load(&backup, false).await.unwrap();
 }

@@ -1,10 +1,14 @@
 //! Decisions on a state without a member. `tests/e2e` has the replies of each command.
 
+mod crowds;
 mod expiry;
 mod limits;
 mod random;
 mod scans;
+mod spread;
 mod transactions;
+
+use std::ops::Bound;
 
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol as _};
@@ -13,7 +17,9 @@ use state::{Formats, LeaseId, State, Transaction};
 
 use super::{Limits, Redis};
 use crate::command;
-use crate::tables::{self, Entry, KEYS, MESSAGES, SCAN_ORDER, SCRIPT_ORDER, SCRIPTS, SPECS, scan_key};
+use crate::tables::{
+    self, ELEMENTS, Entry, FIRST_ELEMENT, KEYS, MESSAGES, SCAN_ORDER, SCRIPT_ORDER, SCRIPTS, SPECS, Shape, scan_key,
+};
 
 const CONTEXT: Context = Context { random: 7, origin: NodeId(1), term: 1, expiry: None };
 
@@ -31,8 +37,12 @@ fn words(line: &str) -> Vec<Bytes> {
 
 impl Bench {
     fn new() -> Bench {
+        Bench::with(Formats::Sixth)
+    }
+
+    fn with(formats: Formats) -> Bench {
         let mut state = State::new(&SPECS);
-        state.write_as(Formats::Fifth);
+        state.write_as(formats);
         Bench { redis: Redis { limits: Limits::default() }, follower: state.clone(), state, now: 1_000_000 }
     }
 
@@ -78,19 +88,27 @@ impl Bench {
         self.decide(|redis, transaction| redis.expire(&CONTEXT, transaction, lease));
     }
 
+    fn element_rows(&self) -> usize {
+        self.state.count(ELEMENTS, Bound::Included(FIRST_ELEMENT), Bound::Unbounded)
+    }
+
     fn check_invariants(&self) {
-        let (state, mut leases) = (&self.state, 0);
+        let (state, mut leases, mut elements) = (&self.state, 0, 0);
         let mut rows = state.prefix(KEYS, &[]);
         while let Some((key, row)) = rows.next() {
             let entry = Entry::of(row);
             assert!(entry.data.elements() > 0 && state.get(SCAN_ORDER, &scan_key(key)).is_some());
             assert_eq!(entry.deadline_unix_milliseconds.is_some(), entry.lease != LeaseId::NONE);
+            if let Some(spread) = Entry::spread_of(row) {
+                elements += spread.elements * if spread.shape == Shape::SortedSet { 2 } else { 1 };
+            }
             if entry.lease != LeaseId::NONE {
                 assert_eq!(state.lease_row_count(entry.lease), 1);
                 leases += 1;
             }
         }
-        assert_eq!((state.len(SCAN_ORDER), state.lease_count(), state.len(MESSAGES)), (state.len(KEYS), leases, 0));
+        assert_eq!((self.element_rows(), state.len(SCAN_ORDER)), (elements, elements + state.len(KEYS)));
+        assert_eq!((state.lease_count(), state.len(MESSAGES)), (leases, 0));
         assert_eq!(state.len(SCRIPTS), state.len(SCRIPT_ORDER));
     }
 }
