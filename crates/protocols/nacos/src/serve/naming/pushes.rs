@@ -219,7 +219,7 @@ fn queue(shared: &Shared, subscription: &Arc<Subscription>) {
     let Some(edition) = lock(&subscription.pending).clone() else { return };
     let (shared, wanted) = (Weak::clone(&shared.this), Arc::downgrade(subscription));
     let key = format!("service {} {}", edition.service, subscription.clusters);
-    subscription.session.push(key, move || attempt(&shared.upgrade()?, &wanted.upgrade()?));
+    subscription.session.push(key, move || attempt(&*shared.upgrade()?, &wanted.upgrade()?));
 }
 
 /// The push for one attempt. If it has no room, a task queues it again later.
