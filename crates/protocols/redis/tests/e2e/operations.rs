@@ -99,7 +99,9 @@ async fn the_console_shows_and_searches_large_collections_until_they_expire() {
     // The leader decides on the sorted set in the background.
     for (command, count, form) in [("HSET", 200, "f# v"), ("RPUSH", 200, "e#"), ("ZADD", 4096, "# m#")] {
         let lines: Vec<String> = (0..count).map(|number| form.replace('#', &number.to_string())).collect();
-        assert_eq!(client.shown(&format!("{command} large {}", lines.join(" "))).await, count.to_string());
+        let words: Vec<&str> =
+            [command, "large"].into_iter().chain(lines.iter().flat_map(|line| line.split(' '))).collect();
+        assert_eq!(client.ask(&words).await.as_integer(), Some(count));
         let shown = browser.read(&caller, "keys", b"large").unwrap().value.unwrap();
         assert_eq!(String::from_utf8(shown).unwrap(), lines.join("\n") + "\n");
         assert!(why(&member, "large").unwrap().contains(&format!("(elements: {count})")));

@@ -84,7 +84,8 @@ async fn a_script_that_one_member_loaded_locks_on_the_others_and_wakes_their_sub
 
 #[tokio::test]
 async fn a_script_over_a_limit_is_rolled_back_with_its_messages() {
-    let member = Member::alone(&[("redis.max_script_memory_bytes", "256KiB")]).await;
+    let member =
+        Member::alone(&[("redis.max_script_memory_bytes", "256KiB"), ("redis.max_script_steps", "200000")]).await;
     let (mut client, mut subscriber) = (member.client().await, member.client().await);
     subscriber.check(&[("SUBSCRIBE news", r#"["subscribe", "news", 1]"#)]).await;
     client.check(&[("SET job holder", "OK")]).await;
