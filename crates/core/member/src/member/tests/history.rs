@@ -183,9 +183,9 @@ fn a_burst_is_not_compacted_before_watchers_can_see_it() {
         assert!(ensemble.ask(own, &Ask::Fill(10)).is_none());
     }
     ensemble.waiting.clear();
-    while ensemble.seat(own).member.committed.revision() < next {
-        assert!(ensemble.take_turns());
-    }
+    // One turn makes all entries durable, and the next one commits them.
+    ensemble.take_turns();
+    ensemble.take_turns();
     let shown = &ensemble.seat(own).published.as_ref().expect("it was published").state;
-    assert!(shown.has_changes_from(TABLE, next));
+    assert!(shown.revision() == next + 4 && shown.has_changes_from(TABLE, next));
 }
