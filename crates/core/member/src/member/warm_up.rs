@@ -15,6 +15,9 @@ use crate::message::{Decline, LeaderResponse};
 use crate::roster::Roster;
 use crate::{DiaryKind, Now, restored};
 
+/// The most entries that a leader begins with. It holds a state for each one until its commit.
+const TAIL_ENTRIES_MAX: u64 = 256;
+
 /// What waits while an elected member does not lead yet.
 #[derive(Default)]
 pub(super) struct WarmUp {
@@ -81,7 +84,7 @@ impl Member {
 
     /// What of the log is not applied, and how much that is, if it is in memory and no more than a turn may apply.
     fn short_tail(&self) -> Option<(Tail, usize)> {
-        if self.applied < self.raft.held_from() {
+        if self.applied < self.raft.held_from() || self.raft.last().index.ahead_of(self.applied) > TAIL_ENTRIES_MAX {
             return None;
         }
         let mut weight = 0;

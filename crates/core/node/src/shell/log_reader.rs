@@ -15,6 +15,8 @@ use raft::{Entries, Fetch};
 use super::layout::LogIndex;
 use crate::handle::Shared;
 
+/// A read also ends at this number of entries: a tiny entry takes several times its weight in memory.
+const ENTRIES_MAX: usize = 4096;
 /// A failed read is repeated this often, with pauses: the process may lack a file descriptor for a moment.
 const RETRIES: usize = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -36,7 +38,7 @@ impl LogIndex {
                     }
                 }
             }
-            if next > fetch.last || weight >= fetch.weight.max(1) {
+            if next > fetch.last || weight >= fetch.weight.max(1) || entries.len() >= ENTRIES_MAX {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())

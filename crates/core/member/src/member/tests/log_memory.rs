@@ -45,6 +45,14 @@ fn log(ensemble: &mut Ensemble, id: NodeId) -> &mut LogOnDisk {
     &mut ensemble.seats.get_mut(&id).expect("it is a member").log
 }
 
+/// Gives the reason for which the member stops.
+fn fail_stalled_read(ensemble: &mut Ensemble, id: NodeId) -> String {
+    let fetch = log(ensemble, id).stalled.take().expect("reads stall")[0];
+    let member = &mut ensemble.seats.get_mut(&id).expect("it is a member").member;
+    member.step(ensemble.now, Event::Fetched { fetch, entries: Err("bad sector".into()) });
+    member.drain(ensemble.now).fatal.expect("it cannot go on")
+}
+
 /// Three members that keep little of the log in memory.
 fn ensemble(limits: Limits) -> Ensemble {
     let mut ensemble = Ensemble::new(3, Limits { log_memory_bytes: KEPT as u64, ..limits });
@@ -121,13 +129,24 @@ fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_
 }
 
 #[test]
-#[should_panic = "cannot read log entry 1: bad sector"]
+fn a_new_leader_holds_no_state_for_each_of_many_small_entries() {
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    (0..3).for_each(|_| write(&mut ensemble));
+    ensemble.restart();
+    ensemble.pass(Duration::from_secs(1));
+    let told = ensemble.told(ensemble.leader(), DiaryKind::Readiness);
+    assert!(told.iter().any(|line| line.contains("applying log entries 1 to")), "{told:?}");
+}
+
+#[test]
 fn a_member_stops_if_it_cannot_read_an_entry_to_apply() {
     let mut ensemble = ensemble(Limits::default());
     write(&mut ensemble);
     ensemble.restart();
-    log(&mut ensemble, NodeId(1)).is_unreadable = true;
+    log(&mut ensemble, NodeId(1)).stalled = Some(Vec::new());
     ensemble.pass(Duration::from_secs(3));
+    let why = fail_stalled_read(&mut ensemble, NodeId(1));
+    assert!(why.contains("cannot read log entry 1: bad sector"), "{why}");
 }
 
 #[test]
@@ -273,13 +292,14 @@ fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
 }
 
 #[test]
-#[should_panic = "restart this member"]
 fn the_only_voter_stops_if_its_memory_fails_and_its_log_is_unreadable() {
     let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
     let alone = ensemble.leader();
     write(&mut ensemble);
-    log(&mut ensemble, alone).is_unreadable = true;
+    log(&mut ensemble, alone).stalled = Some(Vec::new());
     let meta = log(&mut ensemble, alone).written.base.clone();
     ensemble.step(alone, Event::Decayed);
     ensemble.step(alone, Event::SnapshotReceived { meta, state: Box::new(State::new(&SPECS)) });
+    let why = fail_stalled_read(&mut ensemble, alone);
+    assert!(why.contains("restart this member"), "{why}");
 }
