@@ -107,7 +107,7 @@ pub(super) struct Core {
     pub(super) published: watch::Sender<Arc<View>>,
     /// How far the log went that was found at the start. Until the state is there it grows fast. Where a leader cuts some of
     /// that log off, as many new entries have to come first.
-    pub(super) reading_in: Option<(u64, LargePages)>,
+    pub(super) reading_in: Option<(u64, Option<LargePages>)>,
     /// Told once, when the member had to stop by itself.
     pub(super) fatal: watch::Sender<Option<Fatal>>,
     /// No turn is further away than this, so that signs of life are passed on in time.
@@ -225,6 +225,9 @@ impl Core {
         let (mut published, mut before, mut passed_on) = (None, None, None);
         if let Some(Published { state, index, term, members }) = effects.publish {
             self.reading_in.take_if(|(newest, _)| *newest <= index);
+            if let Some((_, pages @ None)) = &mut self.reading_in {
+                *pages = LargePages::for_state(state.bytes());
+            }
             let view = Arc::new(View { state, index, term, members });
             before = Some(self.shared.cutoffs.publish(&self.shared.view, view.clone()));
             published = Some(view);

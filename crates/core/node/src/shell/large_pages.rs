@@ -3,8 +3,12 @@
 //! Large ones (2 MB) are quicker for whoever needs much at once, such as a state that is read in. But each is cleared in one go,
 //! and who asked for a few bytes waits for that: on a virtual machine 1 to 5 ms. So a member that answers clients takes small ones.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
+
+/// Large pages raise the peak of a start by tens of MiB. A state below this size is read in quickly without them.
+const LARGE_STATE_BYTES: u64 = 32 << 20;
 
 /// How many hold [`LargePages`].
 static HOLDERS: Mutex<usize> = Mutex::new(0);
@@ -21,9 +25,20 @@ pub fn forbid_large_pages() {
 pub(super) struct LargePages(());
 
 impl LargePages {
-    pub(super) fn allow() -> LargePages {
+    /// Allows them if a state of this size is worth it. Otherwise the process gets small pages, unless they have another holder.
+    pub(super) fn for_state(bytes: u64) -> Option<LargePages> {
+        if bytes < LARGE_STATE_BYTES {
+            count(|holders| holders);
+            return None;
+        }
         count(|holders| holders + 1);
-        LargePages(())
+        Some(LargePages(()))
+    }
+
+    /// The same for the largest file in a folder of snapshots.
+    pub(super) fn for_snapshots(folder: &Path) -> Option<LargePages> {
+        let files = std::fs::read_dir(folder).into_iter().flatten();
+        LargePages::for_state(files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).max().unwrap_or(0))
     }
 }
 
@@ -42,12 +57,22 @@ fn count(change: impl FnOnce(usize) -> usize) {
 
 #[cfg(test)]
 mod tests {
-    use super::LargePages;
+    use super::{LARGE_STATE_BYTES, LargePages};
+
+    #[test]
+    fn only_a_large_snapshot_gets_them() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(LargePages::for_snapshots(&folder.path().join("missing")).is_none());
+        for bytes in [1, LARGE_STATE_BYTES - 1, LARGE_STATE_BYTES] {
+            std::fs::File::create(folder.path().join(bytes.to_string())).unwrap().set_len(bytes).unwrap();
+            assert_eq!(LargePages::for_snapshots(folder.path()).is_some(), bytes == LARGE_STATE_BYTES);
+        }
+    }
 
     #[test]
     fn they_are_allowed_as_long_as_somebody_holds_them() {
-        let one = LargePages::allow();
-        let two = LargePages::allow();
+        let one = LargePages::for_state(LARGE_STATE_BYTES);
+        let two = LargePages::for_state(LARGE_STATE_BYTES);
         drop(one);
         let refused = rustix::thread::transparent_huge_pages_are_disabled();
         assert!(!refused.expect("Linux tells"), "one is still held");

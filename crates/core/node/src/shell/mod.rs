@@ -170,7 +170,7 @@ pub async fn start_with(
     let cannot_listen = |source| StartError::Listen { address: address.clone(), source };
     let port = BoundPort::bind(&address).await.map_err(cannot_listen)?;
 
-    let large_pages = LargePages::allow();
+    let large_pages = LargePages::for_snapshots(&options.data.join(SNAPSHOT_FOLDER));
     let seed = random();
     // The upper half of a random number is as random as the whole.
     let salt = u32::try_from(seed >> 32).expect("32 bits are left");

@@ -236,8 +236,8 @@ impl Store {
             return Err(io::Error::other("another snapshot is just being received"));
         };
         let counted = self.shared.traffic.with(from).begin_receiving();
-        let _large_pages = LargePages::allow();
         let length = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
+        let _large_pages = LargePages::for_state(length);
         let mark = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
         let mut partial = match received.take().and_then(|partial| partial.of(length, mark)) {
             Some(partial) => partial,
