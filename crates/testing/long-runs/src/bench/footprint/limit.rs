@@ -75,7 +75,10 @@ struct Cluster {
 /// Prints a line for each step. Fails if a member passes the setting, a refusal is not the protocol's, or a write is lost.
 pub(super) fn run((name, filler, value_bytes): Row, arguments: &Arguments) -> anyhow::Result<()> {
     let setting = format!("limits.memory_bytes={MEMORY_MEBIBYTES}MiB");
-    let ensemble = Ensemble::start_as_shipped(3, &[&PATIENT[..], &[&setting]].concat())?;
+    let mut settings = [&PATIENT[..], &[&setting]].concat();
+    // The probes of a full reserve of sets take a third of an unoptimised member's CPU time.
+    settings.extend(arguments.test_build.then_some("sentinel.quota_bytes=64KiB"));
+    let ensemble = Ensemble::start_as_shipped(3, &settings)?;
     let mut cluster =
         Cluster { ensemble, datasets: Vec::new(), is_test_build: arguments.test_build, peaks: Vec::new() };
     let mut above = Vec::new();

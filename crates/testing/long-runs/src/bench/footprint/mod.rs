@@ -15,6 +15,7 @@ mod side;
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context as _, ensure};
 use clap::Parser as _;
@@ -47,7 +48,7 @@ struct Arguments {
     /// Number of changes in the rows with default settings, in percent
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
     scale: u16,
-    /// The server is not optimised: its code does not count, and its timeouts are long
+    /// The server is not optimised: its code does not count, its timeouts are long, and Sentinel gets few sets
     #[arg(long)]
     test_build: bool,
     /// Run only the part that belongs to the slow tests
@@ -80,8 +81,14 @@ fn name_of(value: &impl clap::ValueEnum) -> String {
 
 /// The peak of a process in MiB, rounded up.
 fn peak_mebibytes(process: u32, without_code: bool) -> anyhow::Result<u64> {
-    let peak = peak_bytes(process).context("a server has exited")?;
-    Ok(peak.saturating_sub(if without_code { mapped_bytes(process)? } else { 0 }).div_ceil(1 << 20))
+    /// The most code that a member was seen with. The system can drop pages of code after the peak.
+    static CODE_BYTES: AtomicU64 = AtomicU64::new(0);
+    let mut peak = peak_bytes(process).context("a server has exited")?;
+    if without_code {
+        CODE_BYTES.fetch_max(mapped_bytes(process)?, Ordering::Relaxed);
+        peak = peak.saturating_sub(CODE_BYTES.load(Ordering::Relaxed));
+    }
+    Ok(peak.div_ceil(1 << 20))
 }
 
 /// Prints one line of the table.
