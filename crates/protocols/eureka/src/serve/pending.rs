@@ -215,6 +215,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_repeated_registration_is_no_overflow() {
+        let mut pending = Pending::default();
+        for (id, has_overflowed) in [("a", false), ("a", false), ("b", true)] {
+            let mut register = Register::default();
+            register.registration.id = id.to_owned();
+            pending.keep(register, 0, REGISTRATION_BYTES, Instant::now());
+            assert_eq!(pending.has_overflowed, has_overflowed);
+        }
+    }
+
+    #[test]
     fn a_batch_is_bounded_and_its_end_keeps_a_newer_registration() {
         let keep = |pending: &mut Pending, id: u32, dirty, body_bytes| {
             let mut register = Register { dirty_milliseconds: Some(dirty), ..Register::default() };

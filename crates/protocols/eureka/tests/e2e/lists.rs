@@ -297,7 +297,7 @@ async fn without_a_quorum_a_refused_registration_is_listed_and_stored_later() {
     member.until_alone().await;
 
     let is_full = || member.view.summary().count("pending_limit") == 1;
-    for (id, dirty) in [("gone", "1"), ("out", "2"), ("new", "1"), ("left", "1"), ("left", "1"), ("surplus", "1")] {
+    for (id, dirty) in [("gone", "1"), ("out", "2"), ("new", "1"), ("left", "1"), ("surplus", "1")] {
         assert_eq!(member.post(&order(id, dirty)).await.status, 503);
         assert_eq!(is_full(), id == "surplus");
     }
