@@ -31,7 +31,7 @@ fn refused(outcome: Result<String, String>, reason: &str) {
 
 #[test]
 fn etcdctl_administers_users_and_roles() {
-    let ensemble = Ensemble::start(3).unwrap();
+    let ensemble = Ensemble::start_with(3, &["etcd.bcrypt_cost=4"]).unwrap();
     let [one, two, three] = ensemble.members() else { panic!("three members were started") };
     let (one, two, three) = (&one.etcd, &two.etcd, &three.etcd);
     let call = |endpoint: &str, arguments: &[&str]| etcdctl(endpoint, arguments, "").unwrap();
