@@ -122,13 +122,16 @@ impl Client {
     }
 
     pub(crate) async fn with_labels(member: &Member, labels: &[(&str, &str)]) -> Client {
+        Client::of_version(member, "Nacos-Java-Client:v2.5.1", labels).await
+    }
+
+    pub(crate) async fn of_version(member: &Member, version: &str, labels: &[(&str, &str)]) -> Client {
         let transport = Transport::to(&member.grpc_address).await;
         let checked = transport.call(Payload::new("ServerCheckRequest", &"{}")).await.unwrap();
         let id = checked.body["connectionId"].as_str().unwrap_or_else(|| panic!("{checked:?}")).to_owned();
         let (stream, mut received) = transport.stream().await.unwrap();
         let labels: BTreeMap<&str, &str> = labels.iter().copied().collect();
-        let setup =
-            json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "tenant": "", "labels": labels, "abilityTable": {}});
+        let setup = json!({"clientVersion": version, "tenant": "", "labels": labels, "abilityTable": {}});
         stream.send(Payload::new("ConnectionSetupRequest", &setup)).unwrap();
         assert_eq!(within(received.message()).await.unwrap().unwrap().read().type_name, "SetupAckRequest");
         let ((pushed, pushes), responses) = (mpsc::unbounded_channel(), stream.clone());

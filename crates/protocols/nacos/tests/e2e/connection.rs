@@ -148,8 +148,10 @@ async fn a_push_is_repeated_and_then_its_connection_is_closed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_stops_sends_its_clients_to_another_one() {
     let member = Member::alone(&[]).await;
-    let mut client = Client::connect(&member, "naming").await;
+    let mut java = Client::connect(&member, "naming").await;
+    let mut client = Client::of_version(&member, "Nacos-Python-Client:v3.2.0", &[("module", "naming")]).await;
     member.stop().await;
+    assert!(java.next_push().await.is_none(), "with a reset before the end of its stream, it would move twice");
     let reset = client.push().await;
     assert_eq!((reset.type_name.as_str(), &reset.body["connectionId"]), ("ConnectResetRequest", &json!(client.id)));
     assert!(reset.body.get("serverIp").is_none() && client.next_push().await.is_none());

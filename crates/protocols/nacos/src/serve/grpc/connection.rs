@@ -169,7 +169,8 @@ impl Registration {
             cause = stream.detect_silence() => cause,
         };
         session.close(cause);
-        if cause == STOPPING {
+        // Java's client moves for the reset, and again for the end of the stream. Its second move would end its instances.
+        if cause == STOPPING && !session.client_version.starts_with("Nacos-Java-Client") {
             // The member's stop bounds the wait.
             let message = unary::encode(&session.reset_request(None).payload(0))?;
             let _ = output.send(Frame::data(message).into()).await;
