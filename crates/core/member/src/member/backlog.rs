@@ -178,6 +178,12 @@ impl Backlog {
         self.queues.iter().any(|queue| queue.is_ready(&is_open))
     }
 
+    /// The arrival of a protocol's oldest request. Flows with a request in steps are left out, because that has no timeout.
+    pub(super) fn first_arrival(&self, protocol: ProtocolId) -> Option<u64> {
+        let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
+        queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

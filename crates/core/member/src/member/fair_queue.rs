@@ -134,6 +134,11 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.order.peek().is_some_and(|Reverse(((start, _), _))| *start == URGENT)
     }
 
+    /// The first item of each flow.
+    pub(super) fn firsts(&self) -> impl Iterator<Item = &T> {
+        self.flows.iter().filter_map(|flow| flow.items.front())
+    }
+
     /// All items, flow by flow.
     pub(super) fn into_items(mut self) -> impl Iterator<Item = T> {
         self.flows.sort_unstable_by_key(|flow| flow.key);

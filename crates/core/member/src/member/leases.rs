@@ -140,14 +140,14 @@ impl Deadlines {
     }
 
     /// A lease that was taken out as expired is not ended yet: it is due still, unless its owner is heard meanwhile.
-    pub(super) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
-        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake);
+    pub(super) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
+        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), deadline);
         self.queue_at(lease, awake / SLOT);
     }
 
     /// The same for a lease that the next turn cannot end either. It is due in the next slot.
-    pub(super) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
-        self.ran_out(lease, ttl_milliseconds, awake);
+    pub(super) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
+        self.ran_out(lease, ttl_milliseconds, deadline, awake);
         self.queue_at(lease, awake / SLOT + 1);
     }
 
@@ -173,8 +173,8 @@ impl Deadlines {
         self.inherited.get(&lease).copied()
     }
 
-    /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it.
-    pub(super) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool)> {
+    /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it, and its deadline.
+    pub(super) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool, u64)> {
         let mut expired = Vec::new();
         for _ in 0..LOOKS {
             if expired.len() >= most || !self.is_due(awake) {
@@ -185,7 +185,7 @@ impl Deadlines {
             if self.leases[&lease].at > awake {
                 self.queue(lease);
             } else {
-                expired.push((lease, self.leases[&lease].is_renewed()));
+                expired.push((lease, self.leases[&lease].is_renewed(), self.leases[&lease].at));
                 self.forget(lease);
             }
         }
@@ -194,11 +194,11 @@ impl Deadlines {
     }
 
     /// Leases whose time has run out, also [deferred](Deadlines::defer) ones, as [`Deadlines::take_due`] gives them. They stay.
-    pub(super) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool)> {
+    pub(super) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool, u64)> {
         let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(LOOKS);
         near.filter_map(move |&(_, lease)| {
             let deadline = self.leases[&lease];
-            (deadline.at <= awake).then_some((lease, deadline.is_renewed()))
+            (deadline.at <= awake).then_some((lease, deadline.is_renewed(), deadline.at))
         })
     }
 
@@ -247,7 +247,7 @@ mod tests {
 
     impl Deadlines {
         fn take_expired(&mut self, awake: u64, most: usize) -> Vec<LeaseId> {
-            self.take_due(awake, most).into_iter().map(|(lease, _)| lease).collect()
+            self.take_due(awake, most).into_iter().map(|(lease, ..)| lease).collect()
         }
     }
 
@@ -257,11 +257,11 @@ mod tests {
         deadlines.granted(LeaseId(1), 1000, SECOND);
         deadlines.granted(LeaseId(2), 1000, SECOND);
         deadlines.renew(LeaseId(2), 2 * SECOND);
-        assert_eq!(deadlines.take_due(2 * SECOND + SLOT, 10), [(LeaseId(1), false)]);
-        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true)]);
-        deadlines.ran_out(LeaseId(2), 1000, 4 * SECOND);
+        assert!(matches!(deadlines.take_due(2 * SECOND + SLOT, 10)[..], [(LeaseId(1), false, _)]));
+        assert!(matches!(deadlines.take_due(4 * SECOND, 10)[..], [(LeaseId(2), true, _)]));
+        deadlines.ran_out(LeaseId(2), 1000, 3 * SECOND, 4 * SECOND);
         deadlines.restore_renewed(LeaseId(2), true);
-        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true)]);
+        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true, 3 * SECOND)]);
         assert!(deadlines.queue.is_empty());
         assert_eq!((deadlines.led_milliseconds(4 * SECOND), size_of::<Deadline>()), (3000, 24));
     }

@@ -60,8 +60,10 @@ impl LeaderState {
                 let deleted = postponed.ok().and_then(|decided| decided.delta);
                 let most = SHORT_DELETION_TURNS * limits.deleted_per_turn as u64;
                 let is_short = deleted.is_some_and(|delta| self.working.unnamed_deletions(&delta, most) <= most);
-                if matches!(&task, Task::Request(request) if !request.is_urgent) {
-                    self.expire_before_background(context, protocol);
+                if let Task::Request(request) = &task
+                    && !request.is_urgent
+                {
+                    self.expire_before_background(context, protocol, request.arrived);
                 }
                 self.decide_in_background(context, Arc::clone(protocol), task, call, is_short);
             }
@@ -105,7 +107,9 @@ impl LeaderState {
             (Task::Expiry(lease, is_renewed), _) => match self.working.lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
-                Some(left) if left.ttl_milliseconds == 0 && is_idle => self.deadlines.defer(lease, 0, context.awake),
+                Some(left) if left.ttl_milliseconds == 0 && is_idle => {
+                    self.deadlines.defer(lease, 0, context.awake, context.awake);
+                }
                 // The protocol left it no time, and is asked again. Or it did not end it.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
                 Some(_) => self.retry_expiry(context, lease, is_renewed),

@@ -211,14 +211,41 @@ fn a_lease_ends_between_two_decisions_in_the_background() {
     let mut ensemble = shared(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(-1, 500));
     ensemble.holds_jobs = true;
-    let long = [1, 2].map(|byte| post_to(&mut ensemble, ANNEX, 0, vec![byte; 110_000].into()));
-    for has_lease in [true, false] {
-        ensemble.pass(Duration::from_secs(1));
+    // The first two come before the deadline, so each could be a renewal.
+    let long = [(1, 100), (2, 900), (3, 100)].map(|(byte, milliseconds)| {
+        let tag = post_to(&mut ensemble, ANNEX, 0, vec![byte; 110_000].into());
+        ensemble.pass(Duration::from_millis(milliseconds));
+        tag
+    });
+    for has_lease in [true, true, false] {
+        ensemble.pass(Duration::from_millis(200));
         let (leader, job) = ensemble.jobs.pop().expect("a decision is under way");
         assert_eq!(ensemble.seat(leader).member.committed.lease(LeaseId(-1)).is_some(), has_lease);
         ensemble.step(leader, job.run());
     }
     assert!(long.into_iter().all(|tag| wait(&mut ensemble, tag).0.is_ok()));
+}
+
+#[test]
+fn a_lease_with_logged_renewals_outlasts_the_requests_that_came_before_its_deadline() {
+    let mut ensemble = shared(limits());
+    let leader = ensemble.leader();
+    ensemble.done(leader, &Ask::Grant(-1, 100));
+    // Each takes a whole turn.
+    for byte in 0..8 {
+        let (tag, request) = (RequestTag(9_000 + u64::from(byte)), vec![byte; 30_000].into());
+        let event = Event::Submit { tag, protocol: ANNEX, client: tag.0, stream: StreamId::NONE, request };
+        ensemble.seats.get_mut(&leader).unwrap().member.step(ensemble.now, event);
+    }
+    turn(&mut ensemble);
+    for _ in 0..40 {
+        ensemble.now.nanoseconds += 40 * MILLISECOND;
+        turn(&mut ensemble);
+        let state = &ensemble.seat(leader).member.committed;
+        assert!(state.lease(LeaseId(-1)).is_some() || state.len(ANNEX_TABLE) == 9, "{}", state.len(ANNEX_TABLE));
+    }
+    assert!(ensemble.seat(leader).member.committed.lease(LeaseId(-1)).is_none());
+    assert_eq!(ensemble.seat(leader).member.status().work[&ANNEX].background, 0);
 }
 
 #[test]
