@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! byte      format version: 2 and 3 have the same layout (see `formats`); 1 lacks deletions of many; 4 has placed rows;
-//!           5 compacts one protocol
+//!           5 compacts one protocol; 6 has the layout of 5
 //! byte      flags: bit 0, the transaction claimed a revision
 //! u32       number of edits, little-endian
 //! integer   the revision the state must be at before
@@ -38,7 +38,7 @@ use crate::import::{ImportError, RowNumbers};
 use crate::lease::LeaseId;
 use crate::table::TableId;
 
-const FORMAT_VERSION: u8 = 5;
+const FORMAT_VERSION: u8 = 6;
 const OLDEST_VERSION: u8 = 1;
 const FLAG_CLAIMS_REVISION: u8 = 1;
 const VERSION_AT: usize = 0;

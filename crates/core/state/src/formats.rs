@@ -17,7 +17,8 @@ pub enum Formats {
     Fourth,
     /// The same versions, with rows in [decision tables](crate::TableId::decision_table). Older releases refuse these tables.
     Fifth,
-    /// The same versions. Protocols may write the rows that came with peer protocol 9, which older releases cannot read.
+    /// Version 6 of deltas and version 4 of snapshots, with the layouts of 5 and 3. Protocols may write the rows that came with peer
+    /// protocol 9. Older releases cannot read these, and refuse a backup by its versions.
     Sixth,
 }
 
@@ -25,14 +26,16 @@ impl Formats {
     pub(crate) fn delta_version(self) -> u8 {
         match self {
             Formats::First => 2,
-            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth | Formats::Sixth => 3,
+            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 3,
+            Formats::Sixth => 6,
         }
     }
 
     pub(crate) fn snapshot_version(self) -> u16 {
         match self {
             Formats::First => 1,
-            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth | Formats::Sixth => 2,
+            Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 2,
+            Formats::Sixth => 4,
         }
     }
 }

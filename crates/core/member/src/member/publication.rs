@@ -31,12 +31,10 @@ impl Member {
     /// The state that is committed and applied here.
     #[must_use]
     pub fn published(&self) -> Published {
-        Published {
-            state: self.committed.clone(),
-            index: self.applied.0,
-            term: self.soft_state.term.0,
-            members: self.membership.members(),
-        }
+        // Backups are written from it, also on a follower.
+        let mut state = self.committed.clone();
+        state.write_as(self.level().formats());
+        Published { state, index: self.applied.0, term: self.soft_state.term.0, members: self.membership.members() }
     }
 
     /// Shows the committed state if it moved on, or gave back history: what is given back is freed when nobody can see it any

@@ -7,7 +7,7 @@
 //!
 //! 1 begin   magic, u16 format version, revision, compaction point of all protocols, time,
 //!           number of tables, then id, history mode and number of rows of each; optional tables only if they have rows;
-//!           in version 3: number of protocols that are compacted further, then first table and compaction point of each
+//!           from version 3 on: number of protocols that are compacted further, then first table and compaction point of each
 //! 2 rows    table, then rows in order of their keys: length shared with the key before in this block,
 //!           rest of the key, row
 //! 3 leases  in order of their ids: id, owner, span, rest
@@ -57,8 +57,8 @@ pub const MAX_BLOCK_BYTES: usize = 2 * crate::MAX_LARGE_ROW_BYTES + (2 << 20);
 const PAYLOAD_BYTES: usize = 64 << 10;
 
 const MAGIC: [u8; 8] = *b"conclave";
-const FORMAT_VERSION: u16 = 3;
-/// The version of snapshots in which the compaction points of protocols differ. No other snapshot has it.
+const FORMAT_VERSION: u16 = 4;
+/// The lowest version of snapshots in which the compaction points of protocols differ.
 const OWN_POINTS_VERSION: u16 = 3;
 const CHECKSUM_BYTES: usize = 8;
 

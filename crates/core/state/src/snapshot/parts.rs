@@ -118,7 +118,7 @@ pub(super) fn read_leases(
 
 pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
     block.extend_from_slice(&MAGIC);
-    let version = if begin.own_points.is_empty() { formats.snapshot_version() } else { OWN_POINTS_VERSION };
+    let version = formats.snapshot_version().max(if begin.own_points.is_empty() { 1 } else { OWN_POINTS_VERSION });
     block.extend_from_slice(&version.to_le_bytes());
     put_integer(block, begin.revision);
     put_integer(block, begin.compacted);

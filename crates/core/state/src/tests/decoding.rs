@@ -118,7 +118,7 @@ fn every_refusal_names_its_reason() {
     let state = State::new(&SPECS);
     let refusals: [(Vec<u8>, Malformed); 16] = [
         (vec![], Malformed::Truncated),
-        (vec![6, 0, 0, 0, 0, 0, 1, 0], Malformed::Version(6)),
+        (vec![7, 0, 0, 0, 0, 0, 1, 0], Malformed::Version(7)),
         (vec![2, 4, 0, 0, 0, 0, 1, 0], Malformed::Flags(4)),
         (vec![2, 0, 0, 0, 0, 0, 9, 0], Malformed::OtherRevision { prepared_on: 9, revision: 1 }),
         (vec![2, 0, 0, 0, 0, 0, 0x81, 0, 0], Malformed::Integer),

@@ -85,7 +85,9 @@ fn the_level_rises_by_itself_once_all_members_understood_it_for_long_enough() {
     assert_eq!(level(&ensemble, leader), 3, "each can still go back");
     ensemble.pass(SETTLE);
     for id in [1, 2, 3].map(NodeId) {
-        assert_eq!((level(&ensemble, id), delta_version(&ensemble, id)), (NEWEST_VERSION, 3));
+        assert_eq!((level(&ensemble, id), delta_version(&ensemble, id)), (NEWEST_VERSION, 6));
+        let backup = ensemble.seat(id).member.published().state.snapshot().next().unwrap();
+        assert_eq!(backup[17], 4, "older releases refuse the backup of any member by its version");
         let peers = ensemble.seat(id).member.peers();
         assert!(peers.level.check(&Release::first()).is_err(), "an older one is not let in any more");
     }
