@@ -156,6 +156,10 @@ impl<P> Runs<P> {
         let newest = self.closed.iter().rev().take(2).position(|run| run.first <= index);
         match newest {
             Some(back) => Some(runs - 1 - back),
+            // Evictions look at the oldest one.
+            None if self.closed.get(1).is_some_and(|second| index < second.first) => {
+                (self.closed[0].first <= index).then_some(0)
+            }
             None => self.closed.partition_point(|run| run.first <= index).checked_sub(1),
         }
     }
