@@ -26,7 +26,9 @@ use crate::view::Problem;
 /// A question is empty. An answer has a line for each host that answers: its address, a space, and the number of its connections.
 const TOPIC_NUMBER: u8 = 129;
 
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// While all clients answer. An idle client's path is unclear after 6 seconds, and silent after 10. So a cut shows within 12.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(6);
+const SAMPLE_INTERVAL_IN_DOUBT: Duration = Duration::from_secs(2);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The paths to the clients of one protocol.
@@ -39,6 +41,7 @@ struct Paths {
     /// The hosts that have connected since the last sample. Their connections may be too short for one.
     arrivals: BTreeSet<IpAddr>,
     had_sockets: bool,
+    is_in_doubt: bool,
     hosts: Hosts,
     unreachable: usize,
 }
@@ -65,7 +68,7 @@ impl ClientPaths {
 
     /// Takes a sample, and returns whether any host is lost.
     fn note(&self, sockets: &[Socket]) -> bool {
-        let Paths { ports, arrivals, had_sockets, hosts, .. } = &mut *self.lock();
+        let Paths { ports, arrivals, had_sockets, is_in_doubt, hosts, .. } = &mut *self.lock();
         let is_own = |local: SocketAddr| {
             ports
                 .iter()
@@ -73,13 +76,23 @@ impl ClientPaths {
         };
         let own = sockets.iter().filter(|socket| is_own(socket.local)).map(|socket| (socket.client, socket.path));
         *had_sockets = own.clone().next().is_some();
+        *is_in_doubt = hosts.has_lost() || own.clone().any(|(_, path)| path != Path::Answering);
         hosts.note(own.chain(std::mem::take(arrivals).into_iter().map(|host| (host, Path::Answering))), Instant::now());
         hosts.has_lost()
     }
 
+    /// The ports, if they can have a socket.
+    fn used_ports(&self, has_connections: bool) -> BTreeSet<SocketAddr> {
+        let paths = self.lock();
+        let is_used = has_connections || paths.had_sockets || !paths.arrivals.is_empty();
+        if is_used { paths.ports.clone() } else { BTreeSet::new() }
+    }
+
     fn encode(&self) -> String {
-        let answering = &self.lock().hosts.answering;
-        answering.iter().take(HOSTS_MAX).map(|(host, count)| format!("{host} {count}\n")).collect()
+        let paths = self.lock();
+        let arrivals = paths.arrivals.iter().filter(|host| !paths.hosts.answering.contains_key(host));
+        let answering = arrivals.map(|host| (host, &1)).chain(&paths.hosts.answering);
+        answering.take(HOSTS_MAX).map(|(host, count)| format!("{host} {count}\n")).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Paths> {
@@ -101,9 +114,11 @@ pub async fn watch(member: Handle, protocols: Vec<(ProtocolId, Arc<Scope>)>) {
         servers.spawn(member.answer_members(topic(protocol), move |_, _| ready(Some(scope.paths.encode().into()))));
     }
     loop {
-        sleep(SAMPLE_INTERVAL).await;
-        let is_used = protocols.iter().any(|(_, scope)| scope.connections.open() > 0 || scope.paths.lock().had_sockets);
-        let sockets = if is_used { spawn_blocking(sockets::read).await.unwrap_or_default() } else { Vec::new() };
+        let is_in_doubt = protocols.iter().any(|(_, scope)| scope.paths.lock().is_in_doubt);
+        sleep(if is_in_doubt { SAMPLE_INTERVAL_IN_DOUBT } else { SAMPLE_INTERVAL }).await;
+        let ports: Vec<_> =
+            protocols.iter().flat_map(|(_, scope)| scope.paths.used_ports(scope.connections.open() > 0)).collect();
+        let sockets = spawn_blocking(move || sockets::read(&ports)).await.unwrap_or_default();
         let mut asked = Vec::new();
         for (protocol, scope) in &protocols {
             let ask = || member.ask_members(topic(*protocol), Vec::new().into(), ANSWER_TIMEOUT);
@@ -120,6 +135,25 @@ pub async fn watch(member: Handle, protocols: Vec<(ProtocolId, Arc<Scope>)>) {
                 warn!(addresses = hosts.len(), %example, "most {} clients are unreachable", scope.name);
             }
             paths.unreachable = hosts.len();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unanswered_packet_quickens_the_samples_and_a_new_client_needs_none() {
+        let (local, client) = (SocketAddr::from(([10, 0, 0, 1], 2379)), IpAddr::from([10, 0, 0, 9]));
+        let paths = ClientPaths::default();
+        paths.listen_on([local].into_iter());
+        assert!(paths.used_ports(false).is_empty());
+        paths.accepted(client);
+        assert_eq!((paths.encode().as_str(), paths.used_ports(false)), ("10.0.0.9 1\n", [local].into()));
+        for path in [Path::Answering, Path::Unclear, Path::Answering, Path::Silent] {
+            assert_eq!(paths.note(&[Socket { local, client, path }]), path == Path::Silent);
+            assert_eq!(paths.lock().is_in_doubt, path != Path::Answering);
         }
     }
 }

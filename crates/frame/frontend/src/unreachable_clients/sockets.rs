@@ -1,6 +1,7 @@
 //! Reads Linux's table of TCP sockets. It also has the sockets that a protocol has closed, while the client has not acknowledged that.
 //! Knows no protocol.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr};
@@ -31,9 +32,13 @@ pub(super) struct Socket {
     pub(super) path: Path,
 }
 
-/// The sockets of this network namespace. There are none without `/proc`.
-pub(super) fn read() -> Vec<Socket> {
-    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].into_iter().filter_map(|path| File::open(path).ok());
+/// The sockets of this network namespace, in the address families of `ports`. There are none without `/proc`.
+///
+/// For each family, the kernel walks its whole hash table. That takes milliseconds, however few sockets there are.
+pub(super) fn read(ports: &[SocketAddr]) -> Vec<Socket> {
+    let path = |port: &SocketAddr| if port.is_ipv4() { "/proc/self/net/tcp" } else { "/proc/self/net/tcp6" };
+    let paths: BTreeSet<_> = ports.iter().map(path).collect();
+    let tables = paths.into_iter().filter_map(|path| File::open(path).ok());
     let lines = tables.flat_map(|table| BufReader::new(table).lines().map_while(Result::ok).take(LINES_MAX));
     lines.filter_map(|line| parse(&line)).collect()
 }
