@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::io::IoSlice;
+use std::io::{ErrorKind, IoSlice};
 use std::mem;
 
 use bytes::Bytes;
@@ -357,6 +357,8 @@ impl<S: Storage> Log<S> {
 
     /// The segment to go on in: a purged one, or a new one, or, where there is no space for that, one of the reserve.
     fn make_next(&mut self, header: SegmentHeader) -> Result<Active<S::File>, AppendError> {
+        let checked = self.replace_broken_spares();
+        self.note(checked)?;
         if self.spares.len() <= self.options.reserve {
             match make_segment(&mut self.disk, header, None) {
                 Err(failure) if unmade_for_space(&failure) => {
@@ -375,6 +377,20 @@ impl<S: Storage> Log<S> {
         let spare = self.spares.pop();
         let made = make_segment(&mut self.disk, header, spare.as_deref());
         Ok(self.note(made)?)
+    }
+
+    /// Another program may have deleted or shortened a file. The next start would take a segment of another size for damage.
+    fn replace_broken_spares(&mut self) -> Result<(), StorageError> {
+        let before = self.spares.len();
+        for name in mem::take(&mut self.spares) {
+            let Some(file) = unless_missing(self.disk.open(name))? else { continue };
+            if self.disk.length(&file)? == self.options.segment_size {
+                self.spares.push(file.name);
+            } else {
+                self.disk.remove(&file.name)?;
+            }
+        }
+        if self.spares.len() < before { self.make_reserve() } else { Ok(()) }
     }
 
     /// Makes the segments that the reserve lacks, as far as there is space for them. To be called now and then while
@@ -439,12 +455,12 @@ impl<S: Storage> Log<S> {
             if wanted && segment.size == self.options.segment_size {
                 let spare = spare_name(segment.generation);
                 crash_site("log.recycle.before-rename");
-                self.disk.rename(&name, &spare)?;
+                let renamed = unless_missing(self.disk.rename(&name, &spare))?;
                 crash_site("log.recycle.after-rename");
-                self.spares.push(spare);
+                self.spares.extend(renamed.map(|()| spare));
             } else {
                 crash_site("log.recycle.before-remove");
-                self.disk.remove(&name)?;
+                unless_missing(self.disk.remove(&name))?;
                 crash_site("log.recycle.after-remove");
             }
         }
@@ -455,6 +471,14 @@ impl<S: Storage> Log<S> {
         self.disk.sync_folder()?;
         crash_site("log.recycle.after-folder-sync");
         Ok(())
+    }
+}
+
+/// The loss of a file without needed records is no failure.
+fn unless_missing<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
+    match result {
+        Err(failure) if failure.source.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 

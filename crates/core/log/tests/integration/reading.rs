@@ -70,3 +70,32 @@ fn a_log_is_salvaged_around_a_loss_of_whole_pieces() {
     left.cut(&mut storage, &options(), true, &[Append { group: 1, parts: &[] }], b"").unwrap();
     assert!(Log::open(storage, options()).unwrap().1[..6] == before);
 }
+
+#[test]
+fn files_that_are_deleted_or_shortened_do_no_harm_once_they_are_purged() {
+    let options = LogOptions { reserve: 1, ..options() };
+    let body = vec![7; 600_000];
+    let batch = [Append { group: 1, parts: &[&body] }];
+    // The first segment becomes a spare, and the sixth is removed.
+    for name in [FIRST, "00000000000000000006.segment", "18446744073709551615.spare"] {
+        for is_deleted in [false, true] {
+            let storage = MemoryStorage::new();
+            let (mut log, ..) = Log::open(storage.clone(), options.clone()).unwrap();
+            for number in 1..=13 {
+                let last = log.append(&batch).unwrap();
+                if number == 7 {
+                    if is_deleted {
+                        storage.lose(name);
+                    } else {
+                        storage.edit(name, |bytes| bytes.truncate(5000));
+                    }
+                    log.purge(last).unwrap();
+                }
+            }
+            storage.set_capacity(Some(0));
+            log.append(&batch).expect("the reserve is whole");
+            storage.set_capacity(None);
+            assert_eq!(Log::open(storage.kill(), options.clone()).unwrap().1.len(), 8, "{name}");
+        }
+    }
+}
