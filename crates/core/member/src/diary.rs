@@ -28,10 +28,11 @@ pub struct DiaryEntry {
 pub(crate) const SNAPSHOT_FAILED: &str = "cannot write a snapshot";
 
 impl DiaryEntry {
-    /// Whether its log level is `warn`: space runs out, or is back.
+    /// Whether its log level is `warn`: a file is damaged, or space runs out or is back.
     #[must_use]
     pub fn is_warning(&self) -> bool {
-        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota) || self.text.starts_with(SNAPSHOT_FAILED)
+        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage)
+            || self.text.starts_with(SNAPSHOT_FAILED)
     }
 }
 

@@ -62,8 +62,7 @@ impl Member {
             if fetch.first.index > self.applied {
                 return self.fail(DiaryKind::Fatal, format!("{what}. Restart this member, which checks its log"));
             }
-            self.diary.note(DiaryKind::Damage, format!("{what}; a fresh snapshot replaces this part of the log"));
-            self.storage.snapshots.order_and_let_go();
+            self.read_met_damage(&what);
         }
         if let Reader::Peer(id) = fetch.reader {
             self.storage.catch_up.keep_log_for(id);

@@ -75,6 +75,14 @@ impl Member {
         }
     }
 
+    /// The file is purged before a round can find it, so it counts here.
+    pub(super) fn read_met_damage(&mut self, what: &str) {
+        self.schedule.status_due = true;
+        self.storage.scrub.told.found += 1;
+        self.diary.note(DiaryKind::Damage, format!("{what}; a fresh snapshot replaces this part of the log"));
+        self.storage.snapshots.order_and_let_go();
+    }
+
     pub(super) fn corruption_gone(&mut self, file: &str) {
         if let Some(what) = self.storage.scrub.damaged.remove(file) {
             self.storage.scrub.told.healed += 1;
