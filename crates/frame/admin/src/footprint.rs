@@ -49,7 +49,8 @@ pub(crate) fn disk_advice(report: &Report) -> String {
             .map(size);
     format!(
         "{} has snapshots {snapshots}, log {log}, reserve {reserve}, free {free}. The next snapshot needs room for data {data} and \
-         history {history}. Remove other files, enlarge the disk, or delete data.",
+         history {history}. Remove other files, enlarge the disk, or delete data. While the disk of a voter is full, all members \
+         compact nearly all old revisions.",
         report.name
     )
 }
