@@ -1,25 +1,47 @@
 //! Reads of evicted entries, by the member's own code. Time passes before a read and before its result arrives. So both race with
-//! cuts, purges and elections.
+//! cuts, purges and elections. By chance alone hardly any read would lose that race, so in some worlds reads hang.
 
 use node::{Batch, Event, Limits, NodeId};
-use raft::{Fetch, Index, Raft, Reader};
+use raft::{Entries, Fetch, Index, Raft, Reader};
 
 use super::{Action, World};
 use crate::clock::{MICROSECOND, MILLISECOND};
 use crate::invariants::{Verdict, corruption};
 
+/// A read that is under way.
+#[derive(Debug)]
+pub(super) struct Read {
+    fetch: Fetch,
+    /// It waits for seconds, or until its entries are gone.
+    hangs: bool,
+    /// Its result, if it hangs after the disk has answered.
+    early: Option<Entries<Batch>>,
+}
+
 impl World {
     pub(super) fn begin_fetch(&mut self, id: NodeId, fetch: Fetch) {
         let (wait, life) = (self.read_time(id), self.host(id).life);
-        self.after(wait, Action::Fetch { id, life, fetch });
+        let may_hang = self.hanging_reads && self.epoch == 0;
+        let host = self.host(id);
+        let hangs = may_hang && host.chance.percent(20);
+        let early = if hangs && host.chance.percent(50) { host.disk.fetch(&fetch).ok() } else { None };
+        if hangs && host.chance.percent(50) {
+            self.after(wait, Action::Decided { id, life, event: Box::new(Event::Resign) });
+        }
+        self.after(wait, Action::Fetch { id, life, read: Box::new(Read { fetch, hangs, early }) });
     }
 
-    pub(super) fn fetch(&mut self, id: NodeId, life: u64, fetch: Fetch) -> Verdict {
+    pub(super) fn fetch(&mut self, id: NodeId, life: u64, read: Box<Read>) -> Verdict {
         let host = self.hosts.get_mut(&id).expect("every member has a host");
         let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
+        let fetch = read.fetch;
+        if read.hangs && self.epoch == 0 && process.member.raft().is_current(&fetch) && !host.chance.percent(2) {
+            self.after(100 * MILLISECOND, Action::Fetch { id, life, read });
+            return Ok(());
+        }
         // Simulated logs are short: the member's weight would end few reads.
         let weight = usize::try_from(host.chance.magnitude(64, 1 << 20)).expect("small").min(fetch.weight);
-        let entries = host.disk.fetch(&Fetch { weight, ..fetch });
+        let entries = read.early.map_or_else(|| host.disk.fetch(&Fetch { weight, ..fetch }), Ok);
         let raft = process.member.raft();
         let (is_current, is_for_peer) = (raft.is_current(&fetch), matches!(fetch.reader, Reader::Peer(_)));
         if let Some(why) = entries.as_ref().err().filter(|_| is_current) {

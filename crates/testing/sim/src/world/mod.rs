@@ -70,7 +70,7 @@ enum Action {
     /// A snapshot is written down.
     Saved { id: NodeId, life: u64 },
     /// The disk serves a read of the log.
-    Fetch { id: NodeId, life: u64, fetch: raft::Fetch },
+    Fetch { id: NodeId, life: u64, read: Box<fetches::Read> },
     /// A decision in the background, or a read of the log, has ended.
     Decided { id: NodeId, life: u64, event: Box<node::Event> },
     /// A snapshot gets on, or does not.
@@ -134,6 +134,8 @@ pub struct World {
     /// The next message on these ways arrives with other bits.
     corrupted_next: BTreeSet<Direction>,
     stalled_links: stalled_links::StalledLinks,
+    /// Members hold few entries in memory, purge often, and some of their reads of the log hang.
+    hanging_reads: bool,
     transfers: Transfers,
     clients: Vec<Client>,
     watchers: Vec<Watcher>,
@@ -161,7 +163,12 @@ impl World {
         // What an earlier world on this thread looked at is not this one's.
         let _ = take_check_counts();
         let mut chance = Rng::new(seed);
-        let plan = Plan::draw(&mut chance, settings);
+        let mut plan = Plan::draw(&mut chance, settings);
+        let hanging_reads = seed % 4 == 1 && plan.drill.is_none() && plan.sabotage.is_none();
+        if hanging_reads {
+            plan.limits.log_memory_bytes = chance.magnitude(64, 1 << 10);
+            plan.limits.snapshot_log_bytes = chance.magnitude(2 << 10, 32 << 10);
+        }
         let members: Vec<NodeId> = (1..=plan.members + plan.spares).map(NodeId).collect();
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Registers)];
         let hosts: BTreeMap<NodeId, Host> =
@@ -187,6 +194,7 @@ impl World {
             attempts: BTreeSet::new(),
             corrupted_next: BTreeSet::new(),
             stalled_links: stalled_links::StalledLinks::default(),
+            hanging_reads,
             transfers: Transfers::default(),
             clients,
             watchers,
@@ -297,7 +305,7 @@ impl World {
             Action::Synced { id, life } => self.synced(id, life)?,
             Action::RetryFullDisk { id, life } => self.retry_full_disk(id, life)?,
             Action::Saved { id, life } => self.snapshot_saved(id, life),
-            Action::Fetch { id, life, fetch } => self.fetch(id, life, fetch)?,
+            Action::Fetch { id, life, read } => self.fetch(id, life, read)?,
             Action::Decided { id, life, event } => self.job_done(id, life, *event),
             Action::Carry { from, life, to } => self.carry(from, life, to)?,
             Action::Scrub { id, life } => self.scrub(id, life)?,

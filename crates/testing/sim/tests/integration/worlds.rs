@@ -49,6 +49,17 @@ fn a_leader_whose_links_carry_heartbeats_but_no_entries_is_replaced() {
     assert!(reports.any(|report| report.coverage.of("stalled leaders replaced") > 0));
 }
 
+#[test]
+fn reads_of_the_log_outlast_their_entries_and_their_leader() {
+    let mut missing = vec!["reads of the log behind a cut or a purge", "reads of the log by a former leader"];
+    let has_met_all = (1..400).step_by(4).any(|seed| {
+        let report = run(seed, settings(None)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        missing.retain(|name| report.coverage.of(name) == 0);
+        missing.is_empty()
+    });
+    assert!(has_met_all, "no {missing:?}");
+}
+
 /// Runs a world with a minute of faults.
 fn passes(seed: u64) {
     let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
