@@ -6,11 +6,15 @@
 //! A protocol may always grow to its reserve, a sixteenth of the hard mark, so the state can pass the mark by the reserves. It never
 //! grows beyond its own `NAME.quota_bytes`.
 //!
+//! The numbers in a row get wider when it is written again. Some stand in the value, where they look like data. So a request that adds no
+//! row may add [`HEADER_BYTES`] for each row that it puts, until the state passes the mark by that much for all its rows.
+//!
 //! It knows bytes, and nothing of what they are for.
 
 use std::collections::BTreeMap;
 
-use state::State;
+use bytes::Bytes;
+use state::{Delta, Edit, State, TableSpec};
 
 use super::Member;
 use super::disk_space::LowSpace;
@@ -56,11 +60,12 @@ pub(super) fn admit(
     protocol: &dyn Protocol,
     before: &State,
     after: &State,
+    delta: Option<&Bytes>,
 ) -> Result<(), OverQuota> {
     if protocol.writes_other_tables() {
-        context.protocols.iter().try_for_each(|owner| admit_growth(context, owner.as_ref(), before, after))
+        context.protocols.iter().try_for_each(|owner| admit_growth(context, owner.as_ref(), before, after, delta))
     } else {
-        admit_growth(context, protocol, before, after)
+        admit_growth(context, protocol, before, after, delta)
     }
 }
 
@@ -69,6 +74,7 @@ fn admit_growth(
     owner: &dyn Protocol,
     before: &State,
     after: &State,
+    delta: Option<&Bytes>,
 ) -> Result<(), OverQuota> {
     let own = used(after, owner);
     let grown = own.saturating_sub(used(before, owner));
@@ -76,14 +82,15 @@ fn admit_growth(
     if grown == 0 && overhead(after, owner) <= overhead(before, owner) {
         return Ok(());
     }
-    // Writing a row again makes its numbers wider now and then. That is no reason to refuse what is no larger.
-    let is_rewritten = |bytes: u64, limit: u64| {
-        grown <= HEADER_BYTES && bytes <= limit + limit / 64 + HEADER_BYTES && rows(after) <= rows(before)
+    let is_rewritten = |bytes: u64, limit: u64, tables: &[TableSpec]| {
+        rows(after) <= rows(before)
+            && bytes <= limit + limit / 64 + HEADER_BYTES * rows_in(after, tables).max(1) as u64
+            && (grown <= HEADER_BYTES || grown <= HEADER_BYTES * puts(delta))
     };
     if let Some(limit) = context.limits.quota_bytes_of(owner.id())
         && grown > 0
         && own > limit
-        && !is_rewritten(own, limit)
+        && !is_rewritten(own, limit, owner.tables())
     {
         return Err(OverQuota { bytes: own, limit });
     }
@@ -95,7 +102,14 @@ fn admit_growth(
     let others = context.protocols.iter().filter(|other| other.id() != owner.id());
     let in_reserves: u64 =
         others.map(|other| (used(after, other.as_ref()) + overhead(after, other.as_ref())).min(reserve)).sum();
-    if is_rewritten(bytes - in_reserves, limit) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
+    if is_rewritten(bytes - in_reserves, limit, after.specs()) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
+}
+
+/// The number of rows that a delta puts, without the records of decisions.
+fn puts(delta: Option<&Bytes>) -> u64 {
+    let Some(Ok(delta)) = delta.map(|bytes| Delta::decode(bytes)) else { return 0 };
+    delta.edits().filter(|edit| matches!(edit, Ok(Edit::Put { table, .. }) if !table.is_decision_table())).count()
+        as u64
 }
 
 fn used(state: &State, protocol: &dyn Protocol) -> u64 {
@@ -148,7 +162,11 @@ pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts
 const HEADER_BYTES: u64 = 32;
 
 fn rows(state: &State) -> usize {
-    state.specs().iter().filter(|table| !table.id.is_decision_table()).map(|table| state.len(table.id)).sum()
+    rows_in(state, state.specs())
+}
+
+fn rows_in(state: &State, tables: &[TableSpec]) -> usize {
+    tables.iter().filter(|table| !table.id.is_decision_table()).map(|table| state.len(table.id)).sum()
 }
 
 /// How full the state was when that was last looked at.

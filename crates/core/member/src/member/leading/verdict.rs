@@ -68,7 +68,7 @@ pub(super) fn stands_against(
     after: &State,
     delta: Option<&Bytes>,
 ) -> Option<Growth> {
-    if let Err(refusal) = quota::admit(context, protocol, before, after) {
+    if let Err(refusal) = quota::admit(context, protocol, before, after, delta) {
         return Some(Growth::OverQuota(refusal));
     }
     let puts = || {

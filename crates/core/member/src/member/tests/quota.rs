@@ -201,3 +201,23 @@ fn a_quota_that_follows_from_the_memory_counts_tiny_rows_and_names_that_key() {
     ensemble.done(own, &Ask::Delete(b"a"));
     ensemble.done(own, &Ask::Put(b"d", 8));
 }
+
+#[test]
+fn all_rows_of_a_full_quota_can_be_written_again_and_growth_in_small_steps_ends() {
+    const QUOTAS: [ProtocolQuota; 1] = [ProtocolQuota { protocol: SHELF, name: "first", bytes: Some(4_000) }];
+    for limits in [limits(), Limits { protocol_quotas: &QUOTAS, ..Limits::default() }] {
+        let mut ensemble = Ensemble::new(1, limits);
+        let own = ensemble.leader();
+        ensemble.done(own, &Ask::Fill(100));
+        let rest = 3_990 - usize::try_from(ensemble.seat(own).member.committed.bytes()).unwrap();
+        ensemble.done(own, &Ask::Put(b"a", rest));
+        ensemble.done(own, &Ask::Fill(100));
+        assert!(ensemble.seat(own).member.committed.bytes() > 4_150, "the numbers are wider");
+        refusal(ensemble.ask(own, &Ask::Fill(101)));
+        refusal(ensemble.ask(own, &Ask::Put(b"a", rest + 40)));
+        for step in 1..200 {
+            ensemble.ask(own, &Ask::Put(b"a", rest + 25 * step));
+        }
+        assert!(ensemble.seat(own).member.committed.bytes() <= 4_000 + 4_000 / 64 + 101 * 32);
+    }
+}

@@ -36,10 +36,6 @@ pub(super) const ROWS: &[Row] = &[
 /// A znode whose changes make the log grow fast.
 const BALLAST: Item = Item { number: usize::MAX, version: 1, bytes: 100_000 };
 
-/// The numbers in a row get wider now and then, which adds data. A refused batch must pass with values that are shorter by this.
-/// The first change of a znode adds most: its time, revision and version.
-const WIDENING_BYTES: usize = 10;
-
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Step {
     /// All values of etcd, ZooKeeper and Redis change twice
@@ -132,7 +128,7 @@ impl Cluster {
     }
 
     fn fill(&mut self, filler: Protocol, value_bytes: usize, leader: &Member) -> anyhow::Result<String> {
-        self.session(Protocol::ZooKeeper).must_write(&[Item { version: 0, bytes: BALLAST.bytes + 64, ..BALLAST }])?;
+        self.session(Protocol::ZooKeeper).must_write(&[Item { version: 0, ..BALLAST }])?;
         for protocol in [filler].into_iter().chain(Protocol::ALL.into_iter().filter(|other| *other != filler)) {
             let (mut session, mut items, bytes) =
                 (self.session(protocol), Vec::new(), protocol.value_bytes(value_bytes));
@@ -244,20 +240,11 @@ impl Cluster {
 }
 
 fn rewrite(datasets: &mut [Dataset]) -> anyhow::Result<()> {
-    for Dataset { protocol, session, items } in
-        datasets.iter_mut().filter(|dataset| dataset.protocol.rewrites_in_place())
-    {
-        let changed = std::mem::take(items).into_iter().map(|item| Item { version: item.version + 1, ..item });
-        for mut batch in batches(changed) {
-            // These changes would use up the quota's allowance for wider numbers, which `BALLAST` needs too.
-            let widens = *protocol == Protocol::ZooKeeper && batch[0].version == 1;
-            if widens || session.write(&batch)?.len() < batch.len() {
-                // The first 8 bytes of a value tell its version.
-                batch.iter_mut().for_each(|item| item.bytes = item.bytes.saturating_sub(WIDENING_BYTES).max(8));
-                session.must_write(&batch)?;
-            }
-            items.extend(batch);
+    for Dataset { session, items, .. } in datasets.iter_mut().filter(|dataset| dataset.protocol.rewrites_in_place()) {
+        for item in &mut *items {
+            item.version += 1;
         }
+        batches(items.iter().copied()).try_for_each(|batch| session.must_write(&batch))?;
     }
     Ok(())
 }
