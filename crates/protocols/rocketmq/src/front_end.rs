@@ -48,6 +48,10 @@ impl FrontEnd for RocketMqFrontEnd {
         vec![
             MemoryKey::new("rocketmq.max_request_bytes", 4 * MIB),
             MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
+            // Registrations pass the quota, so these keep the routes near the protocol's reserve.
+            MemoryKey::new("rocketmq.brokers", 256),
+            MemoryKey::new("rocketmq.topics", 8192),
+            MemoryKey::new("rocketmq.route_bytes", MIB / 2).unless(&["rocketmq.topics"]),
         ]
     }
 

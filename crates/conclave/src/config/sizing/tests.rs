@@ -44,6 +44,16 @@ fn the_least_memory_is_of_use() {
 }
 
 #[test]
+fn the_routes_that_pass_the_quota_fit_into_their_reserve() {
+    for memory in [256 * MIB, GIB, 16 * GIB] {
+        let configuration = load(&format!("memory_bytes = {memory}")).configuration;
+        let keys = configuration.derived_keys();
+        let number = |end: &str| configuration.number(keys.iter().find(|key| key.ends_with(end)).unwrap()).unwrap();
+        assert!(number(".topics") * ROW_BYTES + number(".route_bytes") <= configuration.limits.quota_reserve_bytes());
+    }
+}
+
+#[test]
 fn nothing_is_derived_without_the_key() {
     let (configuration, usual) = (load("").configuration, Configuration::default());
     assert_eq!(configuration.limits, usual.limits);
