@@ -207,7 +207,7 @@ impl Configuration {
     }
 
     /// The warning that the keys of the file do not fit into `limits.memory_bytes`.
-    pub(super) fn excess(&self) -> Option<String> {
+    pub(crate) fn excess(&self) -> Option<String> {
         let (memory, need) = (self.limits.memory_bytes?, self.need());
         if need.memory_bytes() <= memory {
             return None;

@@ -35,6 +35,9 @@ fn bytes(facts: &str, name: &str) -> Option<u64> {
 }
 
 fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
+    if let Some(excess) = configuration.excess() {
+        return Some(Finding::warning(Check::Memory, excess));
+    }
     let limits = &configuration.limits;
     let need = configuration.need().memory_bytes().max(limits.memory_bytes.unwrap_or(0));
     let too_little = |bytes: &u64| !container::has_room(*bytes, need);
@@ -108,6 +111,14 @@ mod tests {
         assert_eq!(judged(Some(GIB), Some(need)), told("1 GiB of memory are free"));
         assert_eq!([judged(Some(need), None), judged(None, None)], [None, None]);
         assert_eq!(bytes("MemFree: 1 kB\nMemAvailable:    2048 kB\n", "MemAvailable:"), Some(2 << 20));
+    }
+
+    #[test]
+    fn keys_that_exceed_the_limit_are_told_on_any_machine() {
+        let mut configuration = Configuration::default();
+        configuration.limits.memory_bytes = Some(GIB);
+        let message = judge_memory(Some(1024 * GIB), None, &configuration).unwrap().message;
+        assert!(message.starts_with("limits.memory_bytes is 1 GiB, but the other keys allow "), "{message}");
     }
 
     #[test]
