@@ -346,3 +346,15 @@ async fn without_a_quorum_a_member_never_serves_an_empty_list() {
     assert_eq!(answer.status, 503);
     assert!(answer.text().contains("use another member"), "{}", answer.text());
 }
+
+#[tokio::test]
+async fn lists_beyond_their_part_of_the_memory_replace_each_other() {
+    for (memory_bytes, renderings) in [(256 << 20, 2), (1 << 10, 3)] {
+        let member = Member::limited(Limits { memory_bytes: Some(memory_bytes), ..Limits::default() }).await;
+        publish(&member, "a", 5).await;
+        for path in ["apps", "apps", "apps/delta", "apps"] {
+            assert_eq!(lines(&member.json(path).await, "status").len(), 5);
+        }
+        assert_eq!(metric(&member, "eureka_rendered_instances_total"), 5 * renderings);
+    }
+}

@@ -19,8 +19,8 @@ pub(super) type Found = Option<Arc<Document>>;
 pub(super) struct Answers {
     revision: u64,
     answers: BTreeMap<Key, Found>,
-    /// The memory of the full lists and the deltas. There are at most four, so they need no limit.
-    list_bytes: usize,
+    /// The memory of the full lists and the deltas. There are at most four.
+    pub(super) list_bytes: usize,
     /// The memory of all other answers.
     lookup_bytes: usize,
 }
@@ -52,6 +52,11 @@ impl Answers {
             self.lookup_bytes += bytes;
         }
         self.answers.insert(key, found);
+    }
+
+    pub(super) fn forget_lists(&mut self) {
+        self.answers.retain(|(query, _), _| !query.is_whole_list());
+        self.list_bytes = 0;
     }
 
     pub(super) fn bytes(&self) -> usize {

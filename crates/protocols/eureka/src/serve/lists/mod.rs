@@ -37,6 +37,9 @@ use super::{Caller, Response, Shared, pending};
 use crate::error::Error;
 use crate::wire::Format;
 
+/// The lists beside the newest one may keep this part of `limits.memory_bytes`.
+const OTHER_LISTS_PER_MEMORY: u64 = 16;
+
 /// A read. Its names are percent-decoded, and those of applications are in upper case.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Query {
@@ -198,6 +201,9 @@ fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
     let revision = eureka::revision(&view, scope) + pending.changes;
     drop(pending);
     lock(&lists.answers).advance(revision);
+    if let Some(memory_bytes) = shared.member.limits().memory_bytes.filter(|_| key.0.is_whole_list()) {
+        limit_other_lists(lists, renderer, &key, memory_bytes / OTHER_LISTS_PER_MEMORY);
+    }
     let (document, instances) = if registrations.is_empty() {
         renderer.render(&view, scope, &key, &lists.plain)
     } else {
@@ -209,6 +215,16 @@ fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
     let found = document.map(Arc::new);
     lock(&lists.answers).insert(key, found.clone(), shared.settings.lists.lookup_cache_bytes);
     found
+}
+
+/// Forgets the whole lists beside `key` if they exceed `limit` bytes. With random metadata, each is as large as the registry.
+fn limit_other_lists(lists: &Lists, renderer: &mut Renderer, key: &Key, limit: u64) {
+    let section_bytes: usize = renderer.other_lists(key).map(|sections| sections.deflated_bytes()).sum();
+    let mut answers = lock(&lists.answers);
+    if (section_bytes + answers.list_bytes) as u64 > limit {
+        answers.forget_lists();
+        renderer.other_lists(key).for_each(|sections| *sections = sections::Sections::default());
+    }
 }
 
 /// A hash of a name that is the same in each run. No answer's content depends on it.

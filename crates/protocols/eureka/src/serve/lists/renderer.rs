@@ -93,6 +93,13 @@ fn item(summary: &Summary) -> Item<'_> {
 }
 
 impl Renderer {
+    /// The sections of all whole lists but this one.
+    pub(super) fn other_lists(&mut self, (query, format): &(Query, Format)) -> impl Iterator<Item = &mut Sections> {
+        let full = self.full.iter_mut().filter(move |(own, _)| *query != Query::Applications || *own != format);
+        let delta = self.delta.iter_mut().filter(move |(own, _)| *query != Query::Delta || *own != format);
+        full.chain(delta).map(|(_, sections)| sections)
+    }
+
     /// The answer, unless there is no such application or instance, and the number of instances that were written for it.
     pub(super) fn render(
         &mut self,

@@ -53,6 +53,10 @@ impl<V> Default for Sections<V> {
 }
 
 impl<V: Copy + PartialEq> Sections<V> {
+    pub(super) fn deflated_bytes(&self) -> usize {
+        self.0.values().flat_map(|section| &section.parts).map(|part| part.deflated_bytes()).sum()
+    }
+
     /// The parts of all `items`, with `separator` between two applications.
     ///
     /// `write` appends the application at a place of `items`, or nothing. It is called only for the sections that have changed.
