@@ -30,6 +30,9 @@ pub const SMALL_BYTES: usize = 2048;
 /// Bytes that a client must read within [`crate::Settings::unread_timeout`] to count as reading.
 const PROGRESS_BYTES: u64 = 256 * 1024;
 
+/// The reservation of a download. It can exceed a small reserve, and lasts too long to keep all larger messages waiting.
+const DOWNLOAD_BYTES: usize = 2 << 20;
+
 /// The memory of all connections of one protocol.
 pub struct Budget {
     memory: Arc<Memory>,
@@ -38,7 +41,7 @@ pub struct Budget {
     exhausted: Status,
     /// The resident memory of all connections.
     resident: Mutex<Option<Charge>>,
-    /// One reservation at a time may exceed the protocol's reserve.
+    /// One reservation at a time may exceed the protocol's reserve, beside those up to [`DOWNLOAD_BYTES`] that find room at once.
     oversize: Arc<Semaphore>,
     /// Calls that wait for a reservation.
     waiting: AtomicUsize,
@@ -115,6 +118,12 @@ impl Account {
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
         let most = self.share.reserve_bytes();
+        if bytes > most
+            && bytes <= DOWNLOAD_BYTES.min(self.share.limit())
+            && let Ok(charge) = self.share.try_reserve(bytes)
+        {
+            return Some(Reserved::new(charge, bytes, None));
+        }
         let oversize =
             if bytes > most { Some(Arc::clone(&self.budget.oversize).try_acquire_owned().ok()?) } else { None };
         Some(Reserved::new(self.share.try_reserve(bytes.min(most)).ok()?, bytes, oversize))
@@ -275,6 +284,16 @@ mod tests {
 
     pub(super) fn budget(memory: &Arc<Memory>, limit: usize) -> Arc<Budget> {
         Budget::new(memory, limit, PROTOCOL, Status::resource_exhausted("no memory"))
+    }
+
+    #[test]
+    fn a_download_within_a_small_budget_does_not_block_a_large_request() {
+        const LIMIT: usize = 24 << 20;
+        let memory = Memory::for_protocols(LIMIT, 8, true);
+        let budget = budget(&memory, LIMIT);
+        let reserve = |bytes| budget.account(memory.share(PROTOCOL), CLIENT).try_reserve(bytes);
+        let held = [DOWNLOAD_BYTES, 3 << 20, 3 << 20].map(reserve);
+        assert_eq!(held.each_ref().map(Option::is_some), [true, true, false]);
     }
 
     #[test]
