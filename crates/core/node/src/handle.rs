@@ -22,6 +22,7 @@ use crate::reach::Reach;
 use crate::shell::diary::DiaryStore;
 use crate::shell::inbox::{Class, Inbox, QueuedEvent};
 use crate::shell::questions::Questions;
+use crate::slow_readers::SlowReaders;
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::{
@@ -93,6 +94,7 @@ pub(crate) struct Shared {
     /// Until when this member may act as leader, in nanoseconds since `started`.
     pub(crate) confirmed_until: AtomicU64,
     pub(crate) memory: Arc<Memory>,
+    pub(crate) slow_readers: Mutex<SlowReaders>,
     pub(crate) questions: Arc<Questions>,
     pub(crate) reach: Mutex<Reach>,
     diary: DiaryStore,
@@ -123,6 +125,7 @@ impl Shared {
                 limits.served_protocols,
                 limits.memory_bytes.is_some(),
             ),
+            slow_readers: Mutex::default(),
             questions: Arc::default(),
             reach: Mutex::default(),
             diary,

@@ -19,6 +19,7 @@ mod reach;
 mod restart;
 mod shell;
 mod slots;
+mod slow_readers;
 mod throttle;
 mod timings;
 mod traffic;
@@ -69,6 +70,7 @@ pub use shell::{
     load_stream, recover_from, snapshot_head, snapshot_pieces, unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
+pub use slow_readers::{Eviction, Reading, held_bytes};
 pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, SnapshotTransfers};
 

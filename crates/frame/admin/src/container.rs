@@ -61,11 +61,7 @@ pub fn has_room(limit: u64, bytes: u64) -> bool {
 
 /// Why the group of this process is too small for the member, if it is. `planned_bytes` is [`crate::HostOptions::memory_bytes`].
 pub(crate) fn shortage(planned_bytes: Option<u64>) -> Option<String> {
-    let limit = memory_limit()?;
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let held =
-        status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    judge(limit, planned_bytes, held.unwrap_or(0) * 1024)
+    judge(memory_limit()?, planned_bytes, node::held_bytes())
 }
 
 /// Few members ever reach the default limits. So without a plan, a member is judged by what it holds: a snapshot can double that.

@@ -9,8 +9,8 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use node::{Eviction, Reading};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -66,26 +66,38 @@ impl Admin {
         let view = view.map_err(|unconfirmed| format!("no backup: {unconfirmed}"))?;
         let (revision, own) = (view.revision(), handle.status().id);
         let (pieces, reader) = mpsc::channel(PIECES);
+        let eviction = handle.slow_reader(Reading::Backup);
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT);
+            pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT, eviction);
         });
         Ok((revision, Body::from_stream(ReceiverStream::new(reader))))
     }
 }
 
-/// Gives the reader one piece after another, until he is gone or takes none for too long. Blocks its thread meanwhile.
-fn pass_on(pieces: impl Iterator<Item = Bytes>, reader: mpsc::Sender<io::Result<Bytes>>, limit: Duration) {
+/// Gives the reader one piece after another, until it is gone, takes none for too long, or is evicted. Blocks its thread meanwhile.
+fn pass_on(
+    pieces: impl Iterator<Item = Bytes>,
+    reader: mpsc::Sender<io::Result<Bytes>>,
+    limit: Duration,
+    mut eviction: Eviction,
+) {
     let runtime = Handle::current();
     for piece in pieces {
-        match runtime.block_on(reader.send_timeout(Ok(piece), limit)) {
-            Ok(()) => {}
-            Err(SendTimeoutError::Closed(_)) => return,
-            Err(SendTimeoutError::Timeout(_)) => {
-                // Should he go on after all, he must not take the part for the whole. That holds no thread and no state.
-                runtime.spawn(async move { reader.send(Err(io::ErrorKind::TimedOut.into())).await });
-                return;
+        let is_sent = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                sent = reader.send_timeout(Ok(piece), limit) => sent.is_ok(),
+                () = &mut eviction => {
+                    tracing::warn!("backup cancelled: limits.memory_bytes has no room for a second one. Retry later");
+                    false
+                }
             }
+        });
+        if !is_sent {
+            // A reader that goes on must not take the part for the whole. That holds no thread and no state.
+            runtime.spawn(async move { reader.send(Err(io::ErrorKind::TimedOut.into())).await });
+            return;
         }
     }
 }
@@ -96,9 +108,14 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_reader_that_hangs_holds_nothing_and_does_not_take_a_part_for_the_whole() {
+        breaks_off(Duration::from_millis(1), Box::pin(std::future::pending())).await;
+        breaks_off(Duration::MAX, Box::pin(async {})).await;
+    }
+
+    async fn breaks_off(limit: Duration, eviction: Eviction) {
         let (pieces, mut reader) = mpsc::channel(1);
         let all = ["one", "two", "three"].map(Bytes::from);
-        let sender = tokio::task::spawn_blocking(move || pass_on(all.into_iter(), pieces, Duration::from_millis(1)));
+        let sender = tokio::task::spawn_blocking(move || pass_on(all.into_iter(), pieces, limit, eviction));
         sender.await.unwrap();
         assert_eq!(reader.recv().await.unwrap().unwrap(), "one");
         assert_eq!(reader.recv().await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);

@@ -1,9 +1,10 @@
 //! Chunks of a large response, between the thread that encodes them and a slow client. A client that does not read loses the thread once
-//! another request needs it. Knows nothing of their content.
+//! another request needs it, or memory is short. Knows nothing of their content.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use node::{Eviction, Reading};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{self, OwnedPermit};
@@ -23,6 +24,7 @@ pub(super) struct ChunkSender<T> {
     places: Arc<Semaphore>,
     place_count: u64,
     time_limit: Duration,
+    eviction: Eviction,
     runtime: Handle,
 }
 
@@ -31,8 +33,9 @@ pub(super) type ChunkReceiver<T> = mpsc::Receiver<Result<T, Status>>;
 
 impl Shared {
     /// Both ends of an answer, of which so many pieces may wait for the connection.
-    pub(super) fn pieces<T>(&self, ahead: usize) -> (ChunkSender<T>, ChunkReceiver<T>) {
-        pieces(ahead, &self.large_ranges, self.options.max_large_ranges, self.options.unread_timeout)
+    pub(super) fn pieces<T>(&self, ahead: usize, reading: Reading) -> (ChunkSender<T>, ChunkReceiver<T>) {
+        let eviction = self.handle.slow_reader(reading);
+        pieces(ahead, &self.large_ranges, self.options.max_large_ranges, self.options.unread_timeout, eviction)
     }
 }
 
@@ -42,16 +45,17 @@ pub(super) fn pieces<T>(
     places: &Arc<Semaphore>,
     place_count: usize,
     time_limit: Duration,
+    eviction: Eviction,
 ) -> (ChunkSender<T>, ChunkReceiver<T>) {
     let (sender, taken) = mpsc::channel(ahead + 1);
     let last_word = sender.clone().try_reserve_owned().ok();
     let (places, place_count) = (Arc::clone(places), place_count as u64);
-    (ChunkSender { sender, last_word, places, place_count, time_limit, runtime: Handle::current() }, taken)
+    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, runtime: Handle::current() }, taken)
 }
 
 impl<T> ChunkSender<T> {
     /// Waits until there is room for a piece. False if no more of them is wanted: the client has left, or it reads nothing while
-    /// others wait for its place.
+    /// others wait for its place, or it is evicted.
     pub(super) fn send(&mut self, piece: T) -> bool {
         if self.last_word.is_none() {
             return false;
@@ -59,15 +63,15 @@ impl<T> ChunkSender<T> {
         let sent = self.runtime.block_on(async {
             tokio::select! {
                 biased;
-                room = self.sender.reserve() => Some(room.map(|room| room.send(Ok(piece))).is_ok()),
-                () = self.outstayed() => None,
+                room = self.sender.reserve() => Ok(room.map(|room| room.send(Ok(piece))).is_ok()),
+                () = outstayed(self.time_limit, &self.places) => {
+                    tracing::info!("slow client: large response cancelled (etcd.unread_timeout)");
+                    Err(limited(Refusal::TooManyRequests, "etcd.max_large_ranges", self.place_count))
+                }
+                () = &mut self.eviction => Err(evicted()),
             }
         });
-        if sent.is_none() {
-            tracing::info!("slow client: large response cancelled (etcd.unread_timeout)");
-            self.end(limited(Refusal::TooManyRequests, "etcd.max_large_ranges", self.place_count));
-        }
-        sent.unwrap_or(false)
+        sent.map_err(|reason| self.end(reason)).unwrap_or(false)
     }
 
     /// Says why the answer ends before it is whole.
@@ -76,12 +80,33 @@ impl<T> ChunkSender<T> {
             last_word.send(Err(reason));
         }
     }
+}
 
-    /// Resolves when nothing was taken for too long and no place is free.
-    async fn outstayed(&self) {
-        tokio::time::sleep(self.time_limit).await;
-        while self.places.available_permits() > 0 {
-            tokio::time::sleep(LOOK).await;
-        }
+/// Resolves when nothing was taken for too long and no place is free.
+async fn outstayed(time_limit: Duration, places: &Semaphore) {
+    tokio::time::sleep(time_limit).await;
+    while places.available_permits() > 0 {
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Logs the end of a call whose old state has no room, and returns its status.
+pub(super) fn evicted() -> Status {
+    tracing::info!("large response cancelled: limits.memory_bytes has no room for its old state");
+    Refusal::TooManyRequests.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_evicted_response_ends_with_a_refusal_once_its_client_holds_it_up() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let _within = runtime.enter();
+        let (mut sender, mut taken) = pieces(1, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(async {}));
+        assert_eq!([1, 2, 3].map(|piece| sender.send(piece)), [true, false, false]);
+        assert_eq!(taken.try_recv().unwrap().unwrap(), 1);
+        assert_eq!(taken.try_recv().unwrap().unwrap_err().message(), Refusal::TooManyRequests.text());
     }
 }

@@ -60,7 +60,7 @@ impl Kv for Shared {
         call::reserve_answer((PIECES_AHEAD + 2) * PIECE_BYTES).await?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         authorize::range(&view, &caller, &request)?;
-        let (pieces, taken) = self.pieces(PIECES_AHEAD);
+        let (pieces, taken) = self.pieces(PIECES_AHEAD, node::Reading::Response);
         let shared = self.clone();
         self.spawn_background(move || shared.send_pieces(&view, request, pieces)).await?;
         Ok(Response::new(ReceiverStream::new(taken)))

@@ -67,7 +67,7 @@ pub(super) async fn answer(
     request: RangeRequest,
 ) -> Result<Response<RangeResponse>, Status> {
     let (tell_length, length) = oneshot::channel();
-    let (sender, pieces) = shared.pieces(PIECES_AHEAD);
+    let (sender, pieces) = shared.pieces(PIECES_AHEAD, node::Reading::Response);
     let header = shared.header_at(crate::tables::signed(view.revision()), view.term);
     shared.spawn_background(move || send(&view.state, &request, header, tell_length, sender)).await?;
     let left = length.await.map_err(|_| Refusal::Stopped)??;
@@ -200,7 +200,7 @@ mod tests {
     /// Pieces of an answer whose place nobody else needs.
     fn unhurried(runtime: &tokio::runtime::Runtime) -> (ChunkSender<Bytes>, ChunkReceiver<Bytes>) {
         let _within = runtime.enter();
-        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO)
+        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(std::future::pending()))
     }
 
     fn pieces_of(state: &State, request: &RangeRequest) -> (usize, Vec<Bytes>) {

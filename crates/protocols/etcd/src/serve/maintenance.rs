@@ -110,7 +110,7 @@ impl Maintenance for Shared {
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
         self.require_root(&request)?;
         let header = self.header_at(signed(view.revision()), view.term);
-        let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD);
+        let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD, node::Reading::Backup);
         self.spawn_background(move || snapshot::send(&view, header, pieces)).await?;
         Ok(Response::new(ReceiverStream::new(responses)))
     }

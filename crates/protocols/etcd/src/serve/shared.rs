@@ -281,7 +281,12 @@ impl Shared {
     ) -> Result<oneshot::Receiver<T>, Status> {
         let time_limit = self.handle.limits().request_timeout;
         let limit = self.options.max_large_ranges as u64;
-        let place = tokio::time::timeout(time_limit, self.large_ranges.clone().acquire_owned()).await;
+        let place = tokio::select! {
+            biased;
+            place = tokio::time::timeout(time_limit, self.large_ranges.clone().acquire_owned()) => place,
+            // `work` holds a state while it waits.
+            () = self.handle.slow_reader(node::Reading::Response) => return Err(super::chunks::evicted()),
+        };
         let place = place.map_err(|_| limited(Refusal::TooManyRequests, "etcd.max_large_ranges", limit))?;
         let done = spawn_background(move || {
             let _place = place;

@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use bytes::BytesMut;
 use frontend::{Connection, Metered, is_stopping};
-use node::{Delivery, Mailbox};
+use node::{Delivery, Mailbox, Reading};
 use tls::MaybeTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
@@ -116,7 +116,7 @@ async fn serve_session(
     let mut alarm = pin!(tokio::time::sleep_until(Instant::now()));
     let mut stopping = shutdown.clone();
     let mut stopped = pin!(async move { stopping.wait_for(|stop| *stop).await.is_ok() });
-    let mut is_leaving = false;
+    let (mut is_leaving, mut eviction) = (false, None);
     frames.read_bytes = client.uncharged(frames.read_bytes);
     loop {
         is_leaving |= is_stopping(&shutdown);
@@ -146,6 +146,9 @@ async fn serve_session(
         if let Some(at) = next_check.filter(|at| *at != alarm.deadline()) {
             alarm.as_mut().reset(at);
         }
+        if client.keeps_old_state() != eviction.is_some() {
+            eviction = eviction.is_none().then(|| client.shared.handle.slow_reader(Reading::Response));
+        }
         tokio::select! {
             biased;
             granted = memory(&mut client.memory_wait) => client.take_memory(granted),
@@ -162,11 +165,12 @@ async fn serve_session(
             () = &mut alarm, if next_check.is_some() => client.check(&mut frames),
             () = sleep_until(client.silent_until) => break,
             () = sleep_until(client.closing) => break,
+            () = wait_if_any(eviction.as_mut()), if eviction.is_some() => break client.log_eviction(),
             _ = &mut stopped, if !is_leaving => is_leaving = true,
         }
     }
     // With TLS this writes, and a client that does not read must not keep its memory.
-    drop((client, frames));
+    drop((client, frames, eviction));
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer.shutdown()).await;
 }
 

@@ -6,7 +6,7 @@ use bytes::Buf;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::client::Client;
+use super::client::{Client, Stage};
 use super::delays::Stalls;
 use super::long_list::UnsentResponse;
 use super::memory::Granted;
@@ -102,6 +102,21 @@ impl Client {
         if !is_reading {
             self.note_heartbeat();
         }
+    }
+
+    /// Whether a state waits for this client under `limits.memory_bytes`: in a long list, or in an answer that cannot be taken yet.
+    pub(super) fn keeps_old_state(&self) -> bool {
+        let has_state =
+            |stage: &Stage| matches!(stage, Stage::Decided { .. } | Stage::Synced { .. } | Stage::AfterBarrier { .. });
+        (self.is_full() || !(self.queue.is_empty() || self.awaits_answer()))
+            && self.shared.handle.limits().memory_bytes.is_some()
+            && (matches!(self.rest, Some(UnsentResponse::List(_)))
+                || self.queue.iter().any(|waiting| has_state(&waiting.state)))
+    }
+
+    pub(super) fn log_eviction(&self) {
+        let (session, peer) = (self.binding.session, self.client_info().peer);
+        info!(%session, %peer, "connection closed: limits.memory_bytes has no room for its unread responses");
     }
 
     /// When [`Client::check`] is due.

@@ -227,3 +227,24 @@ fn watches_take_no_more_memory_than_their_limit() {
         assert_eq!(modest.call(SET_WATCHES, &set_watches(0..2500)).await.code, 0, "its watches made room");
     });
 }
+
+#[tokio::test]
+async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state() {
+    const LISTS: usize = 40;
+    let limits = Limits { memory_bytes: Some(MIB as u64), ..Limits::default() };
+    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let (mut writer, mut slow) = (member.client().await, member.client().await);
+    put(&mut writer, "/p", 0).await;
+    for half in 0..2 {
+        writer.call(MULTI, &create_all((0..2500).map(|number| format!("/p/{half}{number:0200}")))).await;
+    }
+    let _spared = member.running.handle().slow_reader(node::Reading::Backup);
+    for _ in 0..LISTS {
+        slow.ask(GET_CHILDREN, &with_watch("/p", false)).await;
+    }
+    let write = async { while writer.call(SET_DATA, &set_data("/p", b"")).await.code == 0 {} };
+    tokio::select! {
+        () = write => panic!("a write is refused"),
+        () = test_kit::line_with(&["no room for its unread responses"]) => {}
+    }
+}
