@@ -73,12 +73,10 @@ impl SnapshotPlan {
         }
     }
 
-    /// A snapshot that was received is the newest.
+    /// A snapshot that was received is the newest. One that is being written stays under way.
     pub(super) fn replaced_by(&mut self, meta: SnapshotMeta) {
         self.newest = Some(meta);
-        self.prepared = None;
-        self.smaller = None;
-        self.under_way = false;
+        self.abandon();
         self.applied_bytes = 0;
     }
 
@@ -149,6 +147,8 @@ impl Member {
     pub(super) fn snapshot_written(&mut self, meta: SnapshotMeta) {
         self.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
         self.storage.snapshots.under_way = false;
+        let received = self.storage.snapshots.newest.clone().filter(|newest| newest.last.index > meta.last.index);
+        let meta = received.unwrap_or(meta);
         let before = self.storage.snapshots.newest.replace(meta.clone());
         if std::mem::take(&mut self.storage.snapshots.letting_go) {
             self.compact_now(meta);

@@ -112,3 +112,20 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
         ensemble.done(behind, &Ask::Put(b"key", 8));
     }
 }
+
+#[test]
+fn a_snapshot_that_arrives_during_a_write_starts_no_second_write_and_stays_the_newest() {
+    let (mut ensemble, behind) = sending(1 << 20);
+    let member = &mut ensemble.seats.get_mut(&behind).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    let slow = (0..2).find_map(|_| member.drain(ensemble.now).save_snapshot).expect("the disk has all entries");
+    arrive(&mut ensemble);
+    write(&mut ensemble);
+    assert!(ensemble.seat(behind).ordered.is_empty());
+    let member = &mut ensemble.seats.get_mut(&behind).expect("it is a member").member;
+    let received = member.storage.snapshots.newest_index();
+    member.step(ensemble.now, Event::SnapshotWritten { meta: slow.meta });
+    assert_eq!(member.storage.snapshots.newest_index(), received);
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(behind).ordered.len(), 1);
+}
