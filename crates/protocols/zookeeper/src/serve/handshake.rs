@@ -21,6 +21,9 @@ use crate::wire::{ConnectRequest, ConnectResponse, Frames, Reader, write_connect
 /// The most that is read for a first request. Clients send about 50 bytes.
 const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
+/// The part of `limits.memory_bytes` that allows one session. Sessions pass the quota and outlast their connections.
+const MEMORY_BYTES_PER_SESSION: u64 = 32 * 1024;
+
 /// What a connection turns out to be.
 pub(super) enum FirstRequest {
     /// Somebody asks for a report and nothing else; with what may follow the word.
@@ -107,7 +110,7 @@ pub(super) async fn establish(
     if shared.is_read_only() {
         return establish_read_only(shared, meter, &request, out);
     }
-    if !catch_up(shared, request.last_zxid_seen).await {
+    if !catch_up(shared, request.last_zxid_seen).await || (request.session == 0 && !has_room_for_session(shared)) {
         return None;
     }
     let stream = Stream::new(shared, meter);
@@ -137,6 +140,17 @@ pub(super) async fn establish(
             None
         }
     }
+}
+
+fn has_room_for_session(shared: &Shared) -> bool {
+    let Some(memory_bytes) = shared.handle.limits().memory_bytes else { return true };
+    let most = memory_bytes / MEMORY_BYTES_PER_SESSION;
+    // Each has a second row for its owner.
+    let sessions = shared.handle.view().len(tables::SESSIONS) as u64 / 2;
+    if sessions >= most {
+        warn!("session refused: limits.memory_bytes allows {most} sessions. Close unused ones, or raise it");
+    }
+    sessions < most
 }
 
 /// Without a leader: a session that only this member knows, for a client that allows it. A session that the ensemble

@@ -8,8 +8,8 @@ use test_kit::eventually;
 use tokio::io::AsyncWriteExt;
 
 use crate::client::{
-    CREATE, Client, EPHEMERAL, EXISTS, GET_CHILDREN, GET_DATA, MULTI, Member, PING, SET_DATA, buffer, create,
-    create_all, set_data, with_watch,
+    CREATE, Client, EPHEMERAL, EXISTS, GET_CHILDREN, GET_DATA, MULTI, Member, PING, SET_DATA, buffer, connect_request,
+    create, create_all, set_data, with_watch,
 };
 
 const MULTI_READ: i32 = 22;
@@ -247,4 +247,15 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
         () = write => panic!("a write is refused"),
         () = test_kit::line_with(&["no room for its unread responses"]) => {}
     }
+}
+
+#[tokio::test]
+async fn the_memory_limits_new_sessions_and_no_resumed_one() {
+    let options = ZooKeeperOptions { tick: Duration::from_secs(100), ..ZooKeeperOptions::default() };
+    let member = Member::limited(options, Limits { memory_bytes: Some(64 * 1024), ..Limits::default() }).await;
+    let (first, _) = (member.client().await, member.client().await);
+    let mut third = member.raw().await;
+    third.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
+    assert_eq!(third.rest().await, b"");
+    assert_eq!(member.resume(first.session, first.password).await.session, first.session);
 }
