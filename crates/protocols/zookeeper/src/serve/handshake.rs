@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use node::{Failure, Handle, Mailbox, Meter, Operation, StreamId};
@@ -147,7 +148,7 @@ fn has_room_for_session(shared: &Shared) -> bool {
     let most = memory_bytes / MEMORY_BYTES_PER_SESSION;
     // Each has a second row for its owner.
     let sessions = shared.handle.view().len(tables::SESSIONS) as u64 / 2;
-    if sessions >= most {
+    if sessions >= most && shared.refused_sessions.allows(Instant::now()) {
         warn!("session refused: limits.memory_bytes allows {most} sessions. Close unused ones, or raise it");
     }
     sessions < most

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use frontend::{Connection, ConnectionLimiter};
-use node::{Handle, Histogram, Meter, SharedHistogram, StreamId};
+use node::{Handle, Histogram, LogThrottle, Meter, SharedHistogram, StreamId};
 use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
@@ -47,6 +47,7 @@ pub(crate) struct Shared {
     pub(crate) limiter: Arc<ConnectionLimiter>,
     pub(super) requests: Arc<AllRequests>,
     pub(crate) watch_memory: Arc<WatchMemory>,
+    pub(super) refused_sessions: LogThrottle,
     /// Held during a [turn](super::large::LargeWorkPermit).
     pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
     /// By the ID of the connection.
@@ -161,6 +162,7 @@ impl Shared {
         Arc::new(Shared {
             requests: AllRequests::new(handle.share()),
             watch_memory: WatchMemory::new(options.total_watch_bytes),
+            refused_sessions: LogThrottle::default(),
             handle,
             advertised,
             options,
