@@ -17,7 +17,8 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let files = OpenFiles::now().advice().map(|advice| Finding::warning(Check::Files, advice));
     let largest = getrlimit(Resource::Fsize).current.and_then(|limit| judge_file_size(limit, limits));
     let processors = container::settings("cpu", "cpu.max").iter().find_map(|limit| judge_processors(limit));
-    let mut findings: Vec<Finding> = [files, largest, processors].into_iter().flatten().collect();
+    let excess = configuration.excess().map(|excess| Finding::warning(Check::Memory, excess));
+    let mut findings: Vec<Finding> = [files, largest, processors, excess].into_iter().flatten().collect();
     match fs::read_to_string("/proc/meminfo") {
         Ok(facts) => {
             findings.extend(judge_memory(bytes(&facts, "MemAvailable:"), container::memory_limit(), configuration));
@@ -35,9 +36,6 @@ fn bytes(facts: &str, name: &str) -> Option<u64> {
 }
 
 fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
-    if let Some(excess) = configuration.excess() {
-        return Some(Finding::warning(Check::Memory, excess));
-    }
     let limits = &configuration.limits;
     let need = configuration.need().memory_bytes().max(limits.memory_bytes.unwrap_or(0));
     let too_little = |bytes: &u64| !container::has_room(*bytes, need);
@@ -117,8 +115,9 @@ mod tests {
     fn keys_that_exceed_the_limit_are_told_on_any_machine() {
         let mut configuration = Configuration::default();
         configuration.limits.memory_bytes = Some(GIB);
-        let message = judge_memory(Some(1024 * GIB), None, &configuration).unwrap().message;
-        assert!(message.starts_with("limits.memory_bytes is 1 GiB, but the other keys allow "), "{message}");
+        let text = "limits.memory_bytes is 1 GiB, but the other keys allow ";
+        assert!(check(&configuration).iter().any(|finding| finding.message.starts_with(text)));
+        assert!(judge_memory(None, Some(GIB), &configuration).unwrap().message.contains("its container"));
     }
 
     #[test]
