@@ -59,15 +59,19 @@ pub fn has_room(limit: u64, bytes: u64) -> bool {
     bytes < limit.saturating_add(PAGE_BYTES)
 }
 
-/// Why the group of this process is too small for the member, if it is. `planned_bytes` is [`crate::HostOptions::memory_bytes`].
+/// Why the member has too little memory, in its group or in its plan. `planned_bytes` is [`crate::HostOptions::memory_bytes`].
 pub(crate) fn shortage(planned_bytes: Option<u64>) -> Option<String> {
-    judge(memory_limit()?, planned_bytes, node::held_bytes())
+    judge(memory_limit().unwrap_or(u64::MAX), planned_bytes, node::held_bytes())
 }
 
 /// Few members ever reach the default limits. So without a plan, a member is judged by what it holds: a snapshot can double that.
 fn judge(limit: u64, planned_bytes: Option<u64>, held_bytes: u64) -> Option<String> {
     let allowed = format!("the container (cgroup) allows {} MiB of memory", limit >> 20);
     match planned_bytes {
+        Some(bytes) if held_bytes > bytes => Some(format!(
+            "the member holds {} MiB, which is more than limits.memory_bytes: delete data, or raise it",
+            held_bytes >> 20
+        )),
         Some(bytes) => (!has_room(limit, bytes)).then(|| {
             let planned = bytes.div_ceil(1 << 20);
             format!("{allowed}, but the member may take {planned} MiB: add memory, or lower limits.memory_bytes")
@@ -117,6 +121,7 @@ mod tests {
                 .contains("255 MiB of memory, but the member may take 256 MiB")
         );
         assert_eq!(judge(256 * MIB, Some(256 * MIB + 100), 250 * MIB), None);
+        assert!(judge(u64::MAX, Some(256 * MIB), 300 * MIB).unwrap().starts_with("the member holds 300 MiB"));
         assert_eq!(judge(256 * MIB, None, 128 * MIB), None);
         assert!(judge(256 * MIB, None, 129 * MIB).unwrap().ends_with("set limits.memory_bytes"));
     }

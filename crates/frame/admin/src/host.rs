@@ -64,7 +64,7 @@ pub struct HostReport {
     pub disk_free_bytes: Option<u64>,
     /// The size of that file system.
     pub disk_bytes: Option<u64>,
-    /// Why the member's container has too little memory, if it has.
+    /// Why the member has too little memory, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
     /// The end of each certificate, by its configuration key.

@@ -51,7 +51,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         own(
             Problem::warning(
                 "memory_limit",
-                "members whose container has too little memory",
+                "members with too little memory",
                 "Add memory, or set limits.memory_bytes to the container's limit.",
             ),
             report.host.as_ref().is_some_and(|host| host.memory_shortage.is_some()),

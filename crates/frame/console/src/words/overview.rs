@@ -37,7 +37,7 @@ super::words! {
     NO_QUORUM_ADVICE:
         "Start the stopped members, and check the network and the disks.",
         "请启动已停止的节点，并检查网络和磁盘。";
-    memory_limit(members): "The container has too little memory on {members}.", "{members} 的容器内存不足。";
+    memory_limit(members): "There is too little memory on {members}.", "{members} 的内存不足。";
     disk_full(members): "The disk is full on {members}.", "{members} 的磁盘已满。";
     MEMORY_LIMIT_ADVICE: "Add memory, or set limits.memory_bytes to the container's limit.",
         "请增加内存，或将 limits.memory_bytes 设为容器的内存上限。";
