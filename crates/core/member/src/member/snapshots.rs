@@ -4,6 +4,8 @@
 //! the newest, so that a slow follower can still be served from the log, and a start can fall back to the older
 //! snapshot if the newest is damaged. A member that catches up can keep it longer: see `catch_up`. A small disk keeps less:
 //! see `disk_budget`.
+//!
+//! A snapshot is also due when a large history was compacted. Otherwise each start would load that history again.
 
 use raft::{Body, Index, Input, Recovered, SnapshotMeta};
 use state::State;
@@ -17,6 +19,9 @@ use crate::{Batch, DiaryKind, Now};
 /// After which a snapshot that is needed and could not be written is tried again.
 pub(super) const SAVE_AGAIN_AFTER: u64 = 3_000 * MILLISECOND;
 
+/// Bytes of compacted history that a start may load in any case.
+const START_HISTORY_BYTES: u64 = 64 << 20;
+
 /// How far this member is with writing its state down.
 #[derive(Clone, Default)]
 pub(super) struct SnapshotPlan {
@@ -29,6 +34,8 @@ pub(super) struct SnapshotPlan {
     smaller: Option<(SnapshotMeta, State)>,
     /// Bytes of the log that were applied since the state was taken that was written down last.
     applied_bytes: u64,
+    /// The largest history since the start, or since a compaction made a snapshot due.
+    peak_history_bytes: u64,
     /// One is needed, however little was logged; it is begun at this moment or later.
     needed_from: Option<u64>,
     /// The one that is under way is such a one.
@@ -41,8 +48,20 @@ pub(super) struct SnapshotPlan {
 
 impl SnapshotPlan {
     /// A member that starts with this log and this snapshot.
-    pub(super) fn restore(recovered: &Recovered<Batch>) -> SnapshotPlan {
-        SnapshotPlan { newest: recovered.loaded.clone(), ..SnapshotPlan::default() }
+    pub(super) fn restore(recovered: &Recovered<Batch>, state: &State) -> SnapshotPlan {
+        let peak_history_bytes = state.history_bytes();
+        SnapshotPlan { newest: recovered.loaded.clone(), peak_history_bytes, ..SnapshotPlan::default() }
+    }
+
+    /// Orders a snapshot if a start would load far more history than this state has. The usual compaction by half orders none.
+    fn follow_history(&mut self, state: &State) {
+        let bytes = state.history_bytes();
+        self.peak_history_bytes = self.peak_history_bytes.max(bytes);
+        let surplus = self.peak_history_bytes.saturating_sub(4 * bytes + START_HISTORY_BYTES);
+        if surplus > 0 && surplus > state.bytes() {
+            self.peak_history_bytes = bytes;
+            self.order_now();
+        }
     }
 
     /// A snapshot of the present state, or of a later one, is needed.
@@ -97,6 +116,7 @@ impl Member {
     pub(super) fn plan_snapshot(&mut self, now: Now) {
         let is_wanted = self.is_snapshot_wanted() && self.storage.snapshots.wanted_from <= now.nanoseconds;
         let plan = &mut self.storage.snapshots;
+        plan.follow_history(&self.committed);
         let raft = &self.raft;
         if let Some(order) = plan.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
             let line = format!("writes a snapshot of {}", place(order.meta.last));

@@ -189,3 +189,19 @@ fn a_burst_is_not_compacted_before_watchers_can_see_it() {
     let shown = &ensemble.seat(own).published.as_ref().expect("it was published").state;
     assert!(shown.revision() == next + 4 && shown.has_changes_from(TABLE, next));
 }
+
+#[test]
+fn a_snapshot_follows_the_compaction_of_a_large_history() {
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    let own = ensemble.leader();
+    for _ in 0..1_500 {
+        ensemble.done(own, &Ask::Put(b"a", 50_000));
+    }
+    assert!(ensemble.seat(own).ordered.is_empty());
+    ensemble.seats.get_mut(&own).expect("it is a member").member.options.limits.history_bytes = 1 << 20;
+    fill(&mut ensemble, own, 1);
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(own).ordered.len(), 1);
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it is written");
+    assert!(saved.history_bytes() <= 1 << 20, "a start loads {} bytes of history", saved.history_bytes());
+}
