@@ -8,6 +8,7 @@
 //!
 //! The numbers in a row get wider when it is written again. Some stand in the value, where they look like data. So a request that adds no
 //! row may add [`HEADER_BYTES`] for each row that it puts, until the state passes the mark by that much for all its rows.
+//! That allowance is at most a quarter of the mark: tiny rows would otherwise multiply it.
 //!
 //! It knows bytes, and nothing of what they are for.
 
@@ -83,8 +84,9 @@ fn admit_growth(
         return Ok(());
     }
     let is_rewritten = |bytes: u64, limit: u64, tables: &[TableSpec]| {
+        let allowance = (HEADER_BYTES * rows_in(after, tables) as u64).min(limit / 4);
         rows(after) <= rows(before)
-            && bytes <= limit + limit / 64 + HEADER_BYTES * rows_in(after, tables).max(1) as u64
+            && bytes <= limit + limit / 64 + allowance.max(HEADER_BYTES)
             && (grown <= HEADER_BYTES || grown <= HEADER_BYTES * puts(delta))
     };
     if let Some(limit) = context.limits.quota_bytes_of(owner.id())

@@ -218,6 +218,6 @@ fn all_rows_of_a_full_quota_can_be_written_again_and_growth_in_small_steps_ends(
         for step in 1..200 {
             ensemble.ask(own, &Ask::Put(b"a", rest + 25 * step));
         }
-        assert!(ensemble.seat(own).member.committed.bytes() <= 4_000 + 4_000 / 64 + 101 * 32);
+        assert!(ensemble.seat(own).member.committed.bytes() <= 4_000 + 4_000 / 64 + 4_000 / 4);
     }
 }
