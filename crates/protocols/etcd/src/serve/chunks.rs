@@ -25,6 +25,8 @@ pub(super) struct ChunkSender<T> {
     place_count: u64,
     time_limit: Duration,
     eviction: Eviction,
+    /// Resolves while memory is short, also for the reader that `eviction` spares.
+    shortage: Eviction,
     runtime: Handle,
 }
 
@@ -35,7 +37,10 @@ impl Shared {
     /// Both ends of an answer, of which so many pieces may wait for the connection.
     pub(super) fn pieces<T>(&self, ahead: usize, reading: Reading) -> (ChunkSender<T>, ChunkReceiver<T>) {
         let eviction = self.handle.slow_reader(reading);
-        pieces(ahead, &self.large_ranges, self.options.max_large_ranges, self.options.unread_timeout, eviction)
+        // It ranks behind the first one, so it is never spared.
+        let shortage = self.handle.slow_reader(Reading::Response);
+        let options = &self.options;
+        pieces(ahead, &self.large_ranges, options.max_large_ranges, options.unread_timeout, eviction, shortage)
     }
 }
 
@@ -46,11 +51,13 @@ pub(super) fn pieces<T>(
     place_count: usize,
     time_limit: Duration,
     eviction: Eviction,
+    shortage: Eviction,
 ) -> (ChunkSender<T>, ChunkReceiver<T>) {
     let (sender, taken) = mpsc::channel(ahead + 1);
     let last_word = sender.clone().try_reserve_owned().ok();
     let (places, place_count) = (Arc::clone(places), place_count as u64);
-    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, runtime: Handle::current() }, taken)
+    let runtime = Handle::current();
+    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, shortage, runtime }, taken)
 }
 
 impl<T> ChunkSender<T> {
@@ -69,6 +76,7 @@ impl<T> ChunkSender<T> {
                     Err(limited(Refusal::TooManyRequests, "etcd.max_large_ranges", self.place_count))
                 }
                 () = &mut self.eviction => Err(evicted()),
+                () = after(self.time_limit, &mut self.shortage) => Err(evicted()),
             }
         });
         sent.map_err(|reason| self.end(reason)).unwrap_or(false)
@@ -90,6 +98,12 @@ async fn outstayed(time_limit: Duration, places: &Semaphore) {
     }
 }
 
+/// A stalled client must not keep the only place for an old state: each later backup would fail.
+async fn after(time_limit: Duration, shortage: &mut Eviction) {
+    tokio::time::sleep(time_limit).await;
+    shortage.await;
+}
+
 /// Logs the end of a call whose old state has no room, and returns its status.
 pub(super) fn evicted() -> Status {
     tracing::info!("large response cancelled: limits.memory_bytes has no room for its old state");
@@ -102,9 +116,18 @@ mod tests {
 
     #[test]
     fn an_evicted_response_ends_with_a_refusal_once_its_client_holds_it_up() {
+        ends_with_a_refusal(Box::pin(async {}), Box::pin(std::future::pending()));
+    }
+
+    #[test]
+    fn short_memory_ends_a_spared_response_whose_client_reads_nothing() {
+        ends_with_a_refusal(Box::pin(std::future::pending()), Box::pin(async {}));
+    }
+
+    fn ends_with_a_refusal(eviction: Eviction, shortage: Eviction) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _within = runtime.enter();
-        let (mut sender, mut taken) = pieces(1, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(async {}));
+        let (mut sender, mut taken) = pieces(1, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, eviction, shortage);
         assert_eq!([1, 2, 3].map(|piece| sender.send(piece)), [true, false, false]);
         assert_eq!(taken.try_recv().unwrap().unwrap(), 1);
         assert_eq!(taken.try_recv().unwrap().unwrap_err().message(), Refusal::TooManyRequests.text());

@@ -200,7 +200,8 @@ mod tests {
     /// Pieces of an answer whose place nobody else needs.
     fn unhurried(runtime: &tokio::runtime::Runtime) -> (ChunkSender<Bytes>, ChunkReceiver<Bytes>) {
         let _within = runtime.enter();
-        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(std::future::pending()))
+        let never = || -> node::Eviction { Box::pin(std::future::pending()) };
+        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, never(), never())
     }
 
     fn pieces_of(state: &State, request: &RangeRequest) -> (usize, Vec<Bytes>) {
