@@ -88,20 +88,29 @@ pub async fn serve<H: Handler>(
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
         let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
-        let mut socket = Socket::new(connection, &traffic, Arc::clone(handler.account()));
+        let account = Arc::clone(handler.account());
+        let socket = Socket::new(connection, &traffic, Arc::clone(&account));
         async move {
-            match timeout(server.settings.receive_timeout, socket.speaks_http2()).await {
-                Ok(Ok(true)) => connection::serve(socket, server, handler, shutdown).await,
-                Ok(Ok(false)) => {
-                    if socket.begins_with_tls() {
-                        server.log_unexpected_tls(socket.client());
-                    }
-                    // Boxed, so that the task of every other connection stays small.
-                    Box::pin(http1::serve(socket, server, handler, shutdown)).await;
-                }
-                Ok(Err(_)) | Err(_) => {}
+            tokio::select! {
+                biased;
+                () = account.closed() => {}
+                () = serve_connection(socket, server, handler, shutdown) => {}
             }
         }
     };
     serve_connections(incoming, shutdown, serve_one).await;
+}
+
+async fn serve_connection(mut socket: Socket, server: Arc<Server>, handler: impl Handler, shutdown: Receiver<bool>) {
+    match timeout(server.settings.receive_timeout, socket.speaks_http2()).await {
+        Ok(Ok(true)) => connection::serve(socket, server, handler, shutdown).await,
+        Ok(Ok(false)) => {
+            if socket.begins_with_tls() {
+                server.log_unexpected_tls(socket.client());
+            }
+            // Boxed, so that the task of every other connection stays small.
+            Box::pin(http1::serve(socket, server, handler, shutdown)).await;
+        }
+        Ok(Err(_)) | Err(_) => {}
+    }
 }

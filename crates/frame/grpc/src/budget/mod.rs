@@ -11,11 +11,14 @@
 
 mod resident;
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
+use atomic_waker::AtomicWaker;
 use bytes::Bytes;
 use node::{Charge, LogThrottle, Memory, ProtocolId, Share};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -59,6 +62,9 @@ pub struct Account {
     waiting: AtomicUsize,
     written: AtomicU64,
     is_blocked: AtomicBool,
+    is_closed: AtomicBool,
+    /// The connection's task.
+    task: AtomicWaker,
 }
 
 /// Memory for a message under way. It is released when this value is dropped.
@@ -100,6 +106,8 @@ impl Budget {
             waiting: AtomicUsize::new(0),
             written: AtomicU64::new(0),
             is_blocked: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
+            task: AtomicWaker::new(),
         })
     }
 
@@ -115,6 +123,20 @@ impl Budget {
 }
 
 impl Account {
+    /// Closes the connection, which frees all that its calls hold. A call whose client does not read is not polled, and cannot end itself.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.task.wake();
+    }
+
+    /// Resolves after [`Account::close`].
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> {
+        poll_fn(|context| {
+            self.task.register(context.waker());
+            if self.is_closed.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+        })
+    }
+
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
         let most = self.share.reserve_bytes();

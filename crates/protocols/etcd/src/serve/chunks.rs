@@ -36,9 +36,7 @@ pub(super) type ChunkReceiver<T> = mpsc::Receiver<Result<T, Status>>;
 impl Shared {
     /// Both ends of an answer, of which so many pieces may wait for the connection.
     pub(super) fn pieces<T>(&self, ahead: usize, reading: Reading) -> (ChunkSender<T>, ChunkReceiver<T>) {
-        let eviction = self.handle.slow_reader(reading);
-        // It ranks behind the first one, so it is never spared.
-        let shortage = self.handle.slow_reader(Reading::Response);
+        let (eviction, shortage) = evictions(&self.handle, reading);
         let options = &self.options;
         pieces(ahead, &self.large_ranges, options.max_large_ranges, options.unread_timeout, eviction, shortage)
     }
@@ -98,8 +96,13 @@ async fn outstayed(time_limit: Duration, places: &Semaphore) {
     }
 }
 
+/// The eviction of a slow reader, and a second one that resolves whenever memory is short: it ranks behind the first, so it is never spared.
+pub(crate) fn evictions(member: &node::Handle, reading: Reading) -> (Eviction, Eviction) {
+    (member.slow_reader(reading), member.slow_reader(Reading::Response))
+}
+
 /// A stalled client must not keep the only place for an old state: each later backup would fail.
-async fn after(time_limit: Duration, shortage: &mut Eviction) {
+pub(crate) async fn after(time_limit: Duration, shortage: impl Future<Output = ()>) {
     tokio::time::sleep(time_limit).await;
     shortage.await;
 }

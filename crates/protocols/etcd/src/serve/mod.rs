@@ -4,7 +4,7 @@
 mod auth;
 pub(crate) mod background;
 pub(crate) mod call;
-mod chunks;
+pub(crate) mod chunks;
 mod cluster;
 mod election;
 mod gateway;

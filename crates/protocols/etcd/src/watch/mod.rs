@@ -8,6 +8,7 @@ mod permission;
 mod send_buffer;
 mod stream;
 mod task;
+mod unread;
 mod unsynced;
 mod watchers;
 

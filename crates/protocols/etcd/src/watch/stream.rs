@@ -117,6 +117,15 @@ enum QueuedResponse {
     Events { due: PendingEvents, bytes: usize },
 }
 
+impl QueuedResponse {
+    fn bytes(&self) -> usize {
+        match self {
+            QueuedResponse::Response(response) => response.events.iter().map(Bytes::len).sum(),
+            QueuedResponse::Events { bytes, .. } => *bytes,
+        }
+    }
+}
+
 /// The state of a watch stream.
 pub(crate) struct Stream {
     limits: StreamLimits,
@@ -436,11 +445,12 @@ impl Stream {
 
     /// About the bytes of the events of the next response.
     pub(crate) fn next_bytes(&self) -> usize {
-        match self.outbox.front() {
-            Some(QueuedResponse::Response(response)) => response.events.iter().map(Bytes::len).sum(),
-            Some(QueuedResponse::Events { bytes, .. }) => *bytes,
-            None => 0,
-        }
+        self.outbox.front().map_or(0, QueuedResponse::bytes)
+    }
+
+    /// The same for all responses that wait.
+    pub(crate) fn outgoing_bytes(&self) -> usize {
+        self.outbox.iter().map(QueuedResponse::bytes).fold(0, usize::saturating_add)
     }
 
     /// Whether the next response is too large to be made in one go.

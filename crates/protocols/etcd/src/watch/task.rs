@@ -18,6 +18,7 @@ use super::large::{self, Sizes, TooLarge};
 use super::permission::{self, Permissions};
 use super::send_buffer::{ROOM_BYTES, SendBuffer};
 use super::stream::NEGATIVE_START;
+use super::unread::UnreadEvents;
 use super::unsynced::interest;
 use super::{NewWatch, Stream, StreamLimits};
 use crate::error::{Refusal, too_long};
@@ -57,6 +58,7 @@ pub(crate) async fn serve_stream(
     responses: SendBuffer,
     mut guard: StreamGuard,
 ) {
+    let mut unread = UnreadEvents::new(Arc::clone(&asker.client));
     let mut session = Session::new(&shared, asker);
     let _counted = GaugeGuard::new(&shared.metrics, 1, |metrics| &metrics.watch_streams);
     let mut behind = GaugeGuard::new(&shared.metrics, 0, |metrics| &metrics.unsynced_watches);
@@ -75,6 +77,9 @@ pub(crate) async fn serve_stream(
         }
         behind.set(session.stream.behind());
         session.send_all(&responses);
+        if session.stream.outgoing() > 0 {
+            unread.start(|| session.stream.outgoing_bytes());
+        }
         if session.stream.is_next_large() {
             // Boxed, so that the future of every stream stays small.
             Box::pin(session.send_large(&responses)).await;
@@ -82,6 +87,7 @@ pub(crate) async fn serve_stream(
         let waiting = session.stream.outgoing();
         if waiting == 0 {
             session.gathered.resize(0);
+            unread.end();
         }
         let heard @ (hears_requests, hears_ticks) = (asking && waiting < OUTBOX_RESPONSES, waiting == 0);
         if std::mem::replace(&mut heard_before, heard) != heard {

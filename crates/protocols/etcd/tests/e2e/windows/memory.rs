@@ -308,3 +308,20 @@ async fn connections_of_http_1_beyond_the_memory_are_refused_and_grpc_goes_on() 
     drop(sockets);
     live.stop().await;
 }
+
+#[tokio::test]
+async fn short_memory_closes_a_connection_whose_watch_is_not_read() {
+    let limits = node::Limits { memory_bytes: Some(1 << 20), ..long_timeouts() };
+    let live = TestServer::start_with(unhurried(), limits).await;
+    let revision = live.kv().put(put("large", 200_000)).await.unwrap().into_inner().header.unwrap().revision;
+    let _spared = live.member.handle().slow_reader(node::Reading::Backup);
+    let mut client = Client::connect(&live).await;
+    client.block_watch_stream(revision).await;
+    let write = async { while live.kv().put(put("other", 0)).await.is_ok() {} };
+    let closed = async { while client.socket.read_u8().await.is_ok() {} };
+    tokio::select! {
+        () = write => panic!("a write is refused"),
+        () = within(closed) => {}
+    }
+    live.stop().await;
+}
