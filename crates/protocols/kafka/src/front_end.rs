@@ -53,8 +53,12 @@ impl FrontEnd for KafkaFrontEnd {
     }
 
     fn memory_keys(&self, _settings: &Section) -> Vec<MemoryKey> {
-        // The metadata log must leave room for topics in the reserve of the quota.
-        vec![MemoryKey::new("kafka.log_bytes", MIB / 2), MemoryKey::new("kafka.alter_partition_bytes", 2 * MIB)]
+        vec![
+            // The metadata log and the registrations must leave room for topics in the reserve of the quota.
+            MemoryKey::new("kafka.log_bytes", MIB / 2),
+            MemoryKey::new("kafka.registration_bytes", MIB / 8),
+            MemoryKey::new("kafka.alter_partition_bytes", 2 * MIB),
+        ]
     }
 
     fn check(&self, settings: &Section) -> Vec<String> {

@@ -110,6 +110,8 @@ pub(crate) struct Rules {
     pub(crate) delete_topics: bool,
     /// Bounds for the settings of groups, as in `group.consumer.max.session.timeout.ms=90000`, separated by commas.
     pub(crate) group_limits: Option<String>,
+    /// The most bytes of all registrations of brokers, which pass the quota.
+    pub(crate) registration_bytes: Option<usize>,
 }
 
 /// A setting of a member under its name in Kafka, as tools show it.
@@ -183,6 +185,7 @@ impl Default for Rules {
             min_in_sync: 1,
             delete_topics: true,
             group_limits: None,
+            registration_bytes: None,
         }
     }
 }
@@ -368,6 +371,12 @@ const RULES: &[SettingKey<Settings>] = &[
         Kind::OptionalText(|s| &mut s.rules.group_limits),
         Presence::Default,
         "Bounds for the settings of groups, separated by commas, as in `group.consumer.max.session.timeout.ms=90000`. The same on all members.",
+    ),
+    key(
+        "kafka.registration_bytes",
+        Kind::OptionalBytes(|s| &mut s.rules.registration_bytes, 64 * KIB, GIB, "no limit"),
+        Presence::Default,
+        "Maximum size of all registrations of brokers. Each takes about 300 bytes. Beyond it, new brokers are refused. The same on all members.",
     ),
     key(
         "kafka.rebalance_leaders",

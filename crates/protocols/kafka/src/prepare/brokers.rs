@@ -20,7 +20,8 @@ use crate::records::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, ProducerIdsRecord, RegisterBrokerRecord,
     UnregisterBrokerRecord,
 };
-use crate::tables::{METADATA_VERSION, Session, Tables};
+use crate::settings::Rules;
+use crate::tables::{METADATA_VERSION, Session, Tables, row_value};
 
 /// From this version on, a broker tells whether it stopped in order.
 const KNOWS_CLEAN_STOP: i16 = 3;
@@ -87,6 +88,9 @@ impl Decision<'_, '_> {
         }
         self.check_directories(request)?;
         self.check_features(request)?;
+        if !has_room_for(self.cluster.brokers().values(), request, self.cluster.rules) {
+            return Err(ResponseError::InvalidRegistration.into());
+        }
         let mut record = registration(request);
         if let Some(again) = again {
             record.broker_epoch = again.broker_epoch;
@@ -304,6 +308,21 @@ impl Decision<'_, '_> {
         let broker = self.cluster.tables.broker(id).filter(|broker| broker.broker_epoch == epoch);
         broker.ok_or_else(|| ResponseError::StaleBrokerEpoch.into())
     }
+}
+
+/// Whether `kafka.registration_bytes` has room for this registration. One that is no larger than the broker's last one always fits.
+pub(crate) fn has_room_for<'b>(
+    brokers: impl Iterator<Item = &'b RegisterBrokerRecord>,
+    request: &BrokerRegistrationRequest,
+    rules: &Rules,
+) -> bool {
+    let Some(limit) = rules.registration_bytes else { return true };
+    let (mut others, mut before) = (0, 0);
+    for broker in brokers {
+        *(if broker.broker_id == request.broker_id.0 { &mut before } else { &mut others }) += row_value(broker).len();
+    }
+    let bytes = row_value(&registration(request)).len();
+    bytes <= before || others + bytes <= limit
 }
 
 fn registration(request: &BrokerRegistrationRequest) -> RegisterBrokerRecord {

@@ -48,7 +48,7 @@ use uuid::Uuid;
 
 pub(crate) use self::authorize::Operation;
 pub(crate) use self::balance::remove_throttles;
-pub(crate) use self::brokers::heartbeat_answer;
+pub(crate) use self::brokers::{has_room_for, heartbeat_answer};
 pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync, has_replica_directory};
 pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting};

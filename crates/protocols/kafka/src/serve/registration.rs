@@ -7,6 +7,8 @@ use kafka_protocol::protocol::Decodable as _;
 use tracing::{info, warn};
 
 use super::shared::Shared;
+use crate::prepare::has_room_for;
+use crate::settings::Rules;
 use crate::tables::Tables;
 
 /// Notes a registration, and logs its outcome.
@@ -23,13 +25,13 @@ pub(super) fn explain_refusal(
     match ResponseError::try_from_code(response.error_code) {
         None => info!(broker, host, epoch = response.broker_epoch, "broker registered"),
         Some(error) => {
-            let cause = cause(Tables(&shared.member.view()), request, error);
+            let cause = cause(Tables(&shared.member.view()), &shared.settings.rules, request, error);
             warn!(broker, host, code = response.error_code, "broker refused: {cause}");
         }
     }
 }
 
-fn cause(tables: Tables<'_>, request: &BrokerRegistrationRequest, error: ResponseError) -> String {
+fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest, error: ResponseError) -> String {
     match error {
         ResponseError::InconsistentClusterId => {
             let own = tables.quorum().map_or_else(String::new, |quorum| quorum.cluster_id);
@@ -49,6 +51,10 @@ fn cause(tables: Tables<'_>, request: &BrokerRegistrationRequest, error: Respons
         }
         ResponseError::DuplicateBrokerRegistration => {
             "a broker with this ID is alive. After a crash, the session ends by kafka.session_timeout".to_owned()
+        }
+        ResponseError::InvalidRegistration if !has_room_for(tables.brokers().iter(), request, rules) => {
+            let limit = rules.registration_bytes.unwrap_or_default();
+            format!("kafka.registration_bytes = {limit} exceeded. Unregister former brokers, or raise it")
         }
         error => error.to_string(),
     }

@@ -83,6 +83,7 @@ fn a_controller_keeps_its_address_and_its_rules() {
         min_in_sync: 2,
         delete_topics: false,
         group_limits: Some("group.consumer.max.session.timeout.ms=90000".into()),
+        registration_bytes: None,
     };
     assert_eq!(settings.rules, rules);
     let listener = &settings.listener;

@@ -210,3 +210,14 @@ fn the_bounds_for_settings_of_groups_follow_the_key() {
         assert!(GroupLimits::parse(Some(wrong)).unwrap_err().starts_with("kafka.group_limits"), "{wrong}");
     }
 }
+
+#[test]
+fn registrations_end_at_their_limit_and_a_known_broker_still_registers() {
+    let mut leader = one_broker(Rules { registration_bytes: Some(4096), ..Rules::default() });
+    let refusal =
+        |broker: u8| Some(leader.register(broker.into(), broker.into(), -1).error_code).filter(|code| *code != 0);
+    assert_eq!((2..200).find_map(refusal), Some(ResponseError::InvalidRegistration.code()));
+    let bytes: usize = leader.tables().brokers().iter().map(|broker| crate::tables::row_value(broker).len()).sum();
+    assert!((3800..=4096).contains(&bytes), "{bytes} bytes");
+    assert_eq!(leader.register(1, 1, -1).error_code, 0);
+}
