@@ -89,11 +89,17 @@ async fn keep_alive(caller: &Caller, target: &Target<'_>, lease: LeaseId) -> Res
 /// `DELETE apps/APP/ID`.
 pub(super) async fn cancel(caller: &Caller, target: &Target<'_>) -> Result<Response, Error> {
     let cancel = Cancel { target: in_scope(caller, target), client: describe(caller) };
-    lock(&caller.shared.pending).cancel(&target.app, &target.id);
+    cancel_pending(caller, target);
     let result = submit(caller, cancel.into()).await;
     // An earlier registration may have waited for a leader until now.
-    lock(&caller.shared.pending).cancel(&target.app, &target.id);
+    cancel_pending(caller, target);
     result.map(|()| empty(StatusCode::OK))
+}
+
+fn cancel_pending(caller: &Caller, target: &Target<'_>) {
+    let (member, scope) = (&caller.member, &caller.shared.scope);
+    let stays_stored = !has_leader(member) && eureka::entry(&member.view(), scope, &target.app, &target.id).is_some();
+    lock(&caller.shared.pending).cancel(&target.app, &target.id, stays_stored);
 }
 
 /// `PUT apps/APP/ID/status`, or with `ends_override` its `DELETE`.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use node::StreamId;
 use registry::Refusal;
-use registry::eureka::{self, Register, Scope, application_name};
+use registry::eureka::{self, Register, Scope, Status, application_name};
 use state::State;
 
 use super::Shared;
@@ -78,8 +78,13 @@ impl Pending {
         }
     }
 
-    pub(super) fn cancel(&mut self, application: &str, id: &str) {
-        self.changes += u64::from(self.kept.remove(&name(application, id)).is_some());
+    /// Ends a registration. One with the status `DOWN` stays if the stored instance does, which would be `UP` again without it.
+    pub(super) fn cancel(&mut self, application: &str, id: &str, stays_stored: bool) {
+        let name = name(application, id);
+        let is_down = self.kept.get(&name).is_some_and(|kept| kept.register.status() == Status::Down);
+        if !(stays_stored && is_down) {
+            self.changes += u64::from(self.kept.remove(&name).is_some());
+        }
     }
 
     fn expire(&mut self, now: Instant) {

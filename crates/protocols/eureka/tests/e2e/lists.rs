@@ -329,6 +329,19 @@ async fn without_a_quorum_a_refused_registration_is_listed_and_stored_later() {
 }
 
 #[tokio::test]
+async fn without_a_quorum_an_instance_that_shuts_down_stays_down() {
+    let [member, second, third] = Member::three(&[("eureka.leader_timeout", "10ms")]).await;
+    let order = |dirty: &str| with(instance("ORDERS", "a"), "lastDirtyTimestamp", dirty);
+    eventually("a registration", async || member.post(&order("1")).await.status == 204).await;
+    let _stopped = (second.stop().await, third.stop().await);
+    member.until_alone().await;
+
+    assert_eq!(member.post(&with(order("2"), "status", "DOWN")).await.status, 503);
+    assert_eq!(member.call("DELETE", "apps/ORDERS/a").await.status, 503);
+    assert_eq!(lines(&member.json("apps").await, "status"), ["ORDERS/a DOWN"]);
+}
+
+#[tokio::test]
 async fn a_pending_registration_ends_with_its_lease() {
     let member = without_quorum(Member::three(&[("eureka.leader_timeout", "10ms")]).await).await;
     let mut brief = instance("ORDERS", "a");
