@@ -75,8 +75,8 @@ pub(crate) const SERVER_ERRORS: ProblemLabel = ProblemLabel {
         "有服务器无法处理 Leader 请求的主从组",
     ),
     advice: Text::new(
-        "Read the error in conclave why. Check auth-user, auth-pass and the TLS settings.",
-        "请在 conclave why 中查看错误，并检查 auth-user、auth-pass 和 TLS 设置。",
+        "Read the error in conclave why. Check the network, auth-user, auth-pass and the TLS settings.",
+        "请在 conclave why 中查看错误，并检查网络、auth-user、auth-pass 和 TLS 设置。",
     ),
 };
 

@@ -1,12 +1,15 @@
 //! Diagnosis of the master: whether it has failed, and by which evidence. Chooses no replica and changes nothing.
 //!
 //! A closed connection, an error or a short silence is no fault. The replicas are witnesses: while one of them gets data from the master,
-//! the trouble lies between the master and this member.
+//! the trouble lies between the master and this member. That holds only for a bounded time if no member and no writer reaches it.
 
 use std::iter::successors;
 use std::time::Duration;
 
 use super::{Address, Controller, Failover, Info, Phase, Reason, Reply, Server, Turn};
+
+/// The size of the `PING` that an idle master sends its replicas.
+const PING_BYTES: u64 = 14;
 
 /// A failure of the master.
 #[derive(Debug)]
@@ -34,7 +37,11 @@ impl Controller {
             && info.replication_id == last.info.replication_id
             && info.applied_offset() > last.info.applied_offset()
         {
-            self.progress_at = self.progress_at.max(Some(last.asked_at));
+            let (asked_at, bytes) = (last.asked_at, info.applied_offset() - last.info.applied_offset());
+            self.progress_at = self.progress_at.max(Some(asked_at));
+            if bytes != PING_BYTES {
+                self.written_at = self.now;
+            }
         }
     }
 
@@ -71,6 +78,11 @@ impl Controller {
                 format!("no answer from {address} and no data at its replicas for {milliseconds} ms, {members}{error}");
             return Some((Reason::Silent, evidence));
         }
+        if self.is_master_given_up()
+            && let Some(members) = self.quorum.silence()
+        {
+            return Some((Reason::Silent, format!("no answer from {address}, {members}; only replicas reach it")));
+        }
         let info = &observed.sample.as_ref()?.info;
         if master.run_id.is_empty() {
             return None;
@@ -87,6 +99,28 @@ impl Controller {
         let is_certain = !self.is_reverting() && (self.successor().is_some() || self.deadlocked_master().is_some());
         (is_certain || self.now.saturating_sub(since) >= self.options.down_after)
             .then(|| (Reason::Demoted, format!("{address} is a replica of {}", upstream.master)))
+    }
+
+    /// Whether the master is replaced although replicas reach it. An earlier `SENTINEL FAILOVER` must still lose nothing.
+    fn is_master_given_up(&self) -> bool {
+        let silence = self.silence(&self.topology.master.address);
+        let since = |time: Duration| self.now.saturating_sub(time);
+        let counted = match self.topology.failover.as_ref().map(|failover| (failover.phase(), failover.reason())) {
+            // If no client writes either, the clients may be cut off like the members.
+            None if !self.options.has_old_members => {
+                Some(silence.min(since(self.written_at))).filter(|idle| *idle >= self.options.failover_timeout)
+            }
+            Some((Phase::Pausing, _)) => Some(silence.saturating_sub(since(self.stage.began))),
+            Some((Phase::Promoting, Reason::Silent)) => Some(silence),
+            _ => None,
+        };
+        counted.is_some_and(|time| time >= self.options.down_after)
+    }
+
+    /// The members that get no answer from the master, if only the replicas keep it from counting as failed.
+    pub(super) fn members_without_master(&self) -> Option<&str> {
+        let is_long = self.silence(&self.topology.master.address) >= self.options.down_after;
+        self.quorum.silence().filter(|_| is_long && self.fault.is_none())
     }
 
     pub(super) fn is_reverting(&self) -> bool {

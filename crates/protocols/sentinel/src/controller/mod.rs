@@ -72,6 +72,8 @@ pub(crate) struct Controller {
     quorum: Quorum,
     /// A time after which a replica or another member still heard the master.
     progress_at: Option<Duration>,
+    /// The last time at which a replica got a client's write.
+    written_at: Duration,
     /// A replica has linked again since the master's last answer.
     is_cut_off: bool,
     sentinels: Sentinels,
@@ -121,6 +123,7 @@ impl Controller {
             master_sample: None,
             quorum: Quorum::default(),
             progress_at: None,
+            written_at: now,
             is_cut_off: false,
             sentinels: Sentinels::default(),
             request: None,
@@ -237,6 +240,14 @@ impl Controller {
         }
         if let (None, Some(members)) = (&self.obstacle, &self.quorum.disagreement) {
             self.obstacle = Some(format!("the master does not answer, but no majority confirms that: {members}"));
+        }
+        if self.obstacle.is_none() {
+            self.obstacle = self.members_without_master().map(|members| {
+                format!(
+                    "only replicas reach the master; SENTINEL FAILOVER replaces it, or failover-timeout without a write: \
+                     its silence is {members}"
+                )
+            });
         }
         if self.obstacle.is_none() {
             self.obstacle = self.topology.servers().find_map(|server| {

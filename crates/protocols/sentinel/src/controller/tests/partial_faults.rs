@@ -43,6 +43,39 @@ fn a_planned_failover_that_does_not_reach_the_master_ends_at_its_timeout() {
 }
 
 #[test]
+fn a_command_replaces_a_master_that_only_its_replicas_reach() {
+    for access in [Access::Cut, Access::Rejected] {
+        let mut world = World::new(2);
+        world.servers[0].access = access;
+        world.run(seconds(20));
+        assert_eq!(world.master(), 0);
+        assert!(world.obstacle().contains("SENTINEL FAILOVER replaces it"), "{access:?}: {}", world.obstacle());
+        world.row.request_failover().unwrap();
+        world.until(seconds(3), |world| world.master() != 0);
+        world.servers[0].access = Access::Open;
+        world.settle();
+    }
+}
+
+#[test]
+fn a_master_that_only_its_replicas_reach_is_replaced_once_no_client_writes() {
+    for access in [Access::Cut, Access::Rejected] {
+        let mut world = World::new(2);
+        world.configure(|options| options.failover_timeout = seconds(30));
+        world.servers[0].access = access;
+        world.run(seconds(40));
+        world.is_writing = false;
+        world.run(seconds(29));
+        assert_eq!(world.master(), 0, "{access:?}");
+        world.until(seconds(5), |world| world.master() != 0);
+        world.servers[0].access = Access::Open;
+        world.run(seconds(10));
+        world.settle();
+        assert_eq!(world.lost(), 0, "{access:?}");
+    }
+}
+
+#[test]
 fn a_master_with_a_full_disk_is_replaced_by_a_replica_that_can_write() {
     for (has_old_members, reason) in [(false, Reason::Unwritable), (true, Reason::Silent)] {
         let mut world = World::new(2);
