@@ -94,12 +94,17 @@ impl Controller {
         }
     }
 
+    /// Whether the candidate counts as behind. No poll can rule that out: the link may have closed after the last one.
+    fn is_behind(&self, candidate: &Candidate<'_>) -> bool {
+        self.gap(candidate).is_some() || (!self.options.fast_failover && self.successor() != Some(candidate.address))
+    }
+
     /// Whether the master still has time to return with the writes that the candidate lacks.
     pub(super) fn awaits_master(&self, reason: Reason, candidate: &Candidate<'_>) -> bool {
         // After a power cut, the master may only be the last server that starts.
         let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
         let is_new = started.is_some_and(|one| self.now.saturating_sub(one.process_since) < self.options.down_after);
-        self.gap(candidate).is_some()
+        self.is_behind(candidate)
             && match reason {
                 Reason::Refused | Reason::Silent => is_new || !self.is_master_overdue(),
                 Reason::Restarted => self.restarted_master().is_some_and(|master| master.is_loading),
@@ -131,7 +136,7 @@ impl Controller {
         if let Some(offset) = master.offset_in(&self.topology.replication_id).filter(|_| is_comparable) {
             return offset >= replica.applied_offset();
         }
-        let (is_behind, has_as_many_keys) = (self.gap(candidate).is_some(), master.keys >= replica.keys);
+        let (is_behind, has_as_many_keys) = (self.is_behind(candidate), master.keys >= replica.keys);
         // An append-only file holds no offset, but it grows by the same bytes.
         let lead_bytes = before.filter(|_| is_comparable).and_then(|before| {
             let growth = i128::from(master.aof_bytes?) - i128::from(before.aof_bytes?);

@@ -15,6 +15,8 @@ pub(crate) struct Options {
     pub(crate) parallel_syncs: usize,
     /// `fence`: the master takes writes only while a replica acknowledges them.
     pub(crate) fence: bool,
+    /// A replica in step replaces a stopped master at once.
+    pub(crate) fast_failover: bool,
     /// The most replicas of a set.
     pub(crate) replicas_max: usize,
     /// How long a planned failover waits for its target, in each phase. Writes wait meanwhile.

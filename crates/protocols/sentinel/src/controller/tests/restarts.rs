@@ -61,6 +61,28 @@ fn a_replica_without_a_link_may_lack_writes_that_came_after_the_last_poll() {
 }
 
 #[test]
+fn without_fast_failover_a_master_keeps_the_writes_that_no_poll_has_seen() {
+    let stopped = || {
+        let mut world = durable(1);
+        world.configure(|options| options.fast_failover = false);
+        world.is_writing = false;
+        world.run(seconds(1));
+        world.servers[1].cannot_link = true;
+        world.servers[0].data.push(0);
+        world.acknowledged.push(0);
+        world.kill(0);
+        world.servers[1].cannot_link = false;
+        world.run(seconds(4));
+        world
+    };
+    let mut world = stopped();
+    world.restart_from_disk(0);
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+    stopped().until(seconds(2), |world| world.master() == 1);
+}
+
+#[test]
 fn a_master_that_returns_with_less_than_its_replica_is_replaced() {
     for has_append_only_file in [true, false] {
         for (percent, winner) in [(0, 1), (90, 1), (110, 0)] {

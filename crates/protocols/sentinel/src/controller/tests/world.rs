@@ -61,6 +61,7 @@ impl World {
             failover_timeout: seconds(180),
             parallel_syncs: 1,
             fence: false,
+            fast_failover: true,
             replicas_max: 8,
             catch_up_timeout: seconds(2),
             forget_after: seconds(120),
