@@ -314,6 +314,10 @@ async fn short_memory_closes_a_connection_whose_watch_is_not_read() {
     let limits = node::Limits { memory_bytes: Some(1 << 20), ..long_timeouts() };
     let live = TestServer::start_with(unhurried(), limits).await;
     let revision = live.kv().put(put("large", 200_000)).await.unwrap().into_inner().header.unwrap().revision;
+    // The connection takes the first event whole, so only further ones wait in the stream.
+    for _ in 0..3 {
+        live.kv().put(put("large", 200_000)).await.unwrap();
+    }
     let _spared = live.member.handle().slow_reader(node::Reading::Backup);
     let mut client = Client::connect(&live).await;
     client.block_watch_stream(revision).await;
