@@ -61,9 +61,15 @@ impl Member {
         let is_working = (self.is_taking_entries() && !is_disk_slow) || marks.applied < marks.commit;
         let is_overdue = self.is_lag_overdue();
         let has_contact = self.soft_state.leader.is_some() && !self.is_leader_silent();
+        // A slow link falls silent again and again. Only a long silence stops the clock of the goal.
+        let is_alone = awake - self.progress.contact.heard_at >= self.long_stall_timeout();
         let lag = &mut self.progress.lag;
         let (position, was_behind) = ((marks.last, marks.applied), lag.is_behind);
-        if std::mem::replace(&mut lag.position, position) != position || is_working || lag.goal.is_none() {
+        if std::mem::replace(&mut lag.position, position) != position
+            || is_working
+            || !has_contact
+            || lag.goal.is_none()
+        {
             lag.moved_at = awake;
         }
         if lag.goal.is_none_or(|(goal, _)| goal <= marks.applied) {
@@ -72,7 +78,7 @@ impl Member {
             lag.is_behind &= is_overdue && lag.goal.is_some();
         } else if has_contact {
             lag.is_behind |= is_overdue || awake - lag.moved_at >= timeout;
-        } else if !lag.is_behind {
+        } else if is_alone && !lag.is_behind {
             lag.goal = None;
         }
         let line = match (was_behind, lag.is_behind) {

@@ -147,6 +147,22 @@ fn a_follower_without_entries_shows_no_leader_until_it_has_caught_up() {
 }
 
 #[test]
+fn a_follower_counts_its_lag_through_short_silences_of_the_leader() {
+    let (mut ensemble, [leader, follower, _]) = start();
+    ensemble.stalled_lanes = vec![(leader, follower, Lane::Bulk)];
+    ensemble.done(leader, &PUT);
+    // A slow link delivers its heartbeats in bursts.
+    for _ in 0..5 {
+        ensemble.pass(SECOND / 2);
+        ensemble.stalled_lanes.push((leader, follower, Lane::Control));
+        ensemble.pass(SECOND * 3 / 2);
+        ensemble.stalled_lanes.pop();
+    }
+    ensemble.pass(SECOND / 2);
+    assert!(ensemble.found_by(follower).contains(&(follower, FindingKind::Behind)));
+}
+
+#[test]
 fn a_follower_whose_requests_or_keepalives_do_not_arrive_shows_no_leader() {
     for lane in [Lane::Control, Lane::Bulk] {
         let (mut ensemble, [leader, follower, _]) = start();
