@@ -316,6 +316,7 @@ fn a_certificate_is_needed_and_names_its_user() {
         format!("etcd.tls_certificate={}", path("server.crt")),
         format!("etcd.tls_key={}", path("server.key")),
         format!("etcd.tls_client_authorities={}", path("ca.crt")),
+        "etcd.bcrypt_cost=4".to_owned(),
     ];
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let ensemble = Ensemble::start_with(1, &settings).unwrap();

@@ -254,6 +254,7 @@ fn a_write_that_needs_a_lock_goes_over_tls_and_says_who_asks() {
         format!("etcd.tls_certificate={}", path("server.crt")),
         format!("etcd.tls_key={}", path("server.key")),
         format!("etcd.tls_client_authorities={}", path("ca.crt")),
+        "etcd.bcrypt_cost=4".to_owned(),
     ];
     let ensemble = Ensemble::start_with(1, &settings.each_ref().map(String::as_str)).unwrap();
     let address = &ensemble.members()[0].etcd;

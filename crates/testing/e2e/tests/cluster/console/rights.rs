@@ -36,7 +36,7 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
         std::fs::write(folder.path().join(key), text).unwrap();
         format!("{key}={}", folder.path().join(key).display())
     };
-    let settings: [&str; 12] = [
+    let settings: [&str; 13] = [
         &file("zookeeper.digest_users", "app:zookeeper-password"),
         &file("kafka.sasl_users", "app:kafka-password"),
         &file("nacos.admin_password_file", "nacos-password"),
@@ -47,6 +47,7 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
         "zookeeper.required_schemes=digest",
         "eureka.user=app",
         "redis.user=app",
+        "etcd.bcrypt_cost=4",
         "nacos.password_cost=4",
         "console.login_attempts=100",
     ];
