@@ -340,6 +340,13 @@ pub(crate) struct BuilderMark {
 }
 
 impl DeltaBuilder {
+    /// Makes room for a first row of this size, so that the draft need not grow for it.
+    pub(crate) fn reserve_first(&mut self, row_bytes: usize) {
+        if self.edits == 0 {
+            self.bytes.reserve(SMALL_DELTA_BYTES.max(row_bytes + SMALL_DELTA_BYTES / 2));
+        }
+    }
+
     /// Writes the head if it is not there yet.
     pub(crate) fn open(&mut self, version: u8, prepared_on: u64, time_milliseconds: u64) {
         if self.bytes.is_empty() {

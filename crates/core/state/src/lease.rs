@@ -65,6 +65,8 @@ pub(crate) struct Leases {
     by_id: Tree<Lease>,
     /// In order of the tables. A table has an index from its first attached row on.
     attached: Arc<Vec<(TableId, Tree<()>)>>,
+    /// See [`State::lease_edits`](crate::State::lease_edits).
+    pub(crate) edits: u64,
 }
 
 impl Leases {
@@ -73,12 +75,14 @@ impl Leases {
     }
 
     pub(crate) fn insert(&mut self, id: LeaseId, lease: Lease) -> Option<Lease> {
+        self.edits += 1;
         let replaced = self.by_id.insert(&id.to_key(), lease);
         self.change_owner(replaced.map(|lease| lease.owner), Some(lease.owner));
         replaced
     }
 
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<Lease> {
+        self.edits += 1;
         let removed = self.by_id.remove(&id.to_key());
         self.change_owner(removed.map(|lease| lease.owner), None);
         removed

@@ -105,6 +105,11 @@ impl State {
         while self.reclaim(usize::MAX) > 0 {}
     }
 
+    /// A count that grows with each grant, checkpoint and end of a lease. It compares only a state with one that it was made from.
+    pub fn lease_edits(&self) -> u64 {
+        self.leases.edits
+    }
+
     /// The running hash over all rows and leases, the revision and the compaction points. Equal on all members
     /// that applied the same entries.
     pub fn hash(&self) -> u128 {

@@ -161,6 +161,7 @@ impl<'a> Transaction<'a> {
             "a row is attached to lease {lease}, which does not exist"
         );
         work::write(1, bytes);
+        self.draft.reserve_first(bytes);
         self.open_for(table);
         self.draft.put(table, key, value, lease);
         self.state.edit_put(&mut self.pending, table, key, value, lease);

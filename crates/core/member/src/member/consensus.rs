@@ -6,6 +6,7 @@ use state::State;
 
 use super::Member;
 use super::confirmation::Confirmation;
+use super::lease_ages::leases_in;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, DiaryKind, Now};
 
@@ -112,6 +113,7 @@ impl Member {
     }
 
     fn apply_to_state(&mut self, now: Now, index: Index, body: &Body<Batch>) {
+        let lease_edits = self.committed.lease_edits();
         if let Some(leading) = &mut self.leading {
             if let Some((state, told)) = leading.committed(index) {
                 let threshold = self.forwarder.tracer.threshold;
@@ -129,7 +131,11 @@ impl Member {
             }
         }
         if let Body::Command(batch) = body {
-            self.lease_ages.applied(batch, &self.committed, self.clock.awake(), self.options.pacing().election_max);
+            if self.committed.lease_edits() == lease_edits {
+                debug_assert!(leases_in(batch).into_iter().all(|id| self.committed.lease(id).is_none()));
+            } else {
+                self.lease_ages.applied(batch, &self.committed, self.clock.awake(), self.options.pacing().election_max);
+            }
         }
         self.digest_applied(now, index.0);
     }

@@ -68,7 +68,7 @@ impl LeaseAges {
         self.led + self.seen.map_or(0, |(_, last)| awake.saturating_sub(last).min(timeout))
     }
 
-    /// An entry was applied, and gave this state.
+    /// An entry that changes leases was applied, and gave this state.
     pub(super) fn applied(&mut self, batch: &Batch, state: &State, awake: u64, timeout: u64) {
         if state.lease_count() == 0 {
             return self.written.clear();
@@ -140,7 +140,7 @@ impl LeaseAges {
 }
 
 /// The leases whose time an entry changes.
-fn leases_in(batch: &Batch) -> Vec<LeaseId> {
+pub(super) fn leases_in(batch: &Batch) -> Vec<LeaseId> {
     let mut leases = Vec::new();
     for delta in batch.borrowed_deltas().filter_map(|delta| Delta::decode(delta).ok()) {
         leases.extend(delta.edits().map_while(Result::ok).filter_map(|edit| match edit {

@@ -38,6 +38,9 @@ const SEARCHED_CHANGES: usize = 128;
 /// The most bytes that a change has beside its key.
 const CHANGE_BYTES: usize = 6;
 
+/// The longest text that is built on the stack.
+const SMALL_TEXT_BYTES: usize = 192;
+
 /// How many rows of a revision are fetched ahead. Nearly every revision has no more.
 const FETCHED_ROWS: usize = 4;
 
@@ -91,9 +94,8 @@ impl Rows {
 
 impl Packed {
     pub(crate) fn new(changes: Vec<Change>) -> Packed {
-        let of_one = if let [only] = &changes[..] { text_of_one(only) } else { None };
         let mut long_keys = Vec::new();
-        let text = of_one.unwrap_or_else(|| text_of_many(&changes, &mut long_keys));
+        let text = text_of_few(&changes).unwrap_or_else(|| text_of_many(&changes, &mut long_keys));
         let rows = Rows::new(changes);
         Packed { text, rows: if long_keys.is_empty() { rows } else { Rows::WithLongKeys(Arc::new((rows, long_keys))) } }
     }
@@ -156,12 +158,25 @@ fn rows_of(change: &Change) -> u8 {
     before | after
 }
 
-/// The text of a single change with a short key. Nearly every revision is one, and it needs no buffer.
-fn text_of_one(change: &Change) -> Option<Shared> {
+/// The text of a few changes with short keys. Nearly every revision is one, and it needs no allocated buffer.
+fn text_of_few(changes: &[Change]) -> Option<Shared> {
     // A number below 128 takes one byte.
-    let length = u8::try_from(change.key.len()).ok().filter(|length| *length < 0x80)?;
-    let head = [1, rows_of(change), change.table.0, 0, length];
-    Some(Shared::concat([&head[..], &change.key[..]].into_iter()))
+    let byte = |number: usize| u8::try_from(number).ok().filter(|number| *number < 0x80);
+    let (mut text, mut end, mut last) = ([0; SMALL_TEXT_BYTES], 1, &[][..]);
+    text[0] = byte(changes.len())?;
+    for change in changes {
+        let shared = shared_bytes(&change.key, last);
+        let rest = &change.key[shared..];
+        let (head, tail) = text.get_mut(end..end + 4 + rest.len())?.split_at_mut(4);
+        head.copy_from_slice(&[rows_of(change), change.table.0, byte(shared)?, byte(rest.len())?]);
+        tail.copy_from_slice(rest);
+        (end, last) = (end + 4 + rest.len(), &change.key);
+    }
+    Some(Shared::from(&text[..end]))
+}
+
+fn shared_bytes(key: &[u8], last: &[u8]) -> usize {
+    key.iter().zip(last).take_while(|(one, other)| one == other).count()
 }
 
 /// The text of any changes. Their long keys are added to `long_keys`.
@@ -185,7 +200,7 @@ fn text_of_many(changes: &[Change], long_keys: &mut Vec<Key>) -> Shared {
 /// Appends a change whose key is not long, and follows the key `last`.
 fn put_change(text: &mut Vec<u8>, rows_and_table: [u8; 2], key: &[u8], last: &[u8]) {
     text.extend_from_slice(&rows_and_table);
-    let shared = key.iter().zip(last).take_while(|(one, other)| one == other).count();
+    let shared = shared_bytes(key, last);
     put_integer(text, shared as u64);
     put_counted(text, &[&key[shared..]]);
 }
