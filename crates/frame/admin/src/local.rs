@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::view::{Browser, ResourceKind};
+use frontend::view::Browser;
 use frontend::{Component, FrontEnd, ProtocolView};
 use hyper::Request;
 use node::Handle;
@@ -73,11 +73,6 @@ impl Admin {
     /// The browser of a protocol, if it has one. Call its methods inside [`Admin::call`] and [`Admin::run`].
     pub fn browser(&self, protocol: &str) -> Result<Option<Arc<dyn Browser>>, Unavailable> {
         Ok(self.server(protocol)?.browser())
-    }
-
-    /// The kinds of resources of a protocol.
-    pub fn kinds(&self, protocol: &str) -> Result<&'static [ResourceKind], Unavailable> {
-        Ok(self.server(protocol)?.kinds)
     }
 
     /// Reads the view of a protocol on one of its blocking threads. A few calls run at a time, and further ones wait.

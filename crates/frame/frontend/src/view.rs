@@ -34,13 +34,7 @@ pub trait ProtocolView: Send + Sync {
     /// Writes the page `/metrics/NAME`.
     fn metrics(&self, page: &mut MetricsPage);
 
-    /// The kinds of resources that it lists.
-    fn kinds(&self) -> &'static [ResourceKind];
-
-    /// Offers the resources of one of [`ProtocolView::kinds`] in the order of their cursors, from [`Page::start`] until the page is full.
-    fn resources(&self, kind: &str, page: &mut Page<Resource>);
-
-    /// Offers the clients that are connected to this member, in the same way.
+    /// Offers the clients that are connected to this member in the order of their cursors, from [`Page::start`] until the page is full.
     fn clients(&self, page: &mut Page<Client>);
 
     /// Sentences about a subject of `conclave why` that only this member knows. They follow those of [`crate::Description::explain`].
@@ -48,8 +42,19 @@ pub trait ProtocolView: Send + Sync {
         Vec::new()
     }
 
-    /// Its data for the console. Without a browser, the console lists [`ProtocolView::kinds`].
-    fn browser(&self) -> Option<Arc<dyn Browser>> {
-        None
+    /// Its data, for the console and for the lists of resources. `None` once its server has ended.
+    fn browser(&self) -> Option<Arc<dyn Browser>>;
+}
+
+impl dyn ProtocolView + '_ {
+    /// The kinds of resources that its browser lists.
+    #[must_use]
+    pub fn kinds(&self) -> &'static [ResourceKind] {
+        self.browser().map_or(&[], |browser| browser.kinds())
+    }
+
+    /// Fills a page with the resources of one of its kinds.
+    pub fn resources(&self, kind: &str, page: &mut Page<Resource>) {
+        page.fill(|query| self.browser().map(|browser| browser.list_all(kind, query)).unwrap_or_default());
     }
 }

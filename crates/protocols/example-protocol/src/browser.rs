@@ -1,4 +1,4 @@
-//! Data for the console: the list of counters, one counter, and an action on it. Knows no page.
+//! Data for the console and `/view`: the list of counters, one counter, and an action on it. Knows no page.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Listing, Query,
     Row, Scan, readable_state,
 };
-use frontend::view::{Labels, ProblemLabel, Text};
+use frontend::view::{Labels, ProblemLabel, ResourceKind, Text};
 use node::{Handle, StreamId, View};
 
 use crate::command::Kind;
@@ -51,7 +51,8 @@ impl CounterBrowser {
 }
 
 fn describe(row: Row, stored: &state::Row) -> Row {
-    row.field("total", decode(stored.value()))
+    let subject = String::from_utf8_lossy(&row.name).into_owned();
+    row.subject(subject).field("total", decode(stored.value()))
 }
 
 impl Browser for CounterBrowser {
@@ -59,17 +60,24 @@ impl Browser for CounterBrowser {
         &[COUNTERS]
     }
 
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "counters", about: "counters with their totals" }]
+    }
+
+    fn list_all(&self, _: &str, query: &Query) -> Listing {
+        let mut scan = Scan::new(query);
+        scan.table(&self.member.view(), TOTALS, COUNTERS.separator, describe);
+        scan.finish()
+    }
+
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
-        let (view, mut scan) = (self.state(caller, collection)?, Scan::new(query));
-        scan.table(&view, TOTALS, COUNTERS.separator, describe);
-        Ok(scan.finish())
+        self.state(caller, collection).map(|_| self.list_all(collection, query))
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
         let view = self.state(caller, collection)?;
         let stored = view.get(TOTALS, name).ok_or_else(|| BrowseError::not_found("counter"))?;
-        let subject = Some(String::from_utf8_lossy(name).into_owned());
-        Ok(Entry { subject, actions: vec![ADD_ONE], ..Entry::of(describe(Row::new(name), stored)) })
+        Ok(Entry { actions: vec![ADD_ONE], ..Entry::of(describe(Row::new(name), stored)) })
     }
 
     fn change<'a>(

@@ -1,15 +1,14 @@
-//! Data for the admin address and `conclave status`: figures, problems, metrics, resources and clients. Changes nothing.
+//! Data for the admin address and `conclave status`: figures, problems, metrics and clients. Changes nothing.
 
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
 use crate::browser::{CONNECTION_LIMIT, CounterBrowser};
 use crate::serve::Shared;
-use crate::tables::{PROTOCOL, TOTALS, decode};
+use crate::tables::{PROTOCOL, TOTALS};
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
@@ -23,24 +22,6 @@ impl ProtocolView for Shared {
     fn metrics(&self, page: &mut MetricsPage) {
         page.gauge("counter_counters", "Counters in the state.", self.member.view().len(TOTALS));
         page.counter("counter_requests_total", "Lines of clients.", self.requests.load(Ordering::Relaxed));
-    }
-
-    fn kinds(&self) -> &'static [ResourceKind] {
-        &[ResourceKind { name: "counters", about: "counters with their totals" }]
-    }
-
-    fn resources(&self, _: &str, page: &mut Page<Resource>) {
-        let view = self.member.view();
-        let mut rows = view.range(TOTALS, Bound::Included(page.start()), Bound::Unbounded);
-        while let Some((name, row)) = rows.next() {
-            let subject = || String::from_utf8_lossy(name).into_owned();
-            if page
-                .offer(name, || Resource::new(name).subject(subject()).field("total", decode(row.value())))
-                .is_break()
-            {
-                break;
-            }
-        }
     }
 
     fn browser(&self) -> Option<Arc<dyn Browser>> {

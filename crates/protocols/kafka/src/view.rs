@@ -1,17 +1,16 @@
-//! The typed view for the admin address: figures, problems, brokers, topics and partitions. Reads the tables, and knows no HTTP.
+//! The typed view for the admin address: figures, problems and clients. Reads the tables, and knows no HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use frontend::view::{Browser, Client, Page, Problem, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Problem, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use node::Meter;
 use tokio::sync::watch::Receiver;
-use uuid::Uuid;
 
 use crate::balance::{Explainer, Observed, moves_under_way};
-use crate::explain::{broker_state, broker_subject, find_partition};
+use crate::explain::{broker_subject, find_partition};
 use crate::labels::{
     BROKERS_BEHIND_METADATA, BROKERS_CHANGING_CONTROLLER, BROKERS_WITHOUT_SIZES, FAILED_LOG_DIRECTORIES,
     FENCED_BROKERS, OFFLINE_PARTITIONS, STALLED_FOLLOWERS, STALLED_MOVES, UNDER_MIN_ISR_PARTITIONS,
@@ -19,16 +18,10 @@ use crate::labels::{
 };
 use crate::metrics;
 use crate::prepare::{below_min_in_sync, has_replica_directory};
-use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
+use crate::records::{NO_LEADER, PartitionRecord};
 use crate::serve::Shared;
 use crate::settings::Rules;
 use crate::tables::{BROKERS, PARTITIONS, PROTOCOL, TOPICS, Tables};
-
-const KINDS: &[ResourceKind] = &[
-    ResourceKind { name: "brokers", about: "registered brokers with their states and listeners" },
-    ResourceKind { name: "topics", about: "topics with their partition counts" },
-    ResourceKind { name: "partitions", about: "partitions with their leaders and replicas" },
-];
 
 /// The view of one member.
 pub(crate) struct KafkaView {
@@ -60,14 +53,6 @@ impl ProtocolView for KafkaView {
         let view = self.shared.member.view();
         metrics::write(page, Tables(&view), is_active);
         metrics::write_balancing(page, Tables(&view), &self.shared.balance.observed());
-    }
-
-    fn kinds(&self) -> &'static [ResourceKind] {
-        KINDS
-    }
-
-    fn resources(&self, kind: &str, page: &mut Page<Resource>) {
-        resources(Tables(&self.shared.member.view()), kind, page);
     }
 
     fn clients(&self, page: &mut Page<Client>) {
@@ -169,74 +154,4 @@ fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed)
 /// As in Kafka, replicas that a reassignment adds are not missed.
 pub(crate) fn is_under_replicated(partition: &PartitionRecord) -> bool {
     partition.isr.len() + partition.adding_replicas.len() < partition.replicas.len()
-}
-
-pub(crate) fn resources(tables: Tables<'_>, kind: &str, page: &mut Page<Resource>) {
-    match kind {
-        "brokers" => brokers(tables, page),
-        "topics" => topics(tables, page),
-        "partitions" => partitions(tables, page),
-        _ => {}
-    }
-}
-
-fn brokers(tables: Tables<'_>, page: &mut Page<Resource>) {
-    _ = tables.brokers().iter().try_for_each(|one| page.offer(&one.broker_id.to_be_bytes(), || broker(one)));
-}
-
-pub(crate) fn broker(broker: &RegisterBrokerRecord) -> Resource {
-    let listeners = broker.endpoints.iter().map(|end| format!("{}://{}:{}", end.name, end.host, end.port));
-    Resource::new(broker.broker_id.to_string())
-        .field("state", broker_state(broker))
-        .field("epoch", broker.broker_epoch)
-        .field("rack", broker.rack.as_deref())
-        .field("listeners", listeners.collect::<Vec<_>>())
-        .subject(broker_subject(broker.broker_id))
-}
-
-fn topics(tables: Tables<'_>, page: &mut Page<Resource>) {
-    let mut topics = tables.topics_from(page.start());
-    _ = topics.try_for_each(|(name, id)| page.offer(name.as_bytes(), || topic(tables, &name, id)));
-}
-
-pub(crate) fn topic(tables: Tables<'_>, name: &str, id: Uuid) -> Resource {
-    Resource::new(name)
-        .field("id", crate::ids::as_text(id))
-        .field("partitions", tables.partition_count(id))
-        .field("replication_factor", tables.partition(id, 0).map(|first| replication_factor(&first)))
-}
-
-fn replication_factor(partition: &PartitionRecord) -> usize {
-    partition.replicas.len().saturating_sub(partition.adding_replicas.len())
-}
-
-/// The topic and the number in the cursor of a partition: the name of the topic, a zero byte, and the number.
-pub(crate) fn split_cursor(cursor: &[u8]) -> (&[u8], i32) {
-    let mut parts = cursor.splitn(2, |byte| *byte == 0);
-    let topic = parts.next().unwrap_or_default();
-    let number = parts.next().and_then(<[u8]>::first_chunk).map_or(0, |number| u32::from_be_bytes(*number));
-    (topic, i32::try_from(number).unwrap_or(i32::MAX))
-}
-
-fn partitions(tables: Tables<'_>, page: &mut Page<Resource>) {
-    let start = page.start().to_vec();
-    let (first_topic, first_number) = split_cursor(&start);
-    _ = tables.topics_from(first_topic).try_for_each(|(topic, id)| {
-        let first = if topic.as_bytes() == first_topic { first_number } else { 0 };
-        tables.partitions_from(id, first).try_for_each(|record| {
-            let cursor = [topic.as_bytes(), &[0], &record.partition_id.to_be_bytes()].concat();
-            page.offer(&cursor, || partition(&topic, &record))
-        })
-    });
-}
-
-pub(crate) fn partition(topic: &str, partition: &PartitionRecord) -> Resource {
-    let name = format!("{topic}-{}", partition.partition_id);
-    Resource::new(&name)
-        .field("leader", Some(partition.leader).filter(|leader| *leader != NO_LEADER))
-        .field("leader_epoch", partition.leader_epoch)
-        .field("replicas", partition.replicas.clone())
-        .field("in_sync_replicas", partition.isr.clone())
-        .field("eligible_leader_replicas", partition.eligible_leader_replicas.clone().unwrap_or_default())
-        .subject(name)
 }

@@ -10,7 +10,7 @@ use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row, Scan,
     Step, readable_state,
 };
-use frontend::view::{Browser, Labels, ProblemLabel, Text};
+use frontend::view::{Browser, Labels, ProblemLabel, ResourceKind, Text};
 use node::{Failure, Handle, StreamId, View};
 use resp::{Password, Value, format_double};
 use state::{State, TableId};
@@ -69,14 +69,21 @@ impl Browser for RedisBrowser {
     }
 
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
-        let ((view, table), mut scan) = (self.admit(caller, collection)?, Scan::new(query));
-        if table == tables::KEYS {
-            list_keys(&view, &mut scan, query.search.as_ref().is_some_and(|search| search.in_values));
-        } else {
-            scan.table(&view, table, None, script_row);
+        self.admit(caller, collection).map(|_| self.list_all(collection, query))
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "keys", about: "keys with their types and TTLs" }]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        let (view, mut scan) = (self.member.view(), Scan::new(query));
+        if kind == SCRIPTS.name {
+            scan.table(&view, tables::SCRIPTS, None, script_row);
+            return scan.finish_of(view.len(tables::SCRIPTS));
         }
-        let total = scan.prefix().is_empty().then(|| view.len(table) as u64);
-        Ok(Listing { total, ..scan.finish() })
+        list_keys(&view, &mut scan, query.search.as_ref().is_some_and(|search| search.in_values));
+        scan.finish_of(view.len(tables::KEYS))
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
@@ -92,7 +99,6 @@ impl Browser for RedisBrowser {
             version: stored.modified().to_string(),
             can_put: is_string,
             can_delete: true,
-            subject: view::key(&view, name, stored).subject,
             ..Entry::of(key_row(&view, name, stored))
         };
         Ok(if is_string { entry } else { entry.field("elements", data.elements()) })
@@ -168,8 +174,16 @@ fn list_keys(state: &State, scan: &mut Scan<'_>, searches_values: bool) {
     }
 }
 
+/// A key without its value: the value of a lock is the token that releases it.
 fn key_row(state: &State, name: &[u8], stored: &state::Row) -> Row {
-    Row { fields: view::key(state, name, stored).fields, ..Row::new(name) }
+    let entry = tables::Entry::header_of(stored);
+    // A subject is text, so it would name another key.
+    let has_subject = !name.is_empty() && str::from_utf8(name).is_ok();
+    Row::new(name)
+        .subject(has_subject.then(|| tables::subject(name)))
+        .field("type", entry.data.type_name())
+        .field("value_bytes", tables::Entry::bytes_of(stored))
+        .field("remaining_milliseconds", view::remaining_milliseconds(state, &entry))
 }
 
 fn script_row(row: Row, stored: &state::Row) -> Row {

@@ -1,10 +1,10 @@
-//! Data for the admin address and `conclave status`: figures, problems, replica sets and clients. Shows no password.
+//! Data for the admin address and `conclave status`: figures, problems and clients. Shows no password.
 
 use std::iter::from_fn;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary};
+use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
@@ -13,7 +13,7 @@ use crate::browser::labels::{
     DOWN_REPLICAS, FOLLOWING_SETS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS, SETS_WITHOUT_MASTER,
     SETS_WITHOUT_REPLICA, UNHEARD_SETS, UNMONITORED_SETS, UNSAVED_ROLES,
 };
-use crate::controller::{Mode, Phase, Server, Topology};
+use crate::controller::{Mode, Server, Topology};
 use crate::driver::SetObservations;
 use crate::serve::Shared;
 use crate::tables::{self, ReplicaSet, SETS};
@@ -56,19 +56,6 @@ impl ProtocolView for Shared {
 
     fn metrics(&self, page: &mut MetricsPage) {
         crate::metrics::write(self, page);
-    }
-
-    fn kinds(&self) -> &'static [ResourceKind] {
-        &[ResourceKind { name: "sets", about: "replica sets with their masters and replicas" }]
-    }
-
-    fn resources(&self, _: &str, page: &mut Page<Resource>) {
-        let (view, start) = (self.member.view(), page.start().to_vec());
-        for (name, set) in sets(&view, &start) {
-            if page.offer(name.as_bytes(), || resource(&name, &set.topology)).is_break() {
-                break;
-            }
-        }
     }
 
     fn clients(&self, page: &mut Page<Client>) {
@@ -131,27 +118,4 @@ pub(crate) fn problems_of(topology: &Topology) -> [bool; 6] {
 fn has_errors(topology: &Topology, observed: &SetObservations) -> bool {
     let mut running = topology.servers().filter(|server| !server.is_down);
     running.any(|server| observed.servers.get(&server.address.to_string()).is_some_and(|seen| seen.error.is_some()))
-}
-
-pub(crate) fn resource(name: &str, topology: &Topology) -> Resource {
-    let mode = match topology.mode() {
-        Mode::Listening => "listening",
-        Mode::Active => "active",
-        Mode::Following => "following",
-    };
-    let phase = topology.failover.as_ref().map(|failover| match failover.phase() {
-        Phase::Pausing => "pausing",
-        Phase::Demoting => "demoting",
-        Phase::Promoting => "promoting",
-        Phase::Reverting => "reverting",
-    });
-    Resource::new(name)
-        .subject(name.to_owned())
-        .field("master", topology.master.address.to_string())
-        .field("master_down", topology.master.is_down)
-        .field("epoch", topology.epoch)
-        .field("replicas", topology.replicas.len())
-        .field("promotable_replicas", promotable(topology).count())
-        .field("mode", mode)
-        .field("failover", phase)
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use frontend::metrics::label;
-use frontend::view::{Browser, Client, Page, ProblemLabel, Resource, ResourceKind, Summary, Text};
+use frontend::view::{Browser, Client, Page, ProblemLabel, Summary, Text};
 use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
 use crate::driver::{Driver, Stalls};
+use crate::store;
 use crate::values::{Counts, Status};
-use crate::{keys, store};
 
 pub(crate) const WITHOUT_PRIMARY: ProblemLabel = ProblemLabel {
     kind: "shards_without_primary",
@@ -156,24 +156,6 @@ impl ProtocolView for PlacementView {
             ("conclave_placement_listings_total", "Readings of all keys of a group.", &counters.listings),
         ] {
             page.counter(name, help, counter.load(Relaxed));
-        }
-    }
-
-    fn kinds(&self) -> &'static [ResourceKind] {
-        &[ResourceKind { name: "groups", about: "groups of workers, with their health" }]
-    }
-
-    fn resources(&self, _: &str, page: &mut Page<Resource>) {
-        let view = self.driver.member.view();
-        for name in store::group_names_from(&view, page.start()) {
-            let resource = || {
-                let Status { health, settled, counts, .. } = store::status(&view, &name).unwrap_or_default();
-                let resource = Resource::new(&name).subject(name.clone()).field("health", health.to_string());
-                resource.field("settled", settled).field("workers", counts.workers).field("shards", counts.shards)
-            };
-            if page.offer(keys::prefix(&name).as_bytes(), resource).is_break() {
-                break;
-            }
         }
     }
 

@@ -76,7 +76,6 @@ super::words! {
     no_such_item(name): "The item {name} does not exist.", "条目 {name} 不存在。";
     value_cut(shown, size): "Only the first {shown} of {size} are shown. The download has the whole value.",
         "仅显示前 {shown}，共 {size}。下载可获得完整的值。";
-    invalid_subject(limit): "The subject must be UTF-8 of at most {limit} bytes.", "查询对象须为不超过 {limit} 字节的 UTF-8 文本。";
 
     // History and differences.
     HISTORY: "History", "历史版本";

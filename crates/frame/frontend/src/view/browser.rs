@@ -25,7 +25,7 @@ pub use grid::{Grid, GridChoice, GridMove, GridReplica, GridShard, GridWords, Re
 pub use listing::{Link, Listing, Query, Row, RowKind, Search};
 pub use scan::{Scan, Step};
 
-use super::Text;
+use super::{ResourceKind, Text};
 use crate::BoxFuture;
 
 /// The data of a protocol, as collections of named items. Names and values are any bytes.
@@ -55,6 +55,14 @@ pub trait Browser: Send + Sync {
 
     /// One page of the items and folders that the caller may list. [`Scan`] keeps its bounds.
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing>;
+
+    /// The lists of `/view/NAME/resources`. Most are collections too.
+    fn kinds(&self) -> &'static [ResourceKind];
+
+    /// One page of one of [`Browser::kinds`], from the state that the member has.
+    ///
+    /// It checks no caller: the admin address demands the role reader. If all callers see the same rows, [`Browser::list`] calls it.
+    fn list_all(&self, kind: &str, query: &Query) -> Listing;
 
     /// One item.
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry>;

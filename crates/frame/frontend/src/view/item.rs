@@ -4,6 +4,7 @@ use std::fmt::{Display, Write as _};
 
 use serde::Serialize;
 
+use super::browser::Row;
 use super::value::{Fields, TEXT_BYTES_MAX, Value, cut};
 
 /// An item of a [`super::Page`].
@@ -46,18 +47,12 @@ impl Resource {
         }
         Resource { name: cut(&escaped), subject: None, fields: Fields::default() }
     }
+}
 
-    /// Adds a field. Its name is in snake case, with the unit.
-    #[must_use]
-    pub fn field(mut self, name: &'static str, value: impl Into<Value>) -> Resource {
-        self.fields.push(name, value.into());
-        self
-    }
-
-    /// Sets its name for [`crate::Description::explain`].
-    #[must_use]
-    pub fn subject(self, subject: String) -> Resource {
-        Resource { subject: Some(subject).filter(|subject| subject.len() <= TEXT_BYTES_MAX), ..self }
+impl From<Row> for Resource {
+    fn from(row: Row) -> Resource {
+        let subject = row.subject.filter(|subject| subject.len() <= TEXT_BYTES_MAX);
+        Resource { subject, fields: row.fields, ..Resource::new(row.name) }
     }
 }
 

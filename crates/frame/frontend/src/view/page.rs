@@ -2,7 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use super::Item;
+use super::browser::{Listing, Query};
+use super::{Item, Resource};
 
 /// A page takes no further item beyond these bytes.
 const BYTES_MAX: usize = 1 << 20;
@@ -36,6 +37,16 @@ impl<T: Item> Page<T> {
         self.bytes += item.bytes();
         self.items.push(item);
         ControlFlow::Continue(())
+    }
+}
+
+impl Page<Resource> {
+    /// Takes one page of a browser's list.
+    pub fn fill(&mut self, list: impl FnOnce(&Query) -> Listing) {
+        let listing =
+            list(&Query { start: self.start.clone(), limit: self.limit, is_for_view: true, ..Query::default() });
+        self.items = listing.rows.into_iter().map(Resource::from).collect();
+        self.next = listing.next;
     }
 }
 

@@ -25,7 +25,7 @@ fn pages_hold_each_item_once() {
 #[test]
 fn a_page_ends_at_its_bytes_and_at_its_skipped_rows() {
     let mut page = Page::new(Vec::new(), 1000);
-    let large = || Resource::new("r").field("list", vec!["x".repeat(2000); 200]);
+    let large = || Resource::from(browser::Row::new("r").field("list", vec!["x".repeat(2000); 200]));
     assert!((0..1000_u32).try_for_each(|number| page.offer(&number.to_be_bytes(), large)).is_break());
     assert_eq!((page.items().len(), page.next()), (11, Some(&11_u32.to_be_bytes()[..])));
 

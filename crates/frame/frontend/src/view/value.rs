@@ -112,7 +112,10 @@ pub struct Fields(Vec<(Cow<'static, str>, Value)>);
 
 impl Fields {
     pub(super) fn push(&mut self, name: &'static str, value: Value) {
-        self.0.push((Cow::Borrowed(name), value));
+        match self.0.iter_mut().find(|(other, _)| other == name) {
+            Some((_, earlier)) => *earlier = value,
+            None => self.0.push((Cow::Borrowed(name), value)),
+        }
     }
 
     /// The value with this name.

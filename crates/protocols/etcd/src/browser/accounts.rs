@@ -1,7 +1,7 @@
 //! Users and roles for the console, without password hashes. As on the port, a user who is not root sees only itself and its roles.
 
+use frontend::view::Text;
 use frontend::view::browser::{BrowseResult, Entry, Listing, Query, Row, Scan, Table};
-use frontend::view::{Resource, Text};
 
 use super::{ROLES, Reader, labels};
 use crate::auth::ROOT;
@@ -10,8 +10,8 @@ use crate::auth::permit::{self, Access};
 use crate::error::Refusal;
 use crate::range::key_range::KeyRange;
 use crate::tables::AUTH;
-use crate::view;
-use crate::wire::authpb::Role;
+use crate::view::escaped;
+use crate::wire::authpb::{Permission, Role};
 
 /// The bytes of roles that are searched for the permissions on one key.
 const SEARCHED_BYTES_MAX: usize = 1 << 20;
@@ -19,13 +19,30 @@ const SEARCHED_BYTES_MAX: usize = 1 << 20;
 const ACCESS: Text = Text::new("Roles with access", "有访问权限的角色");
 
 fn describe(kind: u8, row: Row, value: &[u8]) -> Row {
-    let describe = if kind == USER { view::user } else { view::role };
-    Row { fields: describe(Resource::new(""), value).fields, ..row }
+    if kind == USER { user(row, value) } else { role(row, value) }
+}
+
+fn user(row: Row, value: &[u8]) -> Row {
+    let user: StoredUser = accounts::decode(value);
+    row.field("roles", user.roles).field("has_password", !user.no_password)
+}
+
+fn role(row: Row, value: &[u8]) -> Row {
+    let role: Role = accounts::decode(value);
+    let describe = |permission: &Permission| {
+        let (access, key) = (permission.perm_type().as_str_name(), escaped(&permission.key));
+        match &permission.range_end[..] {
+            [] => format!("{access} {key}"),
+            [0] => format!("{access} from {key}"),
+            end => format!("{access} [{key}, {})", escaped(end)),
+        }
+    };
+    row.field("permissions", role.key_permission.iter().map(describe).collect::<Vec<_>>())
 }
 
 /// The sorted names of the users or roles that the caller may see. `None` stands for all.
 fn visible(reader: &Reader<'_>, kind: u8) -> Option<Vec<String>> {
-    if reader.is_root() {
+    if reader.is_root {
         return None;
     }
     let name = &reader.caller.user;

@@ -45,6 +45,15 @@ pub(super) fn list(reader: &Reader<'_>, query: &Query) -> BrowseResult<Listing> 
     Ok(Listing { total: Some(ranges.iter().map(count).sum()), ..scan.finish() })
 }
 
+/// The keys of all ranges, for `/view`.
+pub(super) fn list_all(state: &State, query: &Query) -> Listing {
+    let mut scan = Scan::new(query);
+    scan.table(state, KEYS, None, |row, stored| {
+        describe(state, row, stored).field("create_revision", stored.created())
+    });
+    scan.finish()
+}
+
 /// Offers the keys from `from` up to `end` in their order, until the scan seeks or stops.
 fn offer_range(
     state: &State,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use frontend::view::Text;
 use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, Listing, Query, Row, Scan, Table};
-use state::{Lease, LeaseId, State};
+use state::{Lease, LeaseId, LeaseIter, State};
 
 use super::{LEASES, Reader, error, keys, labels};
 use crate::auth::permit::{self, Access};
@@ -15,13 +15,15 @@ use crate::explain::{lease_name, lease_subject, parse_lease};
 use crate::metrics::Metrics;
 use crate::serve::{Credentials, Shared};
 use crate::tables::{self, KEYS, PROTOCOL, is_visible};
-use crate::view::{lease_cursor, leases_from};
+use crate::view::number_at;
 use crate::wire::etcdserverpb::LeaseRevokeRequest;
 
 /// The longest wait for the leader's answer about a lease's time. The page then leaves the time out.
 const REMAINING_TIMEOUT: Duration = Duration::from_millis(100);
 /// The cost of checking the permission for one key, in bytes of a scan's budget.
 const CHECK_BYTES: usize = 1024;
+/// Makes the order of a lease's cursor that of its signed ID.
+const SIGN: u64 = 1 << 63;
 
 const REVOKE: Action = Action {
     name: "revoke",
@@ -30,9 +32,19 @@ const REVOKE: Action = Action {
     argument: Vec::new(),
 };
 
+/// The cursor of a lease in a list.
+fn lease_cursor(id: LeaseId) -> [u8; 8] {
+    (id.0.cast_unsigned() ^ SIGN).to_be_bytes()
+}
+
+/// The leases of all protocols, from a cursor on.
+fn leases_from<'a>(state: &'a State, start: &[u8]) -> LeaseIter<'a> {
+    state.leases_after(number_at(start, 0).checked_sub(1).map(|number| LeaseId((number ^ SIGN).cast_signed())))
+}
+
 /// Lists the leases whose keys the caller may all read.
 pub(super) fn list(reader: &Reader<'_>, query: &Query) -> Listing {
-    let (state, is_root, mut scan) = (&reader.state, reader.is_root(), Scan::new(query));
+    let (state, is_root, mut scan) = (&reader.state, reader.is_root, Scan::new(query));
     // A break only says that the page is complete.
     let _ = leases_from(state, &query.start).try_for_each(|(id, lease)| {
         let cursor = lease_cursor(id);
@@ -52,7 +64,9 @@ pub(super) fn list(reader: &Reader<'_>, query: &Query) -> Listing {
 }
 
 fn describe(state: &State, row: Row, id: LeaseId, lease: &Lease) -> Row {
-    row.field("ttl_seconds", lease.ttl_milliseconds / 1000).field("keys", state.lease_row_count(id))
+    row.field("ttl_seconds", lease.ttl_milliseconds / 1000)
+        .field("keys", state.lease_row_count(id))
+        .subject(lease_subject(id))
 }
 
 /// The row of a lease, with its time left. `None` if the lease has ended.
@@ -90,7 +104,6 @@ pub(super) fn read(reader: &Reader<'_>, name: &[u8]) -> BrowseResult<Entry> {
         Some(keys::describe(state, Row::new(key), state.get(KEYS, key)?).link(super::KEYS, key))
     });
     Ok(Entry {
-        subject: Some(lease_subject(id)),
         tables: vec![Table::new("keys", labels::KEYS, rows)],
         actions: may_revoke.then_some(REVOKE).into_iter().collect(),
         ..Entry::of(with_remaining(reader, id).ok_or(Refusal::LeaseNotFound)?)

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
-use frontend::view::Text;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, History, HistoryQuery,
     Listing, Login, Query, readable_state,
 };
+use frontend::view::{ResourceKind, Text};
 use node::View;
 use tonic::Request;
 
@@ -64,12 +64,20 @@ struct Reader<'a> {
     shared: &'a Shared,
     state: Arc<View>,
     caller: auth::Caller,
+    /// Every caller is root while authentication is off.
+    is_root: bool,
 }
 
 impl Reader<'_> {
-    /// Every caller is root while authentication is off.
-    fn is_root(&self) -> bool {
-        permit::root(&self.state, &self.caller).is_ok()
+    /// A page of a collection other than the keys.
+    fn list(&self, collection: &str, query: &Query) -> Listing {
+        match collection {
+            LEASES => leases::list(self, query),
+            WATCHERS => watchers::list(self, query),
+            USERS => accounts::list(self, USER, query),
+            ROLES => accounts::list(self, ROLE, query),
+            _ => Listing::default(),
+        }
     }
 }
 
@@ -91,7 +99,7 @@ impl EtcdBrowser {
         let state = readable_state(&self.0.handle)?;
         let caller = self.0.identify(&self.credentials(caller)?)?;
         permit::authenticated(&state, &caller)?;
-        Ok(Reader { shared: &self.0, state, caller })
+        Ok(Reader { shared: &self.0, is_root: permit::root(&state, &caller).is_ok(), state, caller })
     }
 
     /// The same for an operation that only keys have.
@@ -125,12 +133,25 @@ impl Browser for EtcdBrowser {
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         match collection {
             KEYS => keys::list(&self.key_reader(caller, collection, "listing")?, query),
-            LEASES => Ok(leases::list(&self.reader(caller)?, query)),
-            WATCHERS => Ok(watchers::list(&self.reader(caller)?, query)),
-            USERS => Ok(accounts::list(&self.reader(caller)?, USER, query)),
-            ROLES => Ok(accounts::list(&self.reader(caller)?, ROLE, query)),
+            LEASES | WATCHERS | USERS | ROLES => Ok(self.reader(caller)?.list(collection, query)),
             _ => Err(BrowseError::not_found("collection")),
         }
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "keys", about: "keys with their revisions, sizes and leases" },
+            ResourceKind { name: "leases", about: "leases with their TTLs and numbers of keys" },
+            ResourceKind { name: "users", about: "users with their roles" },
+            ResourceKind { name: "roles", about: "roles with their permissions" },
+            ResourceKind { name: "watchers", about: "open watches on this member, with their ranges and clients" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        let reader =
+            Reader { shared: &self.0, state: self.0.handle.view(), caller: auth::Caller::default(), is_root: true };
+        if kind == KEYS { keys::list_all(&reader.state, query) } else { reader.list(kind, query) }
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {

@@ -2,11 +2,10 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use frontend::view::Resource;
 use frontend::view::browser::{BrowseError, BrowseResult, Entry, Listing, Query, Row, Scan, Table};
 
 use super::{Reader, WATCHERS, labels};
-use crate::view::{describe_watcher, each_watcher, escaped};
+use crate::view::{escaped, number_at};
 use crate::watch::{Watcher, Watchers};
 
 /// The streams and watches that are searched for those of one key.
@@ -16,20 +15,32 @@ const FOUND_MAX: usize = 256;
 
 /// A row has the watched key as its name. It opens the watcher by its cursor, in hexadecimal digits.
 fn describe(row: Row, cursor: [u8; 16], stream: &Watchers, watcher: &Watcher) -> Row {
-    let fields = describe_watcher(Resource::new(""), stream, watcher).fields;
-    Row { fields, ..row }.link(WATCHERS, format!("{:032x}", u128::from_be_bytes(cursor)))
+    let (_, range_end) = watcher.range.key_and_range_end();
+    row.field("range_end", (!range_end.is_empty()).then(|| escaped(&range_end)))
+        .field("client", stream.client.address.to_string())
+        .field("connection", stream.client.id.0)
+        .field("user", Some(watcher.caller.user.as_str()).filter(|user| !user.is_empty()))
+        .link(WATCHERS, format!("{:032x}", u128::from_be_bytes(cursor)))
 }
 
-/// Like [`each_watcher`], but a watch that the caller may not see comes as `None`.
+/// Visits each stream from a cursor on: first without a watch, then with each of its watches. The cursor is the number of the
+/// stream, and the token of the watch. A watch that the caller may not see comes as `None`.
 fn each_visible(
     reader: &Reader<'_>,
     start: &[u8],
     mut visit: impl FnMut([u8; 16], &Watchers, Option<&Watcher>) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    let is_root = reader.is_root();
-    each_watcher(reader.shared, start, |cursor, stream, watcher| {
-        visit(cursor, stream, watcher.filter(|watcher| is_root || watcher.caller.user == reader.caller.user))
-    })
+    let (first_stream, first_token) = (number_at(start, 0), number_at(start, 1));
+    for (number, stream) in reader.shared.watch_streams.entries_from(first_stream) {
+        let cursor = |token: u64| ((u128::from(number) << 64) | u128::from(token)).to_be_bytes();
+        let first = if number == first_stream { first_token } else { 0 };
+        visit(cursor(first), &stream, None)?;
+        for (token, watcher) in stream.entries_from(first) {
+            let is_visible = reader.is_root || watcher.caller.user == reader.caller.user;
+            visit(cursor(token), &stream, is_visible.then_some(&watcher))?;
+        }
+    }
+    ControlFlow::Continue(())
 }
 
 pub(super) fn list(reader: &Reader<'_>, query: &Query) -> Listing {

@@ -47,7 +47,8 @@ async fn the_view_lists_keys_leases_users_and_roles_in_pages_without_secrets() {
     assert_eq!(figures, json!({ "keys": 2, "leases": 4, "users": 2, "revision": revision }));
     let [keys, leases, users, roles] = ["keys", "leases", "users", "roles"].map(|kind| server.resources(kind));
     assert_eq!([&keys, &users, &roles].map(|items| names(items)), [&["a", "b"][..], &["alice", "root"], &["role"]]);
-    let fields = json!({ "create_revision": revision, "mod_revision": revision, "version": 1, "value_bytes": 6, "lease": "00000000000000ab" });
+    let mut fields = json!({ "create_revision": revision, "mod_revision": revision, "version": 1, "value_bytes": 6, "lease": "00000000000000ab" });
+    fields["changed_unix_milliseconds"] = keys[0]["fields"]["changed_unix_milliseconds"].clone();
     assert_eq!((&keys[0]["fields"], &keys[1]["fields"]["lease"]), (&fields, &Value::Null));
     assert_eq!(names(&leases), ["-8000000000000000", "-000000000000003", "00000000000000ab", "7fffffffffffffff"]);
     assert_eq!(leases[2]["fields"], json!({ "ttl_seconds": 3000, "keys": 1 }));

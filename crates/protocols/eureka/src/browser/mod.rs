@@ -15,7 +15,7 @@ use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query,
     readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 use node::View;
 
 pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, PENDING_LIMIT};
@@ -56,6 +56,17 @@ impl Browser for Shared {
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         let view = admit(self, caller, collection)?;
         Ok(read::list(&view, &self.scope, query))
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "applications", about: "applications with the numbers of their instances" },
+            ResourceKind { name: "instances", about: "instances of all applications, with their status" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        read::list_all(&self.member.view(), &self.scope, kind, query)
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {

@@ -90,6 +90,28 @@ fn offer_instances(scan: &mut Scan<'_>, state: &State, query: &Query, applicatio
     ControlFlow::Continue(())
 }
 
+/// The lists of `/view`, in the order of the applications' names. The cursor of an instance is the application, a zero byte, and the ID.
+pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) -> Listing {
+    let mut scan = Scan::new(query);
+    let is_ahead = |application: &Application| format!("{}\u{1}", application.name).as_bytes() > &query.start[..];
+    _ = eureka::applications(state, scope).into_iter().filter(is_ahead).try_for_each(|application| {
+        let (name, mut entries) = (&application.name, eureka::each_entry(state, &application));
+        if kind != APPLICATIONS {
+            return entries.try_for_each(|entry| {
+                let id = &entry.registration.id;
+                // Programs get the port as a number.
+                let row = instance_details(format!("{name}/{id}"), &entry).field("port", port(&entry));
+                scan.offer_row(format!("{name}\0{id}").as_bytes(), row)
+            });
+        }
+        let mut foreign = 0_usize;
+        let statuses = statuses(entries.inspect(|entry| foreign += usize::from(entry.is_foreign)));
+        let row = application_row(Row::new(name), &statuses).field("of_other_protocols", foreign).subject(name.clone());
+        if statuses.is_empty() { ControlFlow::Continue(()) } else { scan.offer_row(name.as_bytes(), row) }
+    });
+    scan.finish()
+}
+
 fn work_of(entry: &eureka::Entry) -> usize {
     let metadata = entry.registration.metadata.iter().map(|(key, value)| KEY_BYTES + key.len() + value.len());
     INSTANCE_BYTES + metadata.sum::<usize>()
@@ -123,14 +145,26 @@ fn application_row(row: Row, statuses: &[Status]) -> Row {
 
 fn instance_row(row: Row, entry: &eureka::Entry) -> Row {
     let eureka::Entry { registration, standing, is_foreign } = entry;
-    let port = if registration.secure_port.enabled { registration.secure_port } else { registration.port };
     row.severity(is_failing(standing.status()).then_some(Severity::Warning))
         .field("status", standing.status().name())
         .field("override", standing.overridden().map(Status::name))
         .field("host", registration.host_name.as_str())
         // As a text, so that no page groups its digits.
-        .field("port", port.number.to_string())
+        .field("port", port(entry).to_string())
         .field("of_other_protocol", *is_foreign)
+}
+
+fn port(entry: &eureka::Entry) -> i32 {
+    let registration = &entry.registration;
+    if registration.secure_port.enabled { registration.secure_port.number } else { registration.port.number }
+}
+
+/// The row of an instance with the fields that its page and `/view` add.
+fn instance_details(name: String, entry: &eureka::Entry) -> Row {
+    instance_row(Row::new(&name), entry)
+        .subject(name)
+        .field("ip", entry.registration.ip.as_str())
+        .field("lease_seconds", (!entry.is_foreign).then(|| entry.registration.lease_seconds()))
 }
 
 /// The application with this name, or else the instance.
@@ -164,15 +198,13 @@ fn instance_item(entry: &eureka::Entry) -> Entry {
     let eureka::Entry { registration, standing, is_foreign } = entry;
     let (name, is_own) = (format!("{}/{}", registration.application, registration.id), !is_foreign);
     let owner = Row::new(&registration.application).link(APPLICATIONS, &registration.application);
-    let item = Entry::of(instance_row(Row::new(&name), entry))
-        .field("ip", registration.ip.as_str())
+    let item = Entry::of(instance_details(name, entry))
         .field("secure", registration.secure_port.enabled)
         .field("vip_address", registration.vip_address.as_deref())
-        .field("lease_seconds", is_own.then(|| registration.lease_seconds()))
         .field("renewal_interval_seconds", is_own.then_some(registration.renewal_interval_seconds))
         .field("registered_unix_milliseconds", is_own.then_some(standing.registered_milliseconds))
         .field("updated_unix_milliseconds", is_own.then_some(standing.updated_milliseconds))
         .table(Table::new("application", Text::new("Application", "所属应用"), [owner]));
     let actions = actions::offered(entry).into_iter().collect();
-    Entry { value: Some(json(&registration.metadata)), subject: Some(name), actions, ..item }
+    Entry { value: Some(json(&registration.metadata)), actions, ..item }
 }

@@ -1,7 +1,7 @@
 //! Rows and details of topics, partitions and brokers. The value of a topic is its own settings.
 
 use frontend::view::browser::{BrowseError, BrowseResult, Entry, Row, Table};
-use frontend::view::{Resource, Severity, Text};
+use frontend::view::{Severity, Text};
 use uuid::Uuid;
 
 use super::{BROKERS, CLUSTER, OFFLINE, OUT_OF_SYNC, PARTITIONS, PLACEMENT, TOPICS, denied, require_cluster};
@@ -9,7 +9,7 @@ use crate::explain::{broker_state, broker_subject};
 use crate::prepare::{Operation, Rights, TOPIC_RESOURCE};
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::tables::Tables;
-use crate::view::{self, is_under_replicated};
+use crate::view::is_under_replicated;
 
 /// The partitions of a topic that its page checks.
 const CHECKED_PARTITIONS_MAX: usize = 50_000;
@@ -48,7 +48,11 @@ pub(crate) fn read(tables: Tables<'_>, rights: &Rights<'_>, collection: &str, na
 }
 
 pub(super) fn topic_row(tables: Tables<'_>, name: &str, id: Uuid) -> Row {
-    row(view::topic(tables, name, id))
+    let replication_factor = |first: PartitionRecord| first.replicas.len().saturating_sub(first.adding_replicas.len());
+    Row::new(name)
+        .field("id", crate::ids::as_text(id))
+        .field("partitions", tables.partition_count(id))
+        .field("replication_factor", tables.partition(id, 0).map(replication_factor))
 }
 
 pub(super) fn partition_row(topic: &str, partition: &PartitionRecord) -> Row {
@@ -57,13 +61,28 @@ pub(super) fn partition_row(topic: &str, partition: &PartitionRecord) -> Row {
         Health::UnderReplicated => ("under-replicated", Some(Severity::Warning)),
         Health::Offline => ("offline", Some(Severity::Critical)),
     };
-    let resource = view::partition(topic, partition);
-    let name = resource.name.clone();
-    row(resource).field("state", state).severity(severity).link(PARTITIONS, name)
+    let name = format!("{topic}-{}", partition.partition_id);
+    Row::new(&name)
+        .field("leader", Some(partition.leader).filter(|leader| *leader != NO_LEADER))
+        .field("leader_epoch", partition.leader_epoch)
+        .field("replicas", partition.replicas.clone())
+        .field("in_sync_replicas", partition.isr.clone())
+        .field("eligible_leader_replicas", partition.eligible_leader_replicas.clone().unwrap_or_default())
+        .field("state", state)
+        .severity(severity)
+        .link(PARTITIONS, &name)
+        .subject(name)
 }
 
 pub(super) fn broker_row(broker: &RegisterBrokerRecord) -> Row {
-    row(view::broker(broker)).severity(broker.fenced.then_some(Severity::Warning))
+    let listeners = broker.endpoints.iter().map(|end| format!("{}://{}:{}", end.name, end.host, end.port));
+    Row::new(broker.broker_id.to_string())
+        .field("state", broker_state(broker))
+        .field("epoch", broker.broker_epoch)
+        .field("rack", broker.rack.as_deref())
+        .field("listeners", listeners.collect::<Vec<_>>())
+        .subject(broker_subject(broker.broker_id))
+        .severity(broker.fenced.then_some(Severity::Warning))
 }
 
 /// The cluster with the switches of balancing. It has no figure of topics, which may be hidden from the caller.
@@ -82,11 +101,6 @@ pub(super) fn settings_text(tables: Tables<'_>, rights: &Rights<'_>, topic: &str
     let settings =
         rights.allow_on_topic(Operation::DescribeConfigs, topic).then(|| tables.settings(TOPIC_RESOURCE, topic))?;
     Some(settings.iter().flat_map(|(name, value)| format!("{name}={value}\n").into_bytes()).collect())
-}
-
-/// The names of Kafka are short and ASCII, so a resource has them unchanged.
-fn row(resource: Resource) -> Row {
-    Row { fields: resource.fields, ..Row::new(resource.name) }
 }
 
 /// As in Kafka, the right is checked first. So a refusal does not tell whether the topic exists.
@@ -134,8 +148,7 @@ fn partition(tables: Tables<'_>, rights: &Rights<'_>, name: &str) -> BrowseResul
         }
     });
     let replicas = Table::new("replicas", Text::new("Replicas", "副本"), replicas);
-    let entry = Entry { subject: Some(name.to_owned()), ..Entry::of(partition_row(topic, &partition)) };
-    Ok(entry
+    Ok(Entry::of(partition_row(topic, &partition))
         .field("partition_epoch", partition.partition_epoch)
         .field("adding_replicas", partition.adding_replicas)
         .field("removing_replicas", partition.removing_replicas)
@@ -145,6 +158,5 @@ fn partition(tables: Tables<'_>, rights: &Rights<'_>, name: &str) -> BrowseResul
 
 fn broker(tables: Tables<'_>, name: &str) -> BrowseResult<Entry> {
     let broker = name.parse().ok().and_then(|id| tables.broker(id)).ok_or_else(|| BrowseError::not_found("broker"))?;
-    let entry = Entry { subject: Some(broker_subject(broker.broker_id)), ..Entry::of(broker_row(&broker)) };
-    Ok(entry.field("log_directories", broker.log_dirs.len()))
+    Ok(Entry::of(broker_row(&broker)).field("log_directories", broker.log_dirs.len()))
 }

@@ -14,7 +14,6 @@ use super::{BROKERS, CLUSTER, OFFLINE, OUT_OF_SYNC, PARTITIONS, PLACEMENT, TOPIC
 use crate::prepare::{Operation, Rights};
 use crate::records::PartitionRecord;
 use crate::tables::{self, TOPIC_NAMES, Tables, partition_key, read_row};
-use crate::view::split_cursor;
 
 /// The first byte of a cursor that holds a position. No name has this byte.
 const POSITION: u8 = 0xff;
@@ -48,6 +47,14 @@ pub(crate) fn list(tables: Tables<'_>, rights: &Rights<'_>, collection: &str, as
     Ok(listing)
 }
 
+/// The topic and the number in the cursor of a partition: the name of the topic, a zero byte, and the number.
+fn split_cursor(cursor: &[u8]) -> (&[u8], i32) {
+    let mut parts = cursor.splitn(2, |byte| *byte == 0);
+    let topic = parts.next().unwrap_or_default();
+    let number = parts.next().and_then(<[u8]>::first_chunk).map_or(0, |number| u32::from_be_bytes(*number));
+    (topic, i32::try_from(number).unwrap_or(i32::MAX))
+}
+
 /// The cursor with the name of the topic in place of its position.
 fn resolve(tables: Tables<'_>, cursor: &[u8]) -> Vec<u8> {
     let position = cursor.strip_prefix(&[POSITION]).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes);
@@ -75,15 +82,8 @@ fn cluster(tables: Tables<'_>, query: &Query) -> Listing {
 
 fn brokers(tables: Tables<'_>, query: &Query) -> Listing {
     let mut scan = Scan::new(query);
-    let mut rows = tables.0.range(tables::BROKERS, Included(&query.start[..]), Unbounded);
-    while let Some((key, row)) = rows.next() {
-        let name = read_row::<i32>(key).to_string();
-        if scan.offer_at(key, name.as_bytes(), &[], |_| broker_row(&read_row(row.value()))).is_break() {
-            break;
-        }
-    }
-    let total = scan.prefix().is_empty().then(|| tables.0.len(tables::BROKERS) as u64);
-    Listing { total, ..scan.finish() }
+    scan.table_by_key(tables.0, tables::BROKERS, |_, row| Some(broker_row(&read_row(row.value()))));
+    scan.finish_of(tables.0.len(tables::BROKERS))
 }
 
 /// The start of the names of all topics that have a partition whose name begins with `prefix`.

@@ -11,7 +11,7 @@ use frontend::BoxFuture;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Login, Query, readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 
 use crate::prepare::{Operation, Rights};
 use crate::serve::Shared;
@@ -59,6 +59,18 @@ impl Browser for KafkaBrowser {
         let view = readable_state(&self.0.member)?;
         let rights = login::rights(&self.0, Tables(&view), caller)?;
         lists::list(Tables(&view), &rights, collection, query)
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "brokers", about: "registered brokers with their states and listeners" },
+            ResourceKind { name: "topics", about: "topics with their partition counts" },
+            ResourceKind { name: "partitions", about: "partitions with their leaders and replicas" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        lists::list(Tables(&self.0.member.view()), &Rights::unlimited(), kind, query).unwrap_or_default()
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {

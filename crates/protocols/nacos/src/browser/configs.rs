@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use frontend::view::Text;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, RowKind, Table,
+    BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, RowKind, Scan, Table,
 };
 use node::{Failure, View};
+use state::State;
 
 use super::tree::Tree;
 use super::{CONFIGURATIONS, history, optional, split};
@@ -24,10 +25,9 @@ use crate::tables::{CHECKSUMS, CONFIGS, decode};
 /// The author of a change while authentication is off.
 const AUTHOR: &str = "console";
 
-pub(super) fn list(caller: &Caller, query: &Query) -> Listing {
-    let view = caller.member.view();
+pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
     let in_values = query.search.as_ref().is_some_and(|search| search.in_values);
-    Tree::Configurations.list(&view, caller.user.as_deref(), query, |scan, found| {
+    Tree::Configurations.list(view, user, query, |scan, found| {
         if found.is_deleted {
             return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
         }
@@ -38,7 +38,13 @@ pub(super) fn list(caller: &Caller, query: &Query) -> Listing {
         let flow = scan.offer_at(found.cursor, found.name, content.as_bytes(), |row| {
             is_decoded = true;
             let checksums: Checksums = view.get(CHECKSUMS, found.key).map(decode).unwrap_or_default();
-            describe(row, stored.map(decode::<Config>).as_ref()).field("variants", others(&checksums).count())
+            let row = describe(row, stored.map(decode::<Config>).as_ref());
+            if !query.is_for_view {
+                return row.field("variants", others(&checksums).count());
+            }
+            row.subject(ConfigKey::decode(found.key).map(|key| key.subject()))
+                .field("md5", checksums.named("").map(|checksum| checksum.md5.as_str()))
+                .field("variants", others(&checksums).map(|checksum| checksum.variant.as_str()).collect::<Vec<_>>())
         });
         scan.charge(stored.filter(|_| is_decoded).map_or(0, |row| row.value().len()));
         flow
@@ -148,6 +154,30 @@ pub(super) fn listeners(shared: &Shared, name: &[u8]) -> Option<ItemClients> {
     let checksums = rows::checksums(&view, &key);
     let version = checksums.named(&variant.name()).map(|checksum| checksum.md5.clone()).unwrap_or_default();
     Some(ItemClients { version, ..ItemClients::of(&listeners, |listener| !listener.is_current, describe) })
+}
+
+/// This member's listeners of all configurations. The cursor is the place in the sorted list, because several can have one key and one address.
+pub(super) fn list_listeners(shared: &Shared, state: &State, query: &Query) -> Listing {
+    let (mut listeners, mut scan) = (shared.configs.listeners(state, |_| true), Scan::new(query));
+    listeners.sort_by(|one, other| (&one.key, &one.address).cmp(&(&other.key, &other.address)));
+    _ = listeners.into_iter().enumerate().try_for_each(|(place, listener)| {
+        let subject = listener.key.subject();
+        scan.offer_at(
+            &place.to_be_bytes(),
+            subject.strip_prefix("config/").unwrap_or_default().as_bytes(),
+            &[],
+            |row| {
+                row.subject(subject.clone())
+                    .field("address", listener.address)
+                    .field("application", listener.application)
+                    .field("md5", listener.md5)
+                    .field("current", listener.is_current)
+                    .field("long_poll", listener.is_long_poll)
+                    .field("push_pending", listener.is_push_pending)
+            },
+        )
+    });
+    scan.finish()
 }
 
 /// A variant that the caller may write, with the newest state.

@@ -15,10 +15,9 @@ use frontend::view::browser::{
     self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, ItemClients,
     Listing, Login, Query, readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 
 pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS};
-pub(crate) use self::naming::held_by;
 use crate::auth;
 use crate::error::Error;
 use crate::serve::{Caller, Shared};
@@ -82,13 +81,36 @@ impl Browser for Shared {
 
     fn list(&self, caller: &browser::Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         let caller = identify(self, caller)?;
+        let (view, user) = (caller.member.view(), caller.user.as_deref());
         match collection {
-            CONFIGURATIONS => Ok(configs::list(&caller, query)),
-            SERVICES => Ok(naming::list_services(&caller, query)),
-            INSTANCES => Ok(naming::list_instances(&caller, query)),
+            CONFIGURATIONS => Ok(configs::list(&view, user, query)),
+            SERVICES => Ok(naming::list_services(&view, user, query)),
+            INSTANCES => Ok(naming::list_instances(&view, user, query)),
             NAMESPACES => namespaces::list(self, &caller, query),
             LOCKS => locks::list(self, &caller, query),
             _ => Err(BrowseError::not_found("collection")),
+        }
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "configurations", about: "configurations with their MD5 and variants" },
+            ResourceKind { name: "listeners", about: "listeners on this member, with the MD5 that each one has" },
+            ResourceKind { name: "services", about: "services with the numbers of their instances" },
+            ResourceKind { name: "instances", about: "instances of all services, with their health" },
+            ResourceKind { name: "locks", about: "held locks with their fencing tokens" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        let view = self.member.view();
+        match kind {
+            CONFIGURATIONS => configs::list(&view, None, query),
+            "listeners" => configs::list_listeners(self, &view, query),
+            SERVICES => naming::list_services(&view, None, query),
+            INSTANCES => naming::list_instances(&view, None, query),
+            LOCKS => locks::list_all(&view, query),
+            _ => Listing::default(),
         }
     }
 

@@ -6,6 +6,7 @@
 use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, ItemClients, Listing, Query, Row, Table};
 use frontend::view::{Severity, Text};
 use registry::{Address, Instance, Listed, Metadata, Publisher, ServiceName};
+use state::State;
 
 use super::tree::{ROW_BYTES, Tree};
 use super::{INSTANCES, SERVICES, optional, split};
@@ -20,7 +21,7 @@ const BRING_ONLINE: &str = "bring_online";
 const NAME_READINGS: usize = 16;
 
 /// The source of an instance's life, in one word.
-pub(crate) fn held_by(publisher: Publisher) -> &'static str {
+fn held_by(publisher: Publisher) -> &'static str {
     match publisher {
         Publisher::Session(_) => "connection",
         Publisher::Beats => "beats",
@@ -73,32 +74,44 @@ fn work_of(metadata: &Metadata) -> usize {
     metadata.iter().map(|(key, value)| ROW_BYTES / 8 + key.len() + value.len()).sum()
 }
 
-pub(super) fn list_services(caller: &Caller, query: &Query) -> Listing {
-    let view = caller.member.view();
-    Tree::Services.list(&view, caller.user.as_deref(), query, |scan, found| {
+pub(super) fn list_services(view: &State, user: Option<&str>, query: &Query) -> Listing {
+    Tree::Services.list(view, user, query, |scan, found| {
         let name = ServiceName::of_key(found.key).unwrap_or_default();
-        let Some(service) = registry::service(&view, &name) else { return scan.skip(found.cursor) };
+        let Some(service) = registry::service(view, &name) else { return scan.skip(found.cursor) };
         let mut work = work_of(&service.metadata);
         let flow = scan.offer_at(found.cursor, found.name, &searched(query, &service.metadata), |row| {
-            let all = registry::instances(&view, &name);
+            let all = registry::instances(view, &name);
             work += all.iter().map(|listed| ROW_BYTES / 2 + work_of(&listed.instance.metadata)).sum::<usize>();
-            service_row(row, &all).field("ephemeral", !service.persistent)
+            let row = service_row(row, &all).field("ephemeral", !service.persistent);
+            if !query.is_for_view {
+                return row;
+            }
+            row.subject(format!("service/{name}"))
+                .field("healthy", all.iter().filter(|listed| listed.instance.healthy).count())
+                .field("disabled", all.iter().filter(|listed| !listed.instance.enabled).count())
+                .field("protect_threshold", service.protect_threshold.to_string())
         });
         scan.charge(work);
         flow
     })
 }
 
-pub(super) fn list_instances(caller: &Caller, query: &Query) -> Listing {
-    let view = caller.member.view();
-    Tree::Instances.list(&view, caller.user.as_deref(), query, |scan, found| {
+pub(super) fn list_instances(view: &State, user: Option<&str>, query: &Query) -> Listing {
+    Tree::Instances.list(view, user, query, |scan, found| {
         let named = ServiceName::of_key(found.key).zip(Address::of_key(found.key));
-        let Some(listed) = named.and_then(|(service, address)| registry::instance(&view, &service, &address)) else {
+        let Some((listed, service)) =
+            named.and_then(|(service, address)| Some((registry::instance(view, &service, &address)?, service)))
+        else {
             return scan.skip(found.cursor);
         };
         let metadata = &listed.instance.metadata;
-        let flow =
-            scan.offer_at(found.cursor, found.name, &searched(query, metadata), |row| instance_row(row, &listed));
+        let flow = scan.offer_at(found.cursor, found.name, &searched(query, metadata), |row| {
+            if !query.is_for_view {
+                return instance_row(row, &listed);
+            }
+            let name = format!("{service}/{}", listed.instance.address);
+            instance_details(Row::new(name), &service, &listed).field("enabled", listed.instance.enabled)
+        });
         scan.charge(ROW_BYTES + work_of(metadata));
         flow
     })
@@ -125,6 +138,15 @@ fn instance_row(row: Row, listed: &Listed) -> Row {
         .field("online", instance.enabled)
         .field("weight", instance.weight.to_string())
         .field("held_by", held_by(listed.publisher))
+}
+
+/// The row of an instance with the fields that its page and `/view` add.
+fn instance_details(row: Row, service: &ServiceName, listed: &Listed) -> Row {
+    let address = &listed.instance.address;
+    instance_row(row, listed)
+        .subject(format!("instance/{service}/{address}"))
+        .field("cluster", address.cluster.as_str())
+        .field("client", listed.client.as_str())
 }
 
 fn subscriber_row(subscriber: &Subscriber) -> Row {
@@ -190,13 +212,13 @@ pub(super) fn read_instance(shared: &Shared, caller: &Caller, name: &[u8]) -> Br
     let (service, address) = parse_instance(caller, name)?;
     let listed = naming::instance(shared, caller, &service, &address)?.ok_or_else(no_instance)?;
     let owner = Row::new(service.to_string()).link(SERVICES, service.to_string());
-    let entry = Entry::of(instance_row(Row::new(name), &listed))
-        .field("cluster", address.cluster.as_str())
-        .field("client", listed.client.as_str())
-        .table(Table::new("service", Text::new("Service", "所属服务"), [owner]));
+    let entry = Entry::of(instance_details(Row::new(name), &service, &listed)).table(Table::new(
+        "service",
+        Text::new("Service", "所属服务"),
+        [owner],
+    ));
     Ok(Entry {
         value: Some(json(&listed.instance.metadata)),
-        subject: Some(format!("instance/{service}/{address}")),
         actions: may_write(shared, caller, &service).then(|| switch(&listed.instance)).into_iter().collect(),
         ..entry
     })

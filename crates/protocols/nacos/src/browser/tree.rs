@@ -133,7 +133,7 @@ impl Tree {
         parts.join(&0_u8)
     }
 
-    /// One page. `offer` gets each item that is in no folder of the page. `user` is `None` only while authentication is off.
+    /// One page. `offer` gets each item that is in no folder of the page. `user` is `None` for `/view`, and while authentication is off.
     pub(super) fn list(
         self,
         state: &State,
@@ -225,7 +225,7 @@ impl Walk<'_> {
             (outermost(&|folder| !self.prefix.starts_with(folder)), false)
         } else if !self.rights.allows(self.tree.resource(namespace, group, own_name)) {
             (path.folders.get(2).copied().unwrap_or(path.item), false)
-        } else if self.query.search.is_some() {
+        } else if self.query.search.is_some() || self.query.is_for_view {
             (path.item, true)
         } else {
             (outermost(&|folder| folder.len() > self.prefix.len()), true)

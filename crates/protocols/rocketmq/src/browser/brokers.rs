@@ -1,12 +1,10 @@
 //! Broker sets and their brokers for the console. The name of a broker is `SET/ADDRESS`, because one address may serve several sets.
 
-use std::ops::Bound::{Included, Unbounded};
-
 use frontend::view::browser::{Entry, Listing, Query, Row, Scan, Table};
 use frontend::view::{Severity, Text};
 use state::State;
 
-use super::{BROKERS, BROKERS_TITLE, SEEK_BYTES, SETS, SETS_TITLE, TOPICS, TOPICS_TITLE};
+use super::{BROKERS, BROKERS_TITLE, SEEK_BYTES, SETS, SETS_TITLE, TOPICS, TOPICS_TITLE, topics};
 use crate::explain::broker_subject;
 use crate::tables::{self, Broker, NAME_BYTES, ReplicaSet};
 use crate::view;
@@ -25,16 +23,15 @@ pub(super) fn list_sets(state: &State, query: &Query) -> Listing {
 
 pub(super) fn list_brokers(state: &State, query: &Query) -> Listing {
     let mut scan = Scan::new(query);
-    let mut rows = state.range(tables::BROKERS, Included(&query.start[..]), Unbounded);
-    while let Some((key, stored)) = rows.next() {
-        let row = broker_row(key, stored.value());
-        if scan.offer_at(key, &row.name.clone(), &[], |_| row).is_break() {
-            break;
+    scan.table_by_key(state, tables::BROKERS, |key, stored| {
+        let mut row = broker_row(key, stored.value());
+        if query.is_for_view {
+            // There, the name is only the address.
+            row.name.drain(..=tables::parts(key).0.len());
         }
-        scan.charge(4 * SEEK_BYTES + stored.value().len());
-    }
-    let total = scan.prefix().is_empty().then(|| state.len(tables::BROKERS) as u64);
-    Listing { total, ..scan.finish() }
+        Some(row)
+    });
+    scan.finish_of(state.len(tables::BROKERS))
 }
 
 /// A set with its brokers in the routes, its replicas, and its topics if those may be listed.
@@ -42,14 +39,14 @@ pub(super) fn read_set(state: &State, name: &str, lists_topics: bool) -> Option<
     tables::set_names(state, name.as_bytes()).next().filter(|first| first == name)?;
     let mut rows = state.prefix(tables::BROKERS, &tables::key(name, &[]));
     let brokers = std::iter::from_fn(|| rows.next().map(|(key, stored)| broker_row(key, stored.value())));
-    let mut entry = Entry { subject: Some(name.to_owned()), ..Entry::of(set_row(state, name)) };
+    let mut entry = Entry::of(set_row(state, name));
     entry.tables.extend(tables::replica_set(state, name).map(|set| replicas(state, name, &set)));
     entry.tables.push(Table::new(BROKERS, BROKERS_TITLE, brokers));
     if lists_topics {
         let mut rows = state.prefix(tables::TOPICS, &tables::key(name, &[]));
         let topic = |(key, stored): (&[u8], &state::Row)| {
             let (set, topic) = tables::parts(key);
-            Row { fields: view::topic(set, topic, stored.value()).fields, ..Row::new(topic) }.link(TOPICS, topic)
+            topics::route_row(Row::new(topic), set, stored).link(TOPICS, topic)
         };
         entry.tables.push(Table::new(TOPICS, TOPICS_TITLE, std::iter::from_fn(|| rows.next().map(topic))));
     }
@@ -63,9 +60,8 @@ pub(super) fn read_broker(state: &State, name: &str) -> Option<Entry> {
         slashes.find_map(|at| Some((&name[..at], tables::broker_at(state, &name[..at], &name[at + 1..])?)))?;
     let key = tables::key(set, &id.to_be_bytes());
     let row = broker_row(&key, state.get(tables::BROKERS, &key)?.value());
-    let entry = Entry { subject: Some(broker_subject(&broker.address)), ..Entry::of(row) };
     let sets = Table::new(SETS, SETS_TITLE, [set_row(state, set).link(SETS, set)]);
-    Some(entry.field("replication_address", broker.replication_address).table(sets))
+    Some(Entry::of(row).field("replication_address", broker.replication_address).table(sets))
 }
 
 /// The urgency of a set's problem, as in the summary.
@@ -78,14 +74,38 @@ pub(super) fn severity(state: &State, name: &str) -> Option<Severity> {
 }
 
 fn set_row(state: &State, name: &str) -> Row {
-    Row { fields: view::broker_set(state, name).fields, ..Row::new(name) }.severity(severity(state, name))
+    let set = tables::replica_set(state, name);
+    let row = Row::new(name)
+        .severity(severity(state, name))
+        .subject(name.to_owned())
+        .field("master", view::master_address(state, name, set.as_ref()))
+        .field("brokers", tables::count_of_set(state, tables::BROKERS, name))
+        .field("topics", tables::topic_count(state, name))
+        .field("controller_mode", set.is_some());
+    let Some(set) = set else { return row };
+    let replicas: Vec<u64> = set.replicas.keys().copied().collect();
+    let alive: Vec<u64> =
+        replicas.iter().copied().filter(|id| tables::replica_lease(state, name, *id).is_some()).collect();
+    row.field("master_epoch", set.master_epoch)
+        .field("replicas", replicas)
+        .field("in_sync", set.in_sync)
+        .field("alive", alive)
+        .field("waiting", set.takeover.is_some())
 }
 
 fn broker_row(key: &[u8], value: &[u8]) -> Row {
     let ((set, id), broker) = (tables::parts(key), tables::decode::<Broker>(value));
     let name = format!("{set}/{}", broker.address);
-    let row = Row { fields: view::broker(set, id, value).fields, ..Row::new(&name) };
-    row.severity(broker.is_suspected.then_some(Severity::Warning)).link(BROKERS, name)
+    Row::new(&name)
+        .subject(broker_subject(&broker.address))
+        .field("set", set)
+        .field("id", tables::id(id).cast_signed())
+        .field("cluster", broker.cluster)
+        .field("zone", broker.zone)
+        .field("timeout_milliseconds", broker.timeout_milliseconds)
+        .field("suspected", broker.is_suspected)
+        .severity(broker.is_suspected.then_some(Severity::Warning))
+        .link(BROKERS, name)
 }
 
 /// The replicas that the controller knows, also the dead ones.

@@ -6,7 +6,7 @@ mod topics;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Query, readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 use node::Handle;
 use state::State;
 
@@ -45,6 +45,18 @@ impl Browser for RocketMqBrowser {
         list(&view, &self.settings, caller, collection, query)
     }
 
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "broker_sets", about: "broker sets with their masters and replicas" },
+            ResourceKind { name: "brokers", about: "brokers in the routes" },
+            ResourceKind { name: "topics", about: "topics with their queues, once for each broker set" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        list_all(&self.member.view(), kind, query)
+    }
+
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
         let view = readable_state(&self.member)?;
         read(&view, &self.settings, caller, collection, name)
@@ -61,14 +73,22 @@ pub(crate) fn list(
 ) -> BrowseResult<Listing> {
     caller.check_certificate(settings.listener.demands_certificates())?;
     match collection {
-        SETS => Ok(brokers::list_sets(state, query)),
-        BROKERS => Ok(brokers::list_brokers(state, query)),
+        SETS | BROKERS => Ok(list_all(state, collection, query)),
         TOPICS if settings.list_all_topics => Ok(topics::list(state, query)),
         TOPICS => Err(BrowseError::new(
             BrowseErrorKind::NotAllowed,
             "topics are not listed: rocketmq.list_all_topics is false",
         )),
         _ => Err(BrowseError::not_found("collection")),
+    }
+}
+
+/// One page of a kind of resource.
+pub(crate) fn list_all(state: &State, kind: &str, query: &Query) -> Listing {
+    match kind {
+        SETS => brokers::list_sets(state, query),
+        BROKERS => brokers::list_brokers(state, query),
+        _ => topics::list_routes(state, query),
     }
 }
 

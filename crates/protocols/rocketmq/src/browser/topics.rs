@@ -8,8 +8,7 @@ use frontend::view::browser::{Entry, Listing, Query, Row, Scan, Table};
 use state::{Range, State};
 
 use super::{SEEK_BYTES, SETS, SETS_TITLE, brokers};
-use crate::tables::{self, Queues, TOPICS};
-use crate::view;
+use crate::tables::{self, Queues, READ, TOPICS, WRITE};
 
 /// The next topic of a set: its name, the set's place in the list of sets, and its read and write queues.
 type Head = Reverse<(Vec<u8>, usize, i32, i32)>;
@@ -65,6 +64,26 @@ fn head(set: usize, rows: &mut Range<'_, state::Row>) -> Option<Head> {
     Some(Reverse((tables::parts(key).1.to_vec(), set, queues.read, queues.write)))
 }
 
+/// One page of the topics, once for each set.
+pub(super) fn list_routes(state: &State, query: &Query) -> Listing {
+    let mut scan = Scan::new(query);
+    scan.table_by_key(state, TOPICS, |key, stored| {
+        let (set, topic) = tables::parts(key);
+        Some(route_row(Row::new(topic), set, stored))
+    });
+    scan.finish()
+}
+
+/// Adds the queues of a topic on one set.
+pub(super) fn route_row(row: Row, set: &str, stored: &state::Row) -> Row {
+    let queues: Queues = tables::decode(stored.value());
+    row.field("set", set)
+        .field("read_queues", queues.read)
+        .field("write_queues", queues.write)
+        .field("readable", queues.permissions & READ != 0)
+        .field("writable", queues.permissions & WRITE != 0)
+}
+
 /// A topic with its route.
 pub(super) fn read(state: &State, name: &str) -> Option<Entry> {
     if !tables::is_name(name) {
@@ -79,7 +98,7 @@ pub(super) fn read(state: &State, name: &str) -> Option<Entry> {
         }
     }
     let rows = routes.iter().map(|(set, stored)| {
-        let row = Row { fields: view::topic(set, name.as_bytes(), stored.value()).fields, ..Row::new(set) };
+        let row = route_row(Row::new(set), set, stored);
         row.severity(brokers::severity(state, set)).link(SETS, set)
     });
     (totals.sets > 0).then(|| Entry::of(totals.describe(Row::new(name))).table(Table::new(SETS, SETS_TITLE, rows)))

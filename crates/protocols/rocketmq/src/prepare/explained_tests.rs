@@ -8,7 +8,7 @@ use super::harness::Ensemble;
 use super::tests::{broker_down, elect, heard, register, replica_up};
 use crate::command::{BrokerDown, CleanMetadata, Import, Kind, Register, Suspect, Unregister};
 use crate::explain::explain;
-use crate::view::{resources, summary};
+use crate::view::summary;
 
 fn recording(mut ensemble: Ensemble) -> Ensemble {
     ensemble.state.write_as(Formats::Fifth);
@@ -143,7 +143,7 @@ fn pages_list_each_resource_once_from_any_cursor() {
         let (mut all, mut start): (Vec<Resource>, _) = (Vec::new(), Some(start.to_vec()));
         while let Some(first) = start {
             let mut page = Page::new(first, limit);
-            resources(&ensemble.state, kind, &mut page);
+            page.fill(|query| crate::browser::list_all(&ensemble.state, kind, query));
             all.extend_from_slice(page.items());
             start = page.next().map(<[u8]>::to_vec);
         }

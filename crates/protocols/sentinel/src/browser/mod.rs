@@ -3,7 +3,6 @@
 pub(crate) mod labels;
 
 use std::future::ready;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use frontend::BoxFuture;
@@ -11,13 +10,13 @@ use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row,
     Scan, Table, readable_state,
 };
-use frontend::view::{Browser, Severity, Text};
+use frontend::view::{Browser, ResourceKind, Severity, Text};
 use node::{Failure, Handle, View};
 use resp::Password;
 
 pub(crate) use self::labels::LABELS;
 use crate::command::Kind;
-use crate::controller::Topology;
+use crate::controller::{Mode, Phase, Topology};
 use crate::driver::{Observations, SetObservations};
 use crate::serve::submit;
 use crate::tables::{self, ReplicaSet};
@@ -49,17 +48,20 @@ impl Browser for SentinelBrowser {
     }
 
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
-        let (view, mut scan) = (self.admit(caller, collection)?, Scan::new(query));
-        let mut rows = view.range(tables::SETS, Bound::Included(&scan.start()), Bound::Unbounded);
-        while let Some((name, stored)) = rows.next() {
-            // The row holds `auth-pass`, so a search must not see its bytes.
-            let describe = |_| set_row(name, &tables::decode::<ReplicaSet>(stored.value()).topology);
-            if !name.starts_with(scan.prefix()) || scan.offer_at(name, name, &[], describe).is_break() {
-                break;
-            }
-        }
-        let total = scan.prefix().is_empty().then(|| view.len(tables::SETS) as u64);
-        Ok(Listing { total, ..scan.finish() })
+        self.admit(caller, collection).map(|_| self.list_all(collection, query))
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "sets", about: "replica sets with their masters and replicas" }]
+    }
+
+    fn list_all(&self, _: &str, query: &Query) -> Listing {
+        let (view, mut scan) = (self.member.view(), Scan::new(query));
+        // The row holds `auth-pass`, so a search must not see its bytes.
+        scan.table_by_key(&view, tables::SETS, |name, stored| {
+            Some(set_row(name, &tables::decode::<ReplicaSet>(stored.value()).topology))
+        });
+        scan.finish_of(view.len(tables::SETS))
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
@@ -67,11 +69,8 @@ impl Browser for SentinelBrowser {
         let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
         let (ReplicaSet { topology, options, changed_unix_milliseconds }, observed) =
             (set, self.observations.of_set(name));
-        let entry = Entry {
-            subject: Some(String::from_utf8_lossy(name).into_owned()),
-            actions: failover_action(&topology).into_iter().collect(),
-            ..Entry::of(set_row(name, &topology))
-        };
+        let entry =
+            Entry { actions: failover_action(&topology).into_iter().collect(), ..Entry::of(set_row(name, &topology)) };
         let entry = entry
             .field("changed_unix_milliseconds", changed_unix_milliseconds)
             .field("down_after_milliseconds", options.down_after_milliseconds)
@@ -144,7 +143,27 @@ fn set_row(name: &[u8], topology: &Topology) -> Row {
         [true, ..] => Some(Severity::Critical),
         problems => problems.contains(&true).then_some(Severity::Warning),
     };
-    Row { fields: view::resource(&String::from_utf8_lossy(name), topology).fields, ..Row::new(name) }.severity(severity)
+    let mode = match topology.mode() {
+        Mode::Listening => "listening",
+        Mode::Active => "active",
+        Mode::Following => "following",
+    };
+    let phase = topology.failover.as_ref().map(|failover| match failover.phase() {
+        Phase::Pausing => "pausing",
+        Phase::Demoting => "demoting",
+        Phase::Promoting => "promoting",
+        Phase::Reverting => "reverting",
+    });
+    Row::new(name)
+        .severity(severity)
+        .subject(String::from_utf8_lossy(name).into_owned())
+        .field("master", topology.master.address.to_string())
+        .field("master_down", topology.master.is_down)
+        .field("epoch", topology.epoch)
+        .field("replicas", topology.replicas.len())
+        .field("promotable_replicas", view::promotable(topology).count())
+        .field("mode", mode)
+        .field("failover", phase)
 }
 
 fn servers(topology: &Topology) -> Table {

@@ -6,6 +6,7 @@ mod history;
 mod list;
 mod login;
 mod node;
+mod resources;
 mod rights;
 mod sessions;
 
@@ -17,7 +18,7 @@ use frontend::view::browser::{
     BrowseError, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery, Listing, Login, Query,
     readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 
 use self::rights::Rights;
 use crate::serve::Shared;
@@ -75,6 +76,19 @@ impl Browser for ZooKeeperBrowser {
             SESSIONS => sessions::list(&self.0, rights, query),
             _ => Err(BrowseError::not_found("collection")),
         })
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[
+            ResourceKind { name: "znodes", about: "nodes by parent and name, with their sizes and versions" },
+            ResourceKind { name: "sessions", about: "sessions with their timeouts and last connections" },
+            ResourceKind { name: "quotas", about: "subtrees with a quota of setquota, and their usage" },
+            ResourceKind { name: "watches", about: "watched paths of the clients of this member" },
+        ]
+    }
+
+    fn list_all(&self, kind: &str, query: &Query) -> Listing {
+        resources::list(&self.0, kind, query)
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {

@@ -1,6 +1,6 @@
 //! Sessions and watches for the console. A caller sees them if the port answers `dump` and `wchp`, or as an operator or super user.
 
-use std::ops::Bound::{self, Included, Unbounded};
+use std::ops::Bound::{self, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -13,8 +13,8 @@ use super::{SESSIONS, ZNODES};
 use crate::explain::parse_session;
 use crate::serve::{ClientInfo, Shared};
 use crate::tables::sessions::{session_of_key, subject};
-use crate::tables::{self, Tree, path, session_key};
-use crate::view::{self, hexadecimal};
+use crate::tables::{self, Tree, path};
+use crate::view::hexadecimal;
 use crate::wire::permission::READ;
 
 /// The connections that one table searches.
@@ -25,17 +25,14 @@ const PATHS_COST_MAX: usize = 4 << 20;
 /// One page of the sessions of all members.
 pub(super) fn list(shared: &Shared, rights: &Rights<'_>, query: &Query) -> BrowseResult<Listing> {
     require_dump(shared, rights)?;
+    Ok(list_all(rights.tree(), query))
+}
+
+pub(super) fn list_all(tree: Tree<'_>, query: &Query) -> Listing {
     let mut scan = Scan::new(query);
-    let mut rows = rights.state.range(tables::SESSIONS, Included(&query.start[..]), Unbounded);
-    while let Some((key, _)) = rows.next() {
-        let Some(id) = session_of_key(key) else { continue };
-        let describe = |plain| row(rights.tree(), id).unwrap_or(plain);
-        if scan.offer_at(key, hexadecimal(id.0).as_bytes(), &[], describe).is_break() {
-            break;
-        }
-    }
-    let total = query.prefix.is_empty().then(|| rights.state.lease_count_of(crate::PROTOCOL.0) as u64);
-    Ok(Listing { total, ..scan.finish() })
+    // The table also has the keys of the sessions' owners.
+    scan.table_by_key(tree.0, tables::SESSIONS, |key, _| row(tree, session_of_key(key)?));
+    scan.finish_of(tree.0.lease_count_of(crate::PROTOCOL.0))
 }
 
 /// One session, with the ephemeral nodes and watches whose names the caller may list.
@@ -46,7 +43,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, name: &[u8]) -> BrowseR
     let mut keys = rights.state.lease_rows(id);
     let nodes = std::iter::from_fn(|| keys.next().map(|(_, key)| Row::new(path::from_node_key(key))));
     let nodes = paths(rights, "ephemeral_nodes", Text::new("Ephemeral nodes", "临时节点"), nodes);
-    let mut entry = Entry { subject: Some(subject(id)), ..Entry::of(session) }.table(nodes);
+    let mut entry = Entry::of(session).table(nodes);
 
     let connection = connections(shared).find(|client| client.session.load(Ordering::Relaxed) == id.0);
     if let Some(client) = connection.filter(|_| rights.may_see(shared, "wchc")) {
@@ -94,7 +91,14 @@ fn require_dump(shared: &Shared, rights: &Rights<'_>) -> BrowseResult<()> {
 }
 
 fn row(tree: Tree<'_>, id: LeaseId) -> Option<Row> {
-    Some(Row { fields: view::session(tree, &session_key(id))?.fields, ..Row::new(hexadecimal(id.0)) })
+    let (session, _) = tree.session(id)?;
+    let owner = tree.session_owner(id);
+    let row = Row::new(hexadecimal(id.0))
+        .field("timeout_milliseconds", session.timeout_milliseconds)
+        .field("ephemeral_nodes", tree.0.lease_row_count(id))
+        .field("last_member", owner.map(|owner| owner.member))
+        .field("last_address", owner.and_then(|owner| owner.client).map(|client| client.to_string()));
+    Some(row.subject(subject(id)))
 }
 
 fn connections(shared: &Shared) -> impl Iterator<Item = Arc<ClientInfo>> {

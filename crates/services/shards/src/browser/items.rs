@@ -33,7 +33,11 @@ pub(super) fn list_groups(state: &State, query: &Query, may_read: impl Fn(&str) 
     for name in groups_from(state, &query.start, may_read) {
         // Groups come in the order of their keys, in which `a-b/` stands before `a/`.
         let cursor = [name.as_bytes(), &[SEPARATOR]].concat();
-        let describe = |_| group_row(&name, &store::status(state, &name).unwrap_or_default());
+        let describe = |_| {
+            let status = store::status(state, &name).unwrap_or_default();
+            // An error may quote the spec, which is a value of etcd.
+            group_row(&name, &if query.is_for_view { Status { error: None, damaged: None, ..status } } else { status })
+        };
         if scan.offer_at(&cursor, name.as_bytes(), spec(state, &name).unwrap_or_default(), describe).is_break() {
             break;
         }
@@ -68,7 +72,10 @@ fn group_row(name: &str, status: &Status) -> Row {
         Health::Green if status.error.is_none() && status.damaged.is_none() && status.ignored.is_empty() => None,
         _ => Some(Severity::Warning),
     };
-    let row = Row::new(name).field("health", status.health.to_string()).field("settled", status.settled);
+    let row = Row::new(name)
+        .subject(name.to_owned())
+        .field("health", status.health.to_string())
+        .field("settled", status.settled);
     let row = row.field("workers", status.counts.workers).field("shards", status.counts.shards).severity(severity);
     let faults =
         [("error", &status.error), ("damaged", &status.damaged)].into_iter().filter(|(_, text)| text.is_some());
@@ -91,7 +98,7 @@ fn shard_row(row: Row, shard: &Shard) -> Row {
 pub(super) fn group(state: &State, name: &str) -> Option<Entry> {
     let value = store::exists(state, name).then(|| spec(state, name))??.to_vec();
     let status = store::status(state, name).unwrap_or_default();
-    let entry = Entry { value: Some(value), subject: Some(name.to_owned()), ..Entry::of(group_row(name, &status)) };
+    let entry = Entry { value: Some(value), ..Entry::of(group_row(name, &status)) };
     let counts = status.counts;
     // Figures of progress would only lengthen the page of a group at rest.
     let progress = [

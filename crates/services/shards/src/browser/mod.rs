@@ -9,7 +9,7 @@ use etcd::local::Rights;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Query, readable_state,
 };
-use frontend::view::{Browser, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 use node::Handle;
 
 use self::grid::Grids;
@@ -59,6 +59,14 @@ impl Browser for PlacementBrowser {
             SHARDS => Ok(items::list_shards(&state, query, may_read)),
             _ => Err(BrowseError::not_found("collection")),
         }
+    }
+
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[ResourceKind { name: "groups", about: "groups of workers, with their health" }]
+    }
+
+    fn list_all(&self, _: &str, query: &Query) -> Listing {
+        items::list_groups(&self.member.view(), query, |_| true)
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {

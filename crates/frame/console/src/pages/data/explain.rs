@@ -1,23 +1,18 @@
 //! Explanation of one item, as `conclave why` gives it: the causes of its state, from this member's own state.
 
-use frontend::why::MAX_SUBJECT_BYTES;
 use frontend::{ProtocolView, UnknownSubject};
 use maud::{Markup, html};
 
 use super::item::{Tab, tabs};
 use super::place::Place;
 use super::protocol::Protocol;
-use crate::html::{self, Page, Section, Table};
+use crate::html::{self, Table};
 use crate::words::data as words;
 use crate::{Answer, Context, Refusal};
 
 pub(super) async fn show(context: Context) -> Answer {
-    let protocol = Protocol::of(context)?;
-    if protocol.context.admin().browser(protocol.name())?.is_none() {
-        return of_resource(protocol).await;
-    }
     // The subject comes from the item, so the protocol has checked the caller.
-    let place = Place::of(protocol.context)?;
+    let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.caller()?);
     let subject = place.read(&caller, name).await?.subject;
     let explanation = match &subject {
@@ -26,18 +21,6 @@ pub(super) async fn show(context: Context) -> Answer {
     };
     let body = html! { (html::heading(html::name(name), html! {})) (tabs(&place, name, true, Tab::Why)) (explanation) };
     place.context().show(place.page(name, &body))
-}
-
-/// The page for a protocol without a browser, whose lists name their subjects.
-async fn of_resource(protocol: Protocol) -> Answer {
-    let context = &protocol.context;
-    let subject = context.query.text("subject").filter(|subject| subject.len() <= MAX_SUBJECT_BYTES);
-    let subject =
-        subject.ok_or_else(|| Refusal::invalid(words::invalid_subject(context.language, MAX_SUBJECT_BYTES)))?;
-    let explanation = explanation(&protocol, subject).await?;
-    let back = html! { a href=(protocol.link("data")) { (protocol.component.title) } };
-    let body = html! { (html::heading(html::name(subject), back)) (explanation) };
-    context.show(Page::new(Section::Data, html::visible(subject), body))
 }
 
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {

@@ -21,15 +21,12 @@ pub(super) fn show(context: &Context) -> Answer {
 }
 
 fn lists(protocol: &Protocol) -> Markup {
-    let admin = protocol.context.admin();
-    let lists: Vec<(&str, &str)> = match (admin.browser(protocol.name()), admin.kinds(protocol.name())) {
-        (Ok(Some(browser)), _) => {
-            browser.collections().iter().map(|list| (list.name, protocol.say(list.title))).collect()
-        }
-        (Ok(None), Ok(kinds)) => kinds.iter().map(|kind| (kind.name, kind.name)).collect(),
-        _ => return html::badge(Tone::Unknown, protocol.say(words::PORTS_CLOSED)),
+    let Ok(Some(browser)) = protocol.context.admin().browser(protocol.name()) else {
+        return html::badge(Tone::Unknown, protocol.say(words::PORTS_CLOSED));
     };
     html! {
-        div.row { @for (name, title) in lists { a href=(protocol.link("data").with("collection", name)) { (title) } } }
+        div.row {
+            @for list in browser.collections() { a href=(protocol.link("data").with("collection", list.name)) { (protocol.say(list.title)) } }
+        }
     }
 }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::place::{NAME_BYTES_MAX, Place};
 use super::protocol::Protocol;
-use super::{index, resources, rows};
+use super::{index, rows};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{Text, data as words};
@@ -51,11 +51,7 @@ pub(super) async fn show(context: Context) -> Answer {
     if context.query.bytes("protocol").is_none() {
         return index::show(&context);
     }
-    let protocol = Protocol::of(context)?;
-    if protocol.context.admin().browser(protocol.name())?.is_none() {
-        return resources::show(protocol).await;
-    }
-    let place = Place::of(protocol.context)?;
+    let place = Place::of(context)?;
     let list = List::of(&place)?;
     let searches_values = list.mode == Mode::Values && !list.find.is_empty();
     let caller = if searches_values { place.value_caller()? } else { place.caller()? };
@@ -119,6 +115,7 @@ impl<'a> List<'a> {
             with_deleted: self.with_deleted,
             start: place.context().query.bytes("start").unwrap_or_default().to_vec(),
             limit: ROWS_MAX,
+            is_for_view: false,
         };
         let turn =
             if self.is_search() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };

@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
-//! | `index`, `list`, `resources` | all protocols; a folder or a search; the lists of a protocol without a browser |
+//! | `index`, `list` | all protocols; a folder or a search |
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
 //! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
@@ -24,7 +24,6 @@ mod list;
 mod notation;
 mod place;
 mod protocol;
-mod resources;
 pub(crate) mod rows;
 #[cfg(test)]
 mod tests;

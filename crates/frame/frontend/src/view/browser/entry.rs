@@ -40,10 +40,16 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// An item with the fields, the kind and the severity of its row in the list.
+    /// An item with the fields, the kind, the severity and the subject of its row in the list.
     #[must_use]
     pub fn of(row: Row) -> Entry {
-        Entry { fields: row.fields, severity: row.severity, is_parent: row.kind == RowKind::Parent, ..Entry::default() }
+        Entry {
+            fields: row.fields,
+            severity: row.severity,
+            subject: row.subject,
+            is_parent: row.kind == RowKind::Parent,
+            ..Entry::default()
+        }
     }
 
     /// Adds a field. Its name is in snake case, with the unit.

@@ -14,6 +14,8 @@ pub struct Query {
     pub search: Option<Search>,
     /// The list also has deleted items that still have a history.
     pub with_deleted: bool,
+    /// The list is for `/view`: it has the items at any depth, and no folders. Its rows have all fields that the route documents.
+    pub is_for_view: bool,
     /// The [`Listing::next`] of the page before, or empty. It comes from the client: it can be any bytes.
     pub start: Vec<u8>,
     /// The most rows of the page. [`super::Scan`] keeps it within 1 to 1,000.
@@ -70,6 +72,8 @@ pub struct Row {
     pub fields: Fields,
     /// The row needs attention. One of its fields says why.
     pub severity: Option<Severity>,
+    /// Its name for [`crate::Description::explain`], if that accepts it.
+    pub subject: Option<String>,
     /// The item that the row opens. Without it, a row of a list opens the item of its name, and a row of a table opens nothing.
     pub link: Option<Link>,
     /// The actions of a row of a table.
@@ -89,7 +93,7 @@ impl Row {
     /// An item without fields.
     pub fn new(name: impl AsRef<[u8]>) -> Row {
         let (name, fields) = (name.as_ref().to_vec(), Fields::default());
-        Row { name, kind: RowKind::Item, fields, severity: None, link: None, actions: Vec::new() }
+        Row { name, kind: RowKind::Item, fields, severity: None, subject: None, link: None, actions: Vec::new() }
     }
 
     /// Sets its kind.
@@ -98,7 +102,7 @@ impl Row {
         Row { kind, ..self }
     }
 
-    /// Adds a field. Its name is in snake case, with the unit.
+    /// Adds a field, or replaces it. Its name is in snake case, with the unit.
     #[must_use]
     pub fn field(mut self, name: &'static str, value: impl Into<Value>) -> Row {
         self.fields.push(name, value.into());
@@ -109,6 +113,12 @@ impl Row {
     #[must_use]
     pub fn severity(self, severity: Option<Severity>) -> Row {
         Row { severity, ..self }
+    }
+
+    /// Sets its name for [`crate::Description::explain`].
+    #[must_use]
+    pub fn subject(self, subject: impl Into<Option<String>>) -> Row {
+        Row { subject: subject.into(), ..self }
     }
 
     /// Sets the item that it opens.

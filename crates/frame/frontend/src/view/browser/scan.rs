@@ -17,6 +17,8 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 const ROWS_READ_MAX: u64 = 100_000;
 /// The bytes of names and values that one scan searches.
 const BYTES_READ_MAX: usize = 32 << 20;
+/// The work of making a row, in the bytes of [`Scan::charge`].
+const ROW_BYTES: usize = 2 << 10;
 
 /// The next step of a scan in the order of names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +102,28 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Lists a table whose keys are only the cursors. `describe` makes the row of a key, unless that is no item.
+    pub fn table_by_key(
+        &mut self,
+        state: &State,
+        table: TableId,
+        describe: impl Fn(&[u8], &state::Row) -> Option<Row>,
+    ) {
+        let mut rows = state.range(table, Included(&self.query.start[..]), Unbounded);
+        while let Some((key, stored)) = rows.next() {
+            let Some(row) = describe(key, stored) else { continue };
+            if self.offer_row(key, row).is_break() {
+                break;
+            }
+            self.charge(ROW_BYTES + stored.value().len());
+        }
+    }
+
+    /// [`Scan::offer_at`] for a row that is made already, and has no value.
+    pub fn offer_row(&mut self, cursor: &[u8], row: Row) -> ControlFlow<()> {
+        self.offer_at(cursor, &row.name.clone(), &[], |_| row)
+    }
+
     /// Offers the next item of a list in the order of its names, from [`Scan::start`] on. The page takes the item or its folder.
     pub fn offer(
         &mut self,
@@ -113,7 +137,9 @@ impl<'a> Scan<'a> {
         }
         // A separator in the prefix makes no folder: the user has typed a path.
         let rest = &name[self.prefix.len()..];
-        let end = separator.filter(|_| self.finder.is_none()).and_then(|separator| memchr::memchr(separator, rest));
+        let end = separator
+            .filter(|_| self.finder.is_none() && !self.query.is_for_view)
+            .and_then(|separator| memchr::memchr(separator, rest));
         let Some(end) = end else {
             return if self.offer_at(name, name, value, describe).is_break() { Step::Stop } else { Step::Next };
         };
@@ -172,6 +198,12 @@ impl<'a> Scan<'a> {
     #[must_use]
     pub fn finish(self) -> Listing {
         self.listing
+    }
+
+    /// The page of a collection with this number of items. That is its total, unless it has a folder or a prefix.
+    #[must_use]
+    pub fn finish_of(self, items: usize) -> Listing {
+        Listing { total: self.prefix.is_empty().then_some(items as u64), ..self.listing }
     }
 
     fn matches(&mut self, name: &[u8], value: &[u8]) -> bool {

@@ -44,6 +44,14 @@ fn a_folder_costs_one_row_whatever_it_holds() {
 }
 
 #[test]
+fn a_page_of_resources_has_the_items_of_all_folders() {
+    let (state, mut page) = (state_with(["a/b/c", "a/d", "e"].map(Vec::from)), crate::view::Page::new(Vec::new(), 2));
+    page.fill(|query| list(&state, query));
+    let names: Vec<&str> = page.items().iter().map(|item| item.name.as_str()).collect();
+    assert_eq!((names, page.next()), (vec!["a/b/c", "a/d"], Some(&b"e"[..])));
+}
+
+#[test]
 fn a_search_looks_below_the_folder_and_into_values_on_request() {
     let state = state_with(["x/a/x", "x/b", "y/x"].map(|key| key.as_bytes().to_vec()));
     assert_eq!(names(&list(&state, &Query { folder: "x/".into(), ..search("x", false) })), [b"x/a/x"]);

@@ -5,9 +5,11 @@ use frontend::{Explanation, UnknownSubject};
 use state::Formats;
 
 use super::*;
+use crate::browser::lists::list;
 use crate::explain::explain;
+use crate::prepare::Rights;
 use crate::testing::requests::{plan_topic, reassign};
-use crate::view::{resources, summary};
+use crate::view::summary;
 
 const EVIDENCE: &str = "10.0.0.1:9092 refused 3 connections in a row";
 
@@ -40,7 +42,7 @@ impl Leader {
         let mut items = Vec::new();
         loop {
             let mut page = Page::new(start, 2);
-            resources(self.tables(), kind, &mut page);
+            page.fill(|query| list(self.tables(), &Rights::unlimited(), kind, query).unwrap());
             items.extend_from_slice(page.items());
             let Some(next) = page.next() else { return items };
             start = next.to_vec();

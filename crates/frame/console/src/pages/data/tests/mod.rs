@@ -236,10 +236,12 @@ async fn lists_have_pages_and_a_search_goes_on_until_it_is_stopped() {
 }
 
 #[tokio::test]
-async fn a_protocol_without_a_browser_shows_its_resources() {
-    let visitor = with_key(&[]).await;
-    assert!(visitor.get("data?protocol=plain").await.text().contains("2 KiB"));
-    for (link, status) in [("data?protocol=closed", 503), ("data?protocol=%FF", 404), ("item?protocol=plain", 404)] {
+async fn a_list_shows_units_and_needs_a_served_protocol() {
+    let visitor = with_key(&[b""]).await;
+    assert!(visitor.get(page("data").with("folder", "a/")).await.text().contains("2 KiB"));
+    for (link, status) in
+        [("data?protocol=closed", 503), ("data?protocol=%FF", 404), ("item?protocol=store&collection=none", 404)]
+    {
         assert_eq!(visitor.get(link).await.status, status, "{link}");
     }
 }

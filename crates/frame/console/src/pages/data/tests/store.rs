@@ -1,4 +1,4 @@
-//! Protocols for the tests: a store in memory with a browser, and one with resources only.
+//! Protocol for the tests: a store in memory with a browser.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -8,7 +8,7 @@ use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Grid, History, HistoryQuery,
     Listing, Query, Row, RowKind, Scan, Step, Table, Version,
 };
-use frontend::view::{Browser, Client, Page, Resource, ResourceKind, Summary, Text};
+use frontend::view::{Browser, Client, Page, ResourceKind, Summary, Text};
 use frontend::{BoxFuture, Description, FrontEnd, ImportRules, MetricsPage, ProtocolView, UnknownSubject};
 
 /// Text that breaks a page if it is not escaped.
@@ -49,8 +49,8 @@ pub(super) fn named(name: &'static str) -> &'static FrontEnd {
     }))
 }
 
-/// A view with one resource, and with this browser.
-pub(super) struct View(pub(super) Option<Arc<Store>>);
+/// A view with this browser.
+pub(super) struct View(pub(super) Arc<Store>);
 
 impl ProtocolView for View {
     fn summary(&self) -> Summary {
@@ -59,18 +59,10 @@ impl ProtocolView for View {
 
     fn metrics(&self, _: &mut MetricsPage) {}
 
-    fn kinds(&self) -> &'static [ResourceKind] {
-        &[ResourceKind { name: "things", about: "all things" }]
-    }
-
-    fn resources(&self, _: &str, page: &mut Page<Resource>) {
-        let _ = page.offer(b"1", || Resource::new(MARKUP).field("size_bytes", 2048_u64));
-    }
-
     fn clients(&self, _: &mut Page<Client>) {}
 
     fn browser(&self) -> Option<Arc<dyn Browser>> {
-        self.0.clone().map(|store| store as Arc<dyn Browser>)
+        Some(self.0.clone())
     }
 }
 
@@ -134,7 +126,15 @@ impl Browser for Store {
         KEYS
     }
 
-    fn list(&self, _: &Caller, _: &str, query: &Query) -> BrowseResult<Listing> {
+    fn kinds(&self) -> &'static [ResourceKind] {
+        &[]
+    }
+
+    fn list(&self, _: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
+        Ok(self.list_all(collection, query))
+    }
+
+    fn list_all(&self, _: &str, query: &Query) -> Listing {
         let (keys, mut scan) = (self.keys.lock().unwrap(), Scan::new(query));
         let mut from = scan.start();
         for (name, versions) in keys.iter() {
@@ -143,7 +143,7 @@ impl Browser for Store {
                 continue;
             }
             let kind = if value.is_some() { RowKind::Item } else { RowKind::Deleted };
-            let describe = |row: Row| row.kind(kind).field("owner", MARKUP);
+            let describe = |row: Row| row.kind(kind).field("owner", MARKUP).field("size_bytes", 2048_u64);
             match scan.offer(name, value.as_deref().unwrap_or_default(), Some(b'/'), describe) {
                 Step::Next => {}
                 Step::Seek(next) => from = next,
@@ -152,7 +152,7 @@ impl Browser for Store {
             // So a search ends after 32 keys.
             scan.charge(if query.search.is_some() { 1 << 20 } else { 0 });
         }
-        Ok(scan.finish())
+        scan.finish()
     }
 
     fn read(&self, _: &Caller, _: &str, name: &[u8]) -> BrowseResult<Entry> {

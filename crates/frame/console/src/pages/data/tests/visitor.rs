@@ -22,7 +22,7 @@ pub(super) struct Visitor {
     pub(super) role: Role,
     pub(super) cookie: String,
     mount: Arc<dyn Mount>,
-    _registrations: [Registration; 2],
+    _registration: Registration,
 }
 
 pub(super) struct Reply {
@@ -32,9 +32,9 @@ pub(super) struct Reply {
 }
 
 impl Visitor {
-    /// An operator of a console with the protocols `store`, `plain` (no browser) and `closed` (no server).
+    /// An operator of a console with the protocols `store` and `closed` (no server).
     pub(super) async fn new(settings: Settings) -> Visitor {
-        let protocols = ["store", "plain", "closed"].map(named).map(|front_end| ProtocolOptions {
+        let protocols = ["store", "closed"].map(named).map(|front_end| ProtocolOptions {
             front_end,
             id: ProtocolId(1),
             scope: scope(),
@@ -42,12 +42,11 @@ impl Visitor {
             awaits_import: false,
         });
         let (console, store) = (Console::with_protocols(settings, protocols.into()), Arc::new(Store::default()));
-        let register =
-            |(name, view)| console.admin.register(name, Arc::new(view), Pages::default(), &Handle::current());
-        let registrations = [("store", View(Some(Arc::clone(&store)))), ("plain", View(None))].map(register);
+        let view = Arc::new(View(Arc::clone(&store)));
+        let registration = console.admin.register("store", view, Pages::default(), &Handle::current());
         let mount = router::mount(console, &router::table(), ScopedRuntime::start(&scope(), Some(1)).unwrap());
         let mut visitor =
-            Visitor { store, role: Role::Reader, cookie: String::new(), mount, _registrations: registrations };
+            Visitor { store, role: Role::Reader, cookie: String::new(), mount, _registration: registration };
 
         let order = Request::post(LINK_PATH).header("content-type", "application/json");
         let link = visitor.send(visitor.mount.operator_routes(), order, r#"{"seconds":3600}"#.to_owned()).await;
