@@ -15,12 +15,11 @@ use crate::tables::{PROTOCOL, TOTALS, decode};
 
 const COUNTERS: Collection = Collection::new("counters", Text::new("Counters", "计数器"));
 
-const ADD_ONE: Action = Action {
-    name: "add_one",
-    title: Text::new("Add 1", "加 1"),
-    effect: Text::new("The total grows by 1, and watchers are notified.", "总数加 1，并通知监听者。"),
-    argument: Vec::new(),
-};
+const ADD_ONE: Action = Action::new(
+    "add_one",
+    Text::new("Add 1", "加 1"),
+    Text::new("The total grows by 1, and watchers are notified.", "总数加 1，并通知监听者。"),
+);
 
 pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
     kind: "connection_limit",

@@ -176,7 +176,7 @@ async fn refuses_bad_input(browser: &dyn Browser, collection: &str) -> anyhow::R
             Change::Put { name: bad.clone(), value: b"value".to_vec(), expected: Some(text.clone()) },
             Change::Delete { name: bad.clone(), expected: text.clone() },
             Change::DeleteFolder { folder: bad.clone(), count: u64::MAX },
-            Change::Act { name: bad.clone(), action: text, argument: bad },
+            Change::Act { name: bad.clone(), action: text, argument: bad, inputs: Vec::new() },
         ] {
             ensure!(browser.change(&CALLER, collection, change).await.is_err(), "a bad change succeeds");
         }

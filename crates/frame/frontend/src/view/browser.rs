@@ -231,5 +231,7 @@ pub enum Change {
         action: String,
         /// See [`Action::argument`].
         argument: Vec<u8>,
+        /// The texts that the user gave for [`Action::inputs`].
+        inputs: Vec<(&'static str, String)>,
     },
 }

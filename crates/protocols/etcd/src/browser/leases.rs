@@ -25,12 +25,11 @@ const CHECK_BYTES: usize = 1024;
 /// Makes the order of a lease's cursor that of its signed ID.
 const SIGN: u64 = 1 << 63;
 
-const REVOKE: Action = Action {
-    name: "revoke",
-    title: Text::new("Revoke", "撤销"),
-    effect: Text::new("The lease ends now, and all its keys are deleted.", "租约立即结束，其所有键都会被删除。"),
-    argument: Vec::new(),
-};
+const REVOKE: Action = Action::new(
+    "revoke",
+    Text::new("Revoke", "撤销"),
+    Text::new("The lease ends now, and all its keys are deleted.", "租约立即结束，其所有键都会被删除。"),
+);
 
 /// The cursor of a lease in a list.
 fn lease_cursor(id: LeaseId) -> [u8; 8] {

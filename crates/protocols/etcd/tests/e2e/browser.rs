@@ -176,7 +176,12 @@ async fn of_two_editors_one_is_refused_and_a_put_keeps_the_lease() {
     assert_eq!(user.list("leases", &Query::default()), [name.as_str()]);
     let entry = user.read("leases", &name).unwrap();
     assert_eq!(names(&table(&entry, "keys")), ["k"]);
-    let revoke = Change::Act { name: name.into(), action: entry.actions[0].name.to_owned(), argument: Vec::new() };
+    let revoke = Change::Act {
+        name: name.into(),
+        action: entry.actions[0].name.to_owned(),
+        argument: Vec::new(),
+        inputs: Vec::new(),
+    };
     user.browser.change(&user.caller, "leases", revoke).await.unwrap();
     assert_eq!(server.get("k").await, None);
     let why = (FRONT_END.explain)(&server.member.handle().view(), &entry.subject.unwrap()).unwrap();

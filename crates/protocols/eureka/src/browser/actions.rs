@@ -30,7 +30,7 @@ pub(super) fn offered(entry: &Entry) -> Option<Action> {
     } else {
         return None;
     };
-    Some(Action { name, title, effect, argument: entry.registration.id.clone().into_bytes() })
+    Some(Action { argument: entry.registration.id.clone().into_bytes(), ..Action::new(name, title, effect) })
 }
 
 /// `name` is the application or the instance, and `argument` the ID.

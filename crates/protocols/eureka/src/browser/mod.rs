@@ -83,7 +83,9 @@ impl Browser for Shared {
         Box::pin(async move {
             admit(self, caller, collection)?;
             match change {
-                Change::Act { name, action, argument } => actions::run(self, caller, &name, &action, &argument).await,
+                Change::Act { name, action, argument, .. } => {
+                    actions::run(self, caller, &name, &action, &argument).await
+                }
                 _ => Err(BrowseError::unsupported("this change")),
             }
         })

@@ -44,7 +44,12 @@ fn read(member: &Member, caller: &Caller, name: &str) -> Result<Entry, BrowseErr
 }
 
 async fn act(member: &Member, caller: &Caller, name: &str, action: &Action) -> Result<(), BrowseErrorKind> {
-    let change = Change::Act { name: name.into(), action: action.name.to_owned(), argument: action.argument.clone() };
+    let change = Change::Act {
+        name: name.into(),
+        action: action.name.to_owned(),
+        argument: action.argument.clone(),
+        inputs: Vec::new(),
+    };
     member.view.browser().unwrap().change(caller, APPLICATIONS, change).await.map_err(|error| error.kind)
 }
 

@@ -157,7 +157,8 @@ async fn the_browser_lists_counters_and_its_action_reaches_watchers() {
     assert_eq!(client.ask(&format!("add pears {}", i64::MAX)).await, i64::MAX.to_string());
     assert_eq!(client.ask("watch apples").await, "watching apples");
     let add = |name: &str| {
-        let change = Change::Act { name: name.into(), action: "add_one".to_owned(), argument: Vec::new() };
+        let change =
+            Change::Act { name: name.into(), action: "add_one".to_owned(), argument: Vec::new(), inputs: Vec::new() };
         browser.change(&caller, "counters", change)
     };
     add("apples").await.unwrap();

@@ -97,6 +97,7 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
     entry.can_put = admit(shared, caller, Action::Write, &key).is_ok();
     if let Some(config) = config {
         entry = with_details(entry, &config);
+        entry.value_type = optional(&config.details.kind).map(str::to_owned);
         (entry.value, entry.version) = (Some(config.content.into_bytes()), config.md5);
         entry.can_delete = entry.can_put;
     }

@@ -159,10 +159,12 @@ impl Browser for Shared {
                 (CONFIGURATIONS, Change::Delete { name, expected }) => {
                     configs::delete(self, &caller, &name, &expected).await
                 }
-                (SERVICES, Change::Act { name, action, argument }) => {
+                (SERVICES, Change::Act { name, action, argument, .. }) => {
                     naming::act_in_service(self, &caller, &name, &action, &argument).await
                 }
-                (INSTANCES, Change::Act { name, action, .. }) => naming::act(self, &caller, &name, &action).await,
+                (INSTANCES, Change::Act { name, action, inputs, .. }) => {
+                    naming::act(self, &caller, &name, &action, &inputs).await
+                }
                 (_, Change::Act { .. }) => Err(BrowseError::not_found("action")),
                 _ => Err(lacks(collection, "this change")),
             }

@@ -1,9 +1,11 @@
-//! Services and instances in the console: their lists, subscribers, and taking an instance offline. Decides nothing.
+//! Services and instances in the console: their lists, subscribers, and the actions on an instance. Decides nothing.
 //!
 //! A service is named `NAMESPACE/GROUP/NAME`, and its instances add `/IP:PORT@CLUSTER`. Metadata may hold secrets, so they are
 //! the value of an item, as JSON.
 
-use frontend::view::browser::{Action, BrowseError, BrowseResult, Entry, ItemClients, Listing, Query, Row, Table};
+use frontend::view::browser::{
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, Table,
+};
 use frontend::view::{Severity, Text};
 use registry::{Address, Instance, Listed, Metadata, Publisher, ServiceName};
 use state::State;
@@ -16,6 +18,7 @@ use crate::serve::{Caller, Shared};
 
 const TAKE_OFFLINE: &str = "take_offline";
 const BRING_ONLINE: &str = "bring_online";
+const SET_WEIGHT: &str = "set_weight";
 
 /// The most places in a name at which the service is tried to end. Its name may hold slashes, and so may a host.
 const NAME_READINGS: usize = 16;
@@ -171,7 +174,18 @@ fn switch(instance: &Instance) -> Action {
         );
         (BRING_ONLINE, Text::new("Bring online", "上线"), effect)
     };
-    Action { name, title, effect, argument: address_name(&instance.address).into_bytes() }
+    Action { argument: address_name(&instance.address).into_bytes(), ..Action::new(name, title, effect) }
+}
+
+fn set_weight(instance: &Instance) -> Action {
+    let effect = Text::new(
+        "Clients send calls to the instances in proportion to their weights.",
+        "客户端按权重比例向各实例发送调用。",
+    );
+    Action {
+        inputs: vec![("weight", instance.weight.to_string())],
+        ..Action::new(SET_WEIGHT, Text::new("Set weight", "设置权重"), effect)
+    }
 }
 
 fn may_write(shared: &Shared, caller: &Caller, service: &ServiceName) -> bool {
@@ -219,15 +233,25 @@ pub(super) fn read_instance(shared: &Shared, caller: &Caller, name: &[u8]) -> Br
     ));
     Ok(Entry {
         value: Some(json(&listed.instance.metadata)),
-        actions: may_write(shared, caller, &service).then(|| switch(&listed.instance)).into_iter().collect(),
+        actions: if may_write(shared, caller, &service) {
+            vec![switch(&listed.instance), set_weight(&listed.instance)]
+        } else {
+            Vec::new()
+        },
         ..entry
     })
 }
 
 /// Runs an action of an instance.
-pub(super) async fn act(shared: &Shared, caller: &Caller, name: &[u8], action: &str) -> BrowseResult<()> {
+pub(super) async fn act(
+    shared: &Shared,
+    caller: &Caller,
+    name: &[u8],
+    action: &str,
+    inputs: &[(&str, String)],
+) -> BrowseResult<()> {
     let (service, address) = parse_instance(caller, name)?;
-    set_enabled(shared, caller, &service, address, action).await
+    Ok(naming::patch_instance(shared, caller, &service, address, update(action, inputs)?).await?)
 }
 
 /// Runs an action of a row in a service's table of instances.
@@ -239,19 +263,19 @@ pub(super) async fn act_in_service(
     argument: &[u8],
 ) -> BrowseResult<()> {
     let address = std::str::from_utf8(argument).ok().and_then(parse_address).ok_or_else(no_instance)?;
-    set_enabled(shared, caller, &parse_service(name)?, address, action).await
+    Ok(naming::patch_instance(shared, caller, &parse_service(name)?, address, update(action, &[])?).await?)
 }
 
-async fn set_enabled(
-    shared: &Shared,
-    caller: &Caller,
-    service: &ServiceName,
-    address: Address,
-    action: &str,
-) -> BrowseResult<()> {
-    if ![TAKE_OFFLINE, BRING_ONLINE].contains(&action) {
-        return Err(BrowseError::not_found("action"));
+fn update(action: &str, inputs: &[(&str, String)]) -> BrowseResult<InstanceUpdate> {
+    match (action, inputs) {
+        (TAKE_OFFLINE | BRING_ONLINE, _) => {
+            Ok(InstanceUpdate { enabled: Some(action == BRING_ONLINE), ..InstanceUpdate::default() })
+        }
+        (SET_WEIGHT, [(_, text)]) => {
+            let invalid =
+                |_| BrowseError::new(BrowseErrorKind::Invalid, format_args!("invalid weight {text:?}: use a number"));
+            Ok(InstanceUpdate { weight: Some(text.trim().parse().map_err(invalid)?), ..InstanceUpdate::default() })
+        }
+        _ => Err(BrowseError::not_found("action")),
     }
-    let update = InstanceUpdate { enabled: Some(action == BRING_ONLINE), ..InstanceUpdate::default() };
-    Ok(naming::patch_instance(shared, caller, service, address, update).await?)
 }

@@ -1,4 +1,4 @@
-//! Scan of a table whose keys begin with namespace, group and name, as a list with folders. Decodes no row.
+//! Scan of a table whose keys begin with namespace, group and name, as a list with folders. Decodes no item.
 //!
 //! A list has only the items that the caller may read, and the folders that hold such an item. No cursor names another item,
 //! and no count includes one.
@@ -7,14 +7,14 @@ use std::cell::Cell;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::ControlFlow;
 
-use frontend::view::browser::{Listing, Query, RowKind, Scan};
+use frontend::view::browser::{Listing, Query, Row, RowKind, Scan};
 use registry::{Address, ServiceName};
 use state::{State, TableId};
 
 use crate::auth::{ReadRights, Resource};
 use crate::tables::configs::ConfigKey;
-use crate::tables::namespaces::{PUBLIC, shown_id};
-use crate::tables::{CHECKSUMS, HISTORY};
+use crate::tables::namespaces::{Description, PUBLIC, shown_id};
+use crate::tables::{CHECKSUMS, HISTORY, NAMESPACES, decode};
 
 /// The work for one row, in the bytes of [`Scan::charge`]: a seek, and the copies of its names.
 pub(super) const ROW_BYTES: usize = 2 << 10;
@@ -196,10 +196,7 @@ impl Walk<'_> {
                 if level.key_bytes == path.item.key_bytes {
                     offer(scan, &Found { cursor: &own, name, key: start, is_deleted })?;
                 } else {
-                    scan.offer_at(&own, name, &[], |row| match self.count(name) {
-                        Some(count) => row.kind(RowKind::Folder).field("items", count),
-                        None => row.kind(RowKind::Folder),
-                    })?;
+                    scan.offer_at(&own, name, &[], |row| self.folder(row))?;
                 }
                 self.readable_rows.set(self.readable_rows.get() + 1);
                 (cursor.anchor, cursor.position) = (end.clone(), 0);
@@ -211,6 +208,17 @@ impl Walk<'_> {
             next = state.range(table, Included(&end), Unbounded).next().map(|(key, _)| key.to_vec());
         }
         ControlFlow::Continue(())
+    }
+
+    /// Describes a folder. Every user may know the names of all namespaces, as on the ports.
+    fn folder(&self, row: Row) -> Row {
+        let namespace = row.name.strip_suffix(b"/").and_then(|id| self.state.get(NAMESPACES, id));
+        let display_name = namespace.map(|stored| decode::<Description>(stored).name).filter(|name| !name.is_empty());
+        let row = Row { display_name, ..row.kind(RowKind::Folder) };
+        match self.count(&row.name) {
+            Some(count) => row.field("items", count),
+            None => row,
+        }
     }
 
     /// The folder or the item that stands for a row, and whether the list has it. The scan goes on behind it.

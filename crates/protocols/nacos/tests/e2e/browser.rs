@@ -112,7 +112,12 @@ impl Console {
     }
 
     async fn act(&self, collection: &str, name: &str, action: &str, argument: &[u8]) -> Result<(), BrowseErrorKind> {
-        let change = Change::Act { name: name.into(), action: action.to_owned(), argument: argument.to_vec() };
+        let change = Change::Act {
+            name: name.into(),
+            action: action.to_owned(),
+            argument: argument.to_vec(),
+            inputs: Vec::new(),
+        };
         self.change(collection, change).await
     }
 }
@@ -148,6 +153,8 @@ async fn configurations_are_listed_by_namespace_and_group_and_found_by_content()
 
     ok(&member, "POST /v1/console/namespaces?customNamespaceId=dev&namespaceName=Development", &[]).await;
     assert_eq!(console.names("namespaces", folder("")), ["public", "dev"]);
+    let top = console.browser.list(&console.caller, CONFIGS, &Query { limit: 10, ..Query::default() }).unwrap();
+    assert_eq!(top.rows.iter().find(|row| row.name == b"dev/").unwrap().display_name.as_deref(), Some("Development"));
     let fields = console.read("namespaces", "dev").unwrap().fields;
     assert_eq!([field(&fields, "display_name"), field(&fields, "configurations")], ["Development", "1"]);
     assert_labels(&member.view.summary().figures);
@@ -164,6 +171,7 @@ async fn of_two_editors_one_is_refused_and_the_details_stay() {
     assert_eq!(one.or(other), Ok(()));
     assert_eq!(ok(&member, &format!("GET {APP_PATH}"), &[]).await, if one.is_ok() { "a: 2" } else { "a: 3" });
     let entry = console.read(CONFIGS, APP).unwrap();
+    assert_eq!(entry.value_type, Some(field(&entry.fields, "type")));
     let details = ["type", "description", "author_address"].map(|name| field(&entry.fields, name));
     assert_eq!(details, ["yaml", "kept", "127.0.0.9"]);
 
@@ -296,6 +304,14 @@ async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
 
     let instance = console.read("instances", &first).unwrap();
     (FRONT_END.explain)(&member.handle().view(), instance.subject.as_ref().unwrap()).unwrap();
+    for (typed, expected) in
+        [("2.5", Ok(())), ("heavy", Err(BrowseErrorKind::Invalid)), ("-1", Err(BrowseErrorKind::Invalid))]
+    {
+        let (action, inputs) = (instance.actions[1].name.to_owned(), vec![("weight", typed.to_owned())]);
+        let change = Change::Act { name: first.clone().into(), action, argument: Vec::new(), inputs };
+        assert_eq!(console.change("instances", change).await, expected, "{typed}");
+    }
+    assert_eq!(field(&console.read("instances", &first).unwrap().fields, "weight"), "2.5");
     console.act("instances", &first, instance.actions[0].name, &[]).await.unwrap();
     assert_eq!(listed().await, [80, 81]);
     assert_eq!(console.act("services", service, offline.name, b"127.0.0.1:82@DEFAULT").await, Err(NotFound));

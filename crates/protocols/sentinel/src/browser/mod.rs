@@ -93,7 +93,9 @@ impl Browser for SentinelBrowser {
         Box::pin(async move {
             self.admit(caller, collection)?;
             match change {
-                Change::Act { name, action, argument } if action == FAILOVER => self.fail_over(&name, &argument).await,
+                Change::Act { name, action, argument, .. } if action == FAILOVER => {
+                    self.fail_over(&name, &argument).await
+                }
                 Change::Act { .. } => Err(BrowseError::not_found("action")),
                 _ => Err(BrowseError::unsupported("this change")),
             }
@@ -130,12 +132,8 @@ fn failover_action(topology: &Topology) -> Option<Action> {
         "Writes wait until a replica has all data. That replica becomes the master, and clients connect again.",
         "写入将暂停，直到某个从节点拥有全部数据。该从节点随后成为主节点，客户端会重新连接。",
     );
-    Some(Action {
-        name: FAILOVER,
-        title: Text::new("Fail over", "故障转移"),
-        effect,
-        argument: topology.epoch.to_string().into(),
-    })
+    let action = Action::new(FAILOVER, Text::new("Fail over", "故障转移"), effect);
+    Some(Action { argument: topology.epoch.to_string().into(), ..action })
 }
 
 fn set_row(name: &[u8], topology: &Topology) -> Row {

@@ -79,7 +79,12 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
     assert_eq!(browser.list(&caller, "sets", &Query { search, limit: 9, ..Query::default() }).unwrap().rows, []);
 
     let action = &entry.actions[0];
-    let change = Change::Act { name: b"m".to_vec(), action: action.name.to_owned(), argument: action.argument.clone() };
+    let change = Change::Act {
+        name: b"m".to_vec(),
+        action: action.name.to_owned(),
+        argument: action.argument.clone(),
+        inputs: Vec::new(),
+    };
     let act = async || browser.change(&caller, "sets", change.clone()).await.map_err(|error| error.kind);
     assert_eq!(act().await, Ok(()));
     assert!(why(&member, "m").unwrap().contains("A failover is under way, because a client sent SENTINEL FAILOVER."));

@@ -158,6 +158,11 @@ fn offered<'a>(place: &Place, entry: &'a Entry) -> Result<(&'a Action, Option<&'
     found.ok_or_else(|| Refusal::new(StatusCode::CONFLICT, place.say(words::ACTION_GONE)))
 }
 
+/// The name of an action's input in the form, which has fields of its own.
+fn form_name(input: &str) -> String {
+    format!("input-{input}")
+}
+
 pub(super) async fn ask_action(context: Context) -> Answer {
     let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.changing_caller()?);
@@ -169,7 +174,13 @@ pub(super) async fn ask_action(context: Context) -> Answer {
         p id="effect" { (place.say(action.effect)) }
     };
     let target = action_link(&place, "action-confirmed", name, action);
-    Question::new(action.title, content, target, place.item_link("item", name)).show(&place, name)
+    let controls = html! {
+        @for (input, text) in &action.inputs {
+            (html::field(&rows::label(&place.protocol, input), html! { input name=(form_name(input)) value=(text) autocomplete="off"; }))
+        }
+    };
+    Question { controls, ..Question::new(action.title, content, target, place.item_link("item", name)) }
+        .show(&place, name)
 }
 
 pub(super) async fn action(context: Context) -> Answer {
@@ -178,7 +189,13 @@ pub(super) async fn action(context: Context) -> Answer {
     let entry = place.read(&caller, name).await?;
     let (action, row) = offered(&place, &entry)?;
     let subject = row.map_or_else(|| name.to_vec(), |row| [name, b" ", &row.name].concat());
-    let change = Change::Act { name: name.to_vec(), action: action.name.to_owned(), argument: action.argument.clone() };
+    let mut inputs = action.inputs.clone();
+    for (input, text) in &mut inputs {
+        let field = form_name(input);
+        place.context().form.text(&field).ok_or(Refusal::Missing(field))?.clone_into(text);
+    }
+    let change =
+        Change::Act { name: name.to_vec(), action: action.name.to_owned(), argument: action.argument.clone(), inputs };
     place.change(caller.clone(), action.name, &subject, change).await.map_err(|error| place.refusal(&error))?;
     // An action may remove its item.
     let is_gone = matches!(place.find(&caller, name).await, Ok(None));

@@ -109,7 +109,7 @@ pub(super) async fn version(context: Context) -> Answer {
         (rows::facts(&place.protocol, &version.fields))
         (html::section("differences", place.say(words::CHANGES_OF_VERSION), differences))
         @if let Some(value) = &version.value {
-            (html::section("content-of-version", place.say(words::VALUE), value::show(&place, value, &link("version"), &link("download"))))
+            (html::section("content-of-version", place.say(words::VALUE), value::show(&place, value, None, &link("version"), &link("download"))))
         }
     };
     place.context().show(place.page(name, &body))

@@ -111,7 +111,13 @@ fn shown_value(place: &Place, name: &[u8], entry: &Entry) -> Markup {
         if matches!(&value[..], b"" | b"{}") && !entry.can_put {
             return html! {};
         }
-        return value::show(place, value, &place.item_link("item", name), &place.item_link("download", name));
+        return value::show(
+            place,
+            value,
+            entry.value_type.as_deref(),
+            &place.item_link("item", name),
+            &place.item_link("download", name),
+        );
     }
     let login = place.context().login_link(Some(place.protocol.base().name));
     let sentence = html! {

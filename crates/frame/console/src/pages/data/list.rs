@@ -185,6 +185,7 @@ impl<'a> List<'a> {
         let place = self.place;
         // An item may have the name of its own folder.
         let shown = row.name.strip_prefix(self.folder).filter(|rest| !rest.is_empty()).unwrap_or(&row.name);
+        let display_name = row.display_name.as_deref().map(str::as_bytes);
         let name = row.link.as_ref().map_or(&row.name, |link| &link.name);
         let link = || match (&row.link, row.kind) {
             (Some(link), _) => place.item_link("item", name).with("collection", link.collection),
@@ -193,7 +194,8 @@ impl<'a> List<'a> {
             (None, _) => place.item_link("item", name),
         };
         html! {
-            span.folder[row.kind == RowKind::Folder] { (rows::linked(place.language(), shown, name, link)) }
+            span.folder[row.kind == RowKind::Folder] { (rows::linked(place.language(), display_name.unwrap_or(shown), name, link)) }
+            @if display_name.is_some() { " " span.note { (html::name(shown)) } }
             @if row.kind == RowKind::Deleted { " " (html::badge(Tone::Unknown, place.say(words::DELETED))) }
         }
     }

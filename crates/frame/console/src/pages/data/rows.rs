@@ -99,7 +99,7 @@ pub(super) fn linked(language: Language, shown: &[u8], name: &[u8], link: impl F
     }
 }
 
-fn label(protocol: &Protocol, name: &str) -> String {
+pub(super) fn label(protocol: &Protocol, name: &str) -> String {
     label_in(protocol.context.language, protocol.component.labels, name)
 }
 

@@ -37,7 +37,7 @@ impl Notation {
 }
 
 /// A value in the notation that the query asks for, with links to the others. `here` is the page that shows it.
-pub(super) fn show(place: &Place, value: &[u8], here: &Link, download: &Link) -> Markup {
+pub(super) fn show(place: &Place, value: &[u8], value_type: Option<&str>, here: &Link, download: &Link) -> Markup {
     let language = place.language();
     if value.is_empty() {
         return html! { div id="value" { (html::empty(place.say(words::EMPTY_VALUE))) } };
@@ -58,6 +58,7 @@ pub(super) fn show(place: &Place, value: &[u8], here: &Link, download: &Link) ->
     html! {
         div.row.sources {
             (html::tabs(place.say(words::NOTATION), tabs))
+            @if let Some(value_type) = value_type { span.note id="value-type" { (html::name(value_type)) } }
             span.note { (html::size(value.len() as u64)) }
             a id="download" href=(download) download { (place.say(words::DOWNLOAD)) }
         }

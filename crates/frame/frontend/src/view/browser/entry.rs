@@ -17,6 +17,8 @@ pub struct Entry {
     pub fields: Fields,
     /// Its value, if the collection has values.
     pub value: Option<Vec<u8>>,
+    /// The type of its value in lower case, such as `yaml`, if the protocol stores one.
+    pub value_type: Option<String>,
     /// The token for compare-and-set. Each change of the value changes it. Empty if the item cannot be changed.
     pub version: String,
     /// The caller may make a [`super::Change::Put`].
@@ -108,6 +110,16 @@ pub struct Action {
     pub effect: Text,
     /// Any bytes that the protocol needs beside the item's name, such as the row of a table. They pass through the client.
     pub argument: Vec<u8>,
+    /// The names of the fields that the user fills in, with their present texts. [`crate::view::Labels`] has their labels.
+    pub inputs: Vec<(&'static str, String)>,
+}
+
+impl Action {
+    /// An action without an argument or inputs.
+    #[must_use]
+    pub const fn new(name: &'static str, title: Text, effect: Text) -> Action {
+        Action { name, title, effect, argument: Vec::new(), inputs: Vec::new() }
+    }
 }
 
 /// A request for one page of a history.

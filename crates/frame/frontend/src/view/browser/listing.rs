@@ -66,6 +66,8 @@ pub enum RowKind {
 pub struct Row {
     /// Its whole name, with the folder. It is not cut, so it can be too long for a link.
     pub name: Vec<u8>,
+    /// Its name for people, if its name is an ID. A list shows both.
+    pub display_name: Option<String>,
     /// Its kind.
     pub kind: RowKind,
     /// Its columns. [`crate::view::Labels`] has their labels.
@@ -93,7 +95,16 @@ impl Row {
     /// An item without fields.
     pub fn new(name: impl AsRef<[u8]>) -> Row {
         let (name, fields) = (name.as_ref().to_vec(), Fields::default());
-        Row { name, kind: RowKind::Item, fields, severity: None, subject: None, link: None, actions: Vec::new() }
+        Row {
+            name,
+            display_name: None,
+            kind: RowKind::Item,
+            fields,
+            severity: None,
+            subject: None,
+            link: None,
+            actions: Vec::new(),
+        }
     }
 
     /// Sets its kind.

@@ -186,7 +186,17 @@ async fn an_action_runs_after_its_confirmation_and_only_as_offered() {
     let question = visitor.get(link).await;
     assert_eq!(stored(&visitor).unwrap(), "old");
     visitor.submit(&question, "action-confirmed", &[]).await;
-    assert_eq!(visitor.store.value(b"a/k").unwrap(), b"\xff&");
+    assert_eq!(visitor.store.value(b"a/k").unwrap(), b"\xff&<x-evil>");
+    visitor.submit(&question, "action-confirmed", &[("input-suffix", "typed")]).await;
+    assert_eq!(visitor.store.value(b"a/k").unwrap(), b"\xff&typed");
+}
+
+#[tokio::test]
+async fn a_list_shows_a_display_name_and_an_item_the_type_of_its_value() {
+    let visitor = with_key(&[b"old"]).await;
+    let list = visitor.get(page("data").with("folder", "a/")).await;
+    assert!(list.text().contains("Key &lt;x-evil"), "{}", list.text());
+    assert!(visitor.get(list.link("item")).await.has("value-type"));
 }
 
 #[tokio::test]

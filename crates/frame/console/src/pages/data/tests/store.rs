@@ -114,7 +114,9 @@ impl Store {
                     self.write(&name, None);
                 }
             }
-            Change::Act { name, argument, .. } => self.write(&name, Some(&argument)),
+            Change::Act { name, argument, inputs, .. } => {
+                self.write(&name, Some(&[&argument, inputs[0].1.as_bytes()].concat()));
+            }
             _ => return Err(BrowseError::new(BrowseErrorKind::Conflict, "the version differs")),
         }
         Ok(())
@@ -143,7 +145,9 @@ impl Browser for Store {
                 continue;
             }
             let kind = if value.is_some() { RowKind::Item } else { RowKind::Deleted };
-            let describe = |row: Row| row.kind(kind).field("owner", MARKUP).field("size_bytes", 2048_u64);
+            let display_name = name.ends_with(b"/k").then(|| format!("Key {MARKUP}"));
+            let describe =
+                |row: Row| Row { display_name, ..row }.kind(kind).field("owner", MARKUP).field("size_bytes", 2048_u64);
             match scan.offer(name, value.as_deref().unwrap_or_default(), Some(b'/'), describe) {
                 Step::Next => {}
                 Step::Seek(next) => from = next,
@@ -158,14 +162,18 @@ impl Browser for Store {
     fn read(&self, _: &Caller, _: &str, name: &[u8]) -> BrowseResult<Entry> {
         let version = self.version(name).ok_or_else(|| BrowseError::not_found("key"))?;
         let (title, effect) = (Text::new("Reset", "重置"), Text::new("Writes two bytes.", "写入两个字节。"));
-        let row = Row::new(MARKUP).action(Action { name: "reset", title, effect, argument: b"\xff&".to_vec() });
+        let row = Row::new(MARKUP).action(Action {
+            argument: b"\xff&".to_vec(),
+            inputs: vec![("suffix", "<x-evil>".to_owned())],
+            ..Action::new("reset", title, effect)
+        });
         let own = Row::new(name).kind(if self.below(&[name, b"/"].concat()).is_empty() {
             RowKind::Item
         } else {
             RowKind::Parent
         });
         let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::of(own) };
-        let entry = Entry { grid: self.grid.lock().unwrap().clone(), ..entry };
+        let entry = Entry { value_type: Some(MARKUP.to_owned()), grid: self.grid.lock().unwrap().clone(), ..entry };
         Ok(entry.field("owner", MARKUP).table(Table::new("owners", Text::new("Owners", "所有者"), [row])))
     }
 
