@@ -130,6 +130,8 @@ pub(super) fn read(reader: &Reader<'_>, key: &[u8]) -> BrowseResult<Entry> {
         can_put: may_write,
         can_delete: may_write,
         subject: lease.map(lease_subject),
+        is_subject_hidden: !reader.is_root
+            && lease.is_some_and(|lease| permit::lease_keys(state, &reader.caller, lease.0, Access::Read).is_err()),
         tables: owner.into_iter().chain([watchers::table(reader, key)]).chain(accounts::table(reader, key)).collect(),
         ..Entry::of(row)
     })

@@ -46,6 +46,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
         can_put: rights.may(path, WRITE),
         can_delete: stat.children == 0 && !path::is_built_in(path) && rights.may_at_parent(path, DELETE),
         subject: owner.map(subject),
+        is_subject_hidden: !rights.may_see(shared, "dump"),
         ..Entry::of(describe(rights, path, false, Row::new(path)))
     }
     .field("created_unix_milliseconds", time(node.value.created_time))

@@ -1,5 +1,6 @@
 //! Explanation of one item, as `conclave why` gives it: the causes of its state, from this member's own state.
 
+use frontend::view::browser::Entry;
 use frontend::{ProtocolView, UnknownSubject};
 use maud::{Markup, html};
 
@@ -8,19 +9,24 @@ use super::place::Place;
 use super::protocol::Protocol;
 use crate::html::{self, Table};
 use crate::words::data as words;
-use crate::{Answer, Context, Refusal};
+use crate::{Answer, Context, Need, Refusal};
 
 pub(super) async fn show(context: Context) -> Answer {
     // The subject comes from the item, so the protocol has checked the caller.
     let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.caller()?);
-    let subject = place.read(&caller, name).await?.subject;
-    let explanation = match &subject {
+    let entry = place.read(&caller, name).await?;
+    let explanation = match subject(&place, &entry) {
         Some(subject) => explanation(&place.protocol, subject).await?,
         None => html::empty(place.say(words::NO_EXPLANATION)),
     };
     let body = html! { (html::heading(html::name(name), html! {})) (tabs(&place, name, true, Tab::Why)) (explanation) };
     place.context().show(place.page(name, &body))
+}
+
+/// The subject of an item, if the user may have it explained. The role reader gets any subject from `conclave why` too.
+pub(super) fn subject<'a>(place: &Place, entry: &'a Entry) -> Option<&'a str> {
+    entry.subject.as_deref().filter(|_| !entry.is_subject_hidden || place.context().allows(Need::Reader))
 }
 
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {

@@ -8,11 +8,11 @@ use frontend::view::browser::{Action, Entry, Row, Table};
 use maud::{Markup, html};
 
 use super::place::Place;
-use super::{clients, grid, history, rows, value};
+use super::{clients, explain, grid, history, rows, value};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{data as words, shell};
-use crate::{Answer, Context, Need, Refusal};
+use crate::{Answer, Context, Refusal};
 
 /// The interval at which an open page reads its item again.
 const REFRESH: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ pub(super) async fn show(context: Context) -> Answer {
     let title = html! { (html::name(name)) (rows::badge(place.language(), entry.and_then(|entry| entry.severity))) };
     let body = html! {
         (html::live("title", html::heading(title, entry.map(|entry| tools(&place, name, entry)).unwrap_or_default())))
-        (tabs(&place, name, entry.is_some_and(|entry| entry.subject.is_some()), Tab::Item))
+        (tabs(&place, name, entry.is_some_and(|entry| explain::subject(&place, entry).is_some()), Tab::Item))
         (html::live_list("replica-grid", placement))
         (html::live_on_request("entry", format!("{version:?}"), place.say(words::CHANGED_SHOW), content))
         (html::live_list("details", details))
@@ -70,7 +70,7 @@ pub(super) fn tabs(place: &Place, name: &[u8], has_subject: bool, current: Tab) 
     let all = [
         (Tab::Item, "item", words::CURRENT, true),
         (Tab::History, "history", words::HISTORY, place.collection.has_history && place.may_read_values()),
-        (Tab::Why, "explain", words::WHY, has_subject && place.context().allows(Need::Reader)),
+        (Tab::Why, "explain", words::WHY, has_subject),
     ];
     let offered = all.into_iter().filter(|(.., is_offered)| *is_offered);
     let tabs: Vec<_> = offered

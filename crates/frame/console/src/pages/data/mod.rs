@@ -38,8 +38,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.page("download", Need::Data, item::download);
     routes.page("history", Need::Data, history::list);
     routes.page("version", Need::Data, history::version);
-    // An explanation may name other items, and the protocol checks no rights for it.
-    routes.page("explain", Need::Reader, explain::show);
+    routes.page("explain", Need::Data, explain::show);
 
     routes.page("edit", Need::Data, edit::edit);
     routes.page("create", Need::Data, edit::create);

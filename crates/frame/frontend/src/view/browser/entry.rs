@@ -29,6 +29,8 @@ pub struct Entry {
     pub severity: Option<Severity>,
     /// Its name for [`crate::Description::explain`], if that accepts it.
     pub subject: Option<String>,
+    /// The subject is another item that the caller may not read, such as the lease of a key. Its explanation needs the role reader.
+    pub is_subject_hidden: bool,
     /// The nodes that hold its replicas.
     pub grid: Option<Grid>,
     /// Related rows, such as its watchers, its owner or its access list.

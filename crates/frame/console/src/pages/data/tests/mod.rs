@@ -5,6 +5,7 @@ mod store;
 mod visitor;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use admin::Role;
 use frontend::view::browser::BrowseErrorKind;
@@ -212,6 +213,27 @@ async fn a_reader_sees_names_but_no_values() {
     }
     visitor.role = Role::Monitor;
     assert_eq!(visitor.get(page("data")).await.status, 403);
+}
+
+#[tokio::test]
+async fn a_user_of_a_protocol_opens_the_explanations_of_readable_items_only() {
+    let mut visitor = with_key(&[b"value"]).await;
+    visitor.store.write(b"a/leased", Some(b""));
+    visitor.store.has_login.store(true, Ordering::Relaxed);
+    (visitor.role, visitor.cookie) = (Role::Monitor, String::new());
+    assert_eq!(visitor.get(item("explain", "a/k")).await.status, 403);
+    let typed = [("protocol", "store"), ("user", "ada"), ("password", "password")];
+    let entered = visitor.submit(&visitor.get("login").await, "log", &typed).await;
+    visitor.cookie = entered.header("set-cookie").split(';').next().unwrap().to_owned();
+
+    // This console has no running member, so a page that asks for an explanation answers 503.
+    assert_eq!(visitor.get(visitor.get(item("item", "a/k")).await.link("explain")).await.status, 503);
+    assert_eq!(visitor.get(item("explain", "a/secret")).await.status, 403);
+    assert_eq!(visitor.get(page("explain").with("subject", "subject")).await.status, 400);
+    assert!(!visitor.get(item("item", "a/leased")).await.links().iter().any(|link| link.starts_with("explain")));
+    assert_eq!(visitor.get(item("explain", "a/leased")).await.status, 200);
+    visitor.role = Role::Reader;
+    assert_eq!(visitor.get(item("explain", "a/leased")).await.status, 503);
 }
 
 #[tokio::test]

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Grid, History, HistoryQuery,
-    Listing, Query, Row, RowKind, Scan, Step, Table, Version,
+    Listing, Login, Query, Row, RowKind, Scan, Step, Table, Version,
 };
 use frontend::view::{Browser, Client, Page, ResourceKind, Summary, Text};
 use frontend::{BoxFuture, Description, FrontEnd, ImportRules, MetricsPage, ProtocolView, UnknownSubject};
@@ -74,6 +75,8 @@ pub(super) struct Store {
     keys: Mutex<BTreeMap<Vec<u8>, Versions>>,
     /// The answer to each change, if there is one.
     pub(super) refusal: Mutex<Option<BrowseErrorKind>>,
+    /// Any user can log in. Keys then have subjects: that of `a/leased` is hidden, and `a/secret` cannot be read.
+    pub(super) has_login: AtomicBool,
     /// The grid of each key.
     pub(super) grid: Mutex<Option<Grid>>,
 }
@@ -128,6 +131,14 @@ impl Browser for Store {
         KEYS
     }
 
+    fn has_login(&self) -> bool {
+        self.has_login.load(Ordering::Relaxed)
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, _: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(ready(Ok(Login { user: user.to_owned(), token: Vec::new(), is_verified: true })))
+    }
+
     fn kinds(&self) -> &'static [ResourceKind] {
         &[]
     }
@@ -160,6 +171,9 @@ impl Browser for Store {
     }
 
     fn read(&self, _: &Caller, _: &str, name: &[u8]) -> BrowseResult<Entry> {
+        if name == b"a/secret" {
+            return Err(BrowseError::new(BrowseErrorKind::NotAllowed, "permission denied"));
+        }
         let version = self.version(name).ok_or_else(|| BrowseError::not_found("key"))?;
         let (title, effect) = (Text::new("Reset", "重置"), Text::new("Writes two bytes.", "写入两个字节。"));
         let row = Row::new(MARKUP).action(Action {
@@ -174,6 +188,11 @@ impl Browser for Store {
         });
         let entry = Entry { value: self.value(name), version, can_put: true, can_delete: true, ..Entry::of(own) };
         let entry = Entry { value_type: Some(MARKUP.to_owned()), grid: self.grid.lock().unwrap().clone(), ..entry };
+        let entry = Entry {
+            subject: self.has_login().then(|| "subject".to_owned()),
+            is_subject_hidden: name == b"a/leased",
+            ..entry
+        };
         Ok(entry.field("owner", MARKUP).table(Table::new("owners", Text::new("Owners", "所有者"), [row])))
     }
 
