@@ -7,7 +7,7 @@ use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Listing, Query,
     Row, Scan, readable_state,
 };
-use frontend::view::{Labels, ProblemLabel, ResourceKind, Text};
+use frontend::view::{ResourceKind, Text};
 use node::{Handle, StreamId, View};
 
 use crate::command::Kind;
@@ -21,16 +21,16 @@ const ADD_ONE: Action = Action::new(
     Text::new("The total grows by 1, and watchers are notified.", "总数加 1，并通知监听者。"),
 );
 
-pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
-    kind: "connection_limit",
-    text: Text::new("members that refuse connections", "拒绝连接的节点"),
-    advice: Text::new("Raise counter.connections.", "请调大 counter.connections。"),
-};
-
-pub(crate) const LABELS: Labels = Labels {
-    fields: &[("counters", COUNTERS.title), ("total", Text::new("Total", "总数"))],
-    problems: &[CONNECTION_LIMIT],
-};
+frontend::labels! {
+    problems {
+        CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
+            advice: "Raise counter.connections.", "请调大 counter.connections。";
+    }
+    fields {
+        counters: "Counters", "计数器";
+        total: "Total", "总数";
+    }
+}
 
 /// The browser of one member. The protocol has no login.
 pub(crate) struct CounterBrowser {

@@ -10,7 +10,7 @@ use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row, Scan,
     Step, readable_state,
 };
-use frontend::view::{Browser, Labels, ProblemLabel, ResourceKind, Text};
+use frontend::view::{Browser, ResourceKind, Text};
 use node::{Failure, Handle, StreamId, View};
 use resp::{Password, Value, format_double};
 use state::{State, TableId};
@@ -24,29 +24,26 @@ const KEYS: Collection =
 const SCRIPTS: Collection =
     Collection { has_values: true, ..Collection::new("scripts", Text::new("Scripts", "脚本")) };
 
-pub(crate) const CONNECTION_LIMIT: ProblemLabel = ProblemLabel {
-    kind: "connection_limit",
-    text: Text::new("members that refuse connections", "拒绝连接的节点"),
-    advice: Text::new("Raise redis.connections.", "请调大 redis.connections。"),
-};
-
-pub(crate) const LABELS: Labels = Labels {
-    fields: &[
-        ("channels", Text::new("Channels", "订阅的频道")),
-        ("elements", Text::new("Elements", "元素数")),
-        ("expiring_keys", Text::new("Keys with a TTL", "带 TTL 的键")),
-        ("keys", KEYS.title),
-        ("library", Text::new("Library", "客户端库")),
-        ("name", Text::new("Name", "名称")),
-        ("patterns", Text::new("Patterns", "订阅的模式")),
-        ("remaining_milliseconds", Text::new("Expires in", "剩余时间")),
-        ("resp", Text::new("RESP version", "RESP 版本")),
-        ("scripts", SCRIPTS.title),
-        ("type", Text::new("Type", "类型")),
-        ("value_bytes", Text::new("Size", "大小")),
-    ],
-    problems: &[CONNECTION_LIMIT],
-};
+frontend::labels! {
+    problems {
+        CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
+            advice: "Raise redis.connections.", "请调大 redis.connections。";
+    }
+    fields {
+        channels: "Channels", "订阅的频道";
+        elements: "Elements", "元素数";
+        expiring_keys: "Keys with a TTL", "带 TTL 的键";
+        keys: "Keys", "键";
+        library: "Library", "客户端库";
+        name: "Name", "名称";
+        patterns: "Patterns", "订阅的模式";
+        remaining_milliseconds: "Expires in", "剩余时间";
+        resp: "RESP version", "RESP 版本";
+        scripts: "Scripts", "脚本";
+        type: "Type", "类型";
+        value_bytes: "Size", "大小";
+    }
+}
 
 /// The browser of one member.
 pub(crate) struct RedisBrowser {

@@ -4,61 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use frontend::metrics::label;
-use frontend::view::{Browser, Client, Page, ProblemLabel, Summary, Text};
+use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
 use crate::driver::{Driver, Stalls};
+use crate::labels::{
+    HAND_OVERS, IGNORED_WORKERS, MISSING_REPLICAS, REFUSED_SPECS, STALLED_GROUPS, TOO_MANY_GROUPS, WITHOUT_PRIMARY,
+};
 use crate::store;
 use crate::values::{Counts, Status};
-
-pub(crate) const WITHOUT_PRIMARY: ProblemLabel = ProblemLabel {
-    kind: "shards_without_primary",
-    text: Text::new("shards without a primary", "没有主副本的分片"),
-    advice: Text::new("Start the missing workers of the group.", "请启动该组缺失的工作节点。"),
-};
-
-pub(crate) const HAND_OVERS: ProblemLabel = ProblemLabel {
-    kind: "hand_overs",
-    text: Text::new("shards that wait for their old primary to stop", "正在等待原主副本卸任的分片"),
-    advice: Text::new(
-        "If this lasts, restart the worker that `conclave why` names.",
-        "如果持续如此，请重启 `conclave why` 指出的工作节点。",
-    ),
-};
-
-pub(crate) const MISSING_REPLICAS: ProblemLabel = ProblemLabel {
-    kind: "missing_replicas",
-    text: Text::new("replicas that are missing or not in sync", "缺失或未同步的副本"),
-    advice: Text::new("Wait for the copies, or add workers.", "请等待复制完成，或添加工作节点。"),
-};
-
-pub(crate) const REFUSED_SPECS: ProblemLabel = ProblemLabel {
-    kind: "refused_specs",
-    text: Text::new("groups whose spec is refused", "规格被拒绝的组"),
-    advice: Text::new("Correct the spec. The last good one stays in force.", "请修正规格。上一个有效的规格仍然生效。"),
-};
-
-pub(crate) const IGNORED_WORKERS: ProblemLabel = ProblemLabel {
-    kind: "ignored_workers",
-    text: Text::new("workers that are ignored", "被忽略的工作节点"),
-    advice: Text::new("The status of the group has each reason.", "各自的原因见该组的状态。"),
-};
-
-pub(crate) const STALLED_GROUPS: ProblemLabel = ProblemLabel {
-    kind: "stalled_groups",
-    text: Text::new("groups whose assignments the leader cannot write", "领导者无法写入分配的组"),
-    advice: Text::new(
-        "Check etcd's quota and alarms, and the limits of `[placement]`.",
-        "请检查 etcd 的配额和告警，以及 `[placement]` 的限制。",
-    ),
-};
-
-pub(crate) const TOO_MANY_GROUPS: ProblemLabel = ProblemLabel {
-    kind: "too_many_groups",
-    text: Text::new("leaders that leave groups without a status", "未能为所有组写入状态的领导者"),
-    advice: Text::new("Delete groups, or raise placement.groups.", "请删除一些组，或调高 placement.groups。"),
-};
 
 /// The groups that have their own series in the metrics.
 const METRIC_GROUPS: usize = 1000;

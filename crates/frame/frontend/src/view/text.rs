@@ -67,3 +67,36 @@ impl Labels {
         self.problems.iter().find(|label| label.kind == kind)
     }
 }
+
+/// Declares a protocol's `LABELS`, and a [`ProblemLabel`] for each kind of problem. Each text stands in English, then in Chinese.
+///
+/// ```
+/// frontend::labels! {
+///     problems {
+///         FULL = "full": "members that refuse connections", "拒绝连接的节点";
+///             advice: "Raise counter.connections.", "请调大 counter.connections。";
+///     }
+///     fields {
+///         total: "Total", "总数";
+///     }
+/// }
+/// assert_eq!(LABELS.problem("full"), Some(&FULL));
+/// ```
+#[macro_export]
+macro_rules! labels {
+    (
+        problems { $($problem:ident = $kind:literal: $($text:literal),+; advice: $($advice:literal),+;)* }
+        fields { $($field:ident: $($label:literal),+;)* }
+    ) => {
+        $(pub(crate) const $problem: $crate::view::ProblemLabel = $crate::view::ProblemLabel {
+            kind: $kind,
+            text: $crate::view::Text::new($($text),+),
+            advice: $crate::view::Text::new($($advice),+),
+        };)*
+
+        pub(crate) const LABELS: $crate::view::Labels = $crate::view::Labels {
+            fields: &[$((stringify!($field), $crate::view::Text::new($($label),+))),*],
+            problems: &[$($problem),*],
+        };
+    };
+}
