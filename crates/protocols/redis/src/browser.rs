@@ -8,10 +8,10 @@ use bytes::Bytes;
 use frontend::BoxFuture;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row, Scan,
-    Step, readable_state,
+    Step, newest_state, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Text};
-use node::{Failure, Handle, StreamId, View};
+use node::{Handle, StreamId, View};
 use resp::{Password, Value, format_double};
 use state::{State, TableId};
 
@@ -79,7 +79,7 @@ impl Browser for RedisBrowser {
             scan.table(&view, tables::SCRIPTS, None, script_row);
             return scan.finish_of(view.len(tables::SCRIPTS));
         }
-        list_keys(&view, &mut scan, query.search.as_ref().is_some_and(|search| search.in_values));
+        list_keys(&view, &mut scan, query.searches_values());
         scan.finish_of(view.len(tables::KEYS))
     }
 
@@ -135,7 +135,7 @@ impl RedisBrowser {
     /// Sets a string and keeps its TTL, or deletes a key. A renewal changes the version, so the lock of a live holder is a conflict.
     async fn replace(&self, key: Bytes, value: Option<Bytes>, expected: &str) -> BrowseResult<()> {
         let conflict = || BrowseError::new(BrowseErrorKind::Conflict, "a client has changed or renewed the key");
-        let view = self.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let view = newest_state(&self.member).await?;
         let stored = view.get(tables::KEYS, &key).filter(|row| row.modified().to_string() == expected);
         let is_string = matches!(tables::Entry::header_of(stored.ok_or_else(conflict)?).data, Data::String(_));
         let words = match value {

@@ -115,6 +115,14 @@ pub fn readable_state(member: &Handle) -> BrowseResult<Arc<View>> {
     Ok(member.view())
 }
 
+/// The newest state, against which a change is checked.
+///
+/// # Errors
+/// No leader confirms it. Nothing is submitted yet, so the outcome is never unknown.
+pub async fn newest_state(member: &Handle) -> BrowseResult<Arc<View>> {
+    Ok(member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?)
+}
+
 /// A list of items of one kind. The flags say what the protocol can do, whatever the caller's rights are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Collection {

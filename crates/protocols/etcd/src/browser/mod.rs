@@ -105,7 +105,7 @@ impl EtcdBrowser {
     /// The same for an operation that only keys have.
     fn key_reader(&self, caller: &Caller, collection: &str, operation: &str) -> BrowseResult<Reader<'_>> {
         if collection != KEYS {
-            return Err(unsupported(collection, operation));
+            return Err(BrowseError::unsupported_in(COLLECTIONS, collection, operation));
         }
         let reader = self.reader(caller)?;
         alarms::admit_read(&reader.state)?;
@@ -195,16 +195,8 @@ impl Browser for EtcdBrowser {
                 (LEASES, Change::Act { name, action, .. }) => {
                     leases::act(&self.0, &credentials, caller.address, &name, &action).await
                 }
-                _ => Err(unsupported(collection, "this change")),
+                _ => Err(BrowseError::unsupported_in(COLLECTIONS, collection, "this change")),
             }
         })
-    }
-}
-
-fn unsupported(collection: &str, operation: &str) -> BrowseError {
-    if COLLECTIONS.iter().any(|known| known.name == collection) {
-        BrowseError::unsupported(operation)
-    } else {
-        BrowseError::not_found("collection")
     }
 }

@@ -1,8 +1,7 @@
 //! Actions of the console that take an instance out of service, and put it back. Decides nothing: the leader sets the status.
 
 use frontend::view::Text;
-use frontend::view::browser::{Action, BrowseError, BrowseErrorKind, BrowseResult, Caller};
-use node::Failure;
+use frontend::view::browser::{Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, newest_state};
 use registry::eureka::{self, Entry, SetStatus, Status, Target};
 
 use crate::front_end::PROTOCOL;
@@ -45,7 +44,7 @@ pub(super) async fn run(
         return Err(BrowseError::not_found("action"));
     }
     let member = shared.member.connection(PROTOCOL);
-    let view = member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+    let view = newest_state(&member).await?;
     let entry = std::str::from_utf8(name).ok().zip(std::str::from_utf8(argument).ok()).and_then(|(name, id)| {
         let of_instance = name.strip_suffix(id).and_then(|rest| rest.strip_suffix('/'));
         [name]

@@ -76,7 +76,7 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
 }
 
 fn offer_instances(scan: &mut Scan<'_>, state: &State, query: &Query, application: &Application) -> ControlFlow<()> {
-    let (key, in_values) = (cursor_of(application), query.search.as_ref().is_some_and(|search| search.in_values));
+    let (key, in_values) = (cursor_of(application), query.searches_values());
     for entry in eureka::each_entry(state, application) {
         let cursor = [key.as_slice(), entry.registration.id.as_bytes()].concat();
         if cursor < query.start {

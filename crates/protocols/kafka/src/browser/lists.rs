@@ -102,7 +102,7 @@ struct Lister<'a, 's> {
 impl Lister<'_, '_> {
     fn topics(&mut self) -> ControlFlow<()> {
         let (tables, rights, prefix) = (self.tables, self.rights, self.scan.prefix().to_vec());
-        let is_searched = self.query.search.as_ref().is_some_and(|search| search.in_values);
+        let is_searched = self.query.searches_values();
         self.each_topic(&prefix, |lister, name, id| {
             let (settings, work) = Work::of(|| is_searched.then(|| settings_text(tables, rights, name)).flatten());
             let describe = |_| topic_row(tables, name, id);

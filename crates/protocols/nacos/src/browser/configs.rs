@@ -8,8 +8,9 @@ use std::sync::Arc;
 use frontend::view::Text;
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, RowKind, Scan, Table,
+    newest_state,
 };
-use node::{Failure, View};
+use node::View;
 use state::State;
 
 use super::tree::Tree;
@@ -26,7 +27,7 @@ use crate::tables::{CHECKSUMS, CONFIGS, decode};
 const AUTHOR: &str = "console";
 
 pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
-    let in_values = query.search.as_ref().is_some_and(|search| search.in_values);
+    let in_values = query.searches_values();
     Tree::Configurations.list(view, user, query, |scan, found| {
         if found.is_deleted {
             return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
@@ -194,7 +195,7 @@ impl Target {
     async fn checked(shared: &Shared, caller: &Caller, name: &[u8], expected: Option<&str>) -> BrowseResult<Target> {
         let (key, variant) = parse(name).ok_or_else(invalid_name)?;
         admit(shared, caller, Action::Write, &key)?;
-        let view = caller.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let view = newest_state(&caller.member).await?;
         let current = rows::config(&view, &key, &variant);
         let cause = match (current.as_ref().map(|config| config.md5.as_str()), expected) {
             (md5, _) if md5 == expected => return Ok(Target { key, variant, view, current }),

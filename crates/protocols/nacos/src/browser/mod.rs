@@ -138,7 +138,7 @@ impl Browser for Shared {
     fn history(&self, caller: &browser::Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
         let caller = identify(self, caller)?;
         if collection != CONFIGURATIONS {
-            return Err(lacks(collection, "history"));
+            return Err(BrowseError::unsupported_in(COLLECTIONS, collection, "history"));
         }
         let (key, variant) = configs::readable(self, &caller, &query.name)?;
         history::page(&caller.member.view(), &key, &variant, query)
@@ -166,7 +166,7 @@ impl Browser for Shared {
                     naming::act(self, &caller, &name, &action, &inputs).await
                 }
                 (_, Change::Act { .. }) => Err(BrowseError::not_found("action")),
-                _ => Err(lacks(collection, "this change")),
+                _ => Err(BrowseError::unsupported_in(COLLECTIONS, collection, "this change")),
             }
         })
     }
@@ -194,12 +194,6 @@ fn identify(shared: &Shared, caller: &browser::Caller) -> BrowseResult<Caller> {
 
 fn login_needed(message: &str) -> BrowseError {
     BrowseError::new(BrowseErrorKind::LoginNeeded, message)
-}
-
-/// The refusal of an operation that a collection does not have.
-fn lacks(collection: &str, operation: &str) -> BrowseError {
-    let is_known = COLLECTIONS.iter().any(|known| known.name == collection);
-    if is_known { BrowseError::unsupported(operation) } else { BrowseError::not_found("collection") }
 }
 
 /// The namespace, the group and the rest of a name.

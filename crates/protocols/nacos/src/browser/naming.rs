@@ -69,7 +69,7 @@ fn json(metadata: &Metadata) -> Vec<u8> {
 
 /// The value for a scan. It is empty unless the search needs it.
 fn searched(query: &Query, metadata: &Metadata) -> Vec<u8> {
-    if query.search.as_ref().is_some_and(|search| search.in_values) { json(metadata) } else { Vec::new() }
+    if query.searches_values() { json(metadata) } else { Vec::new() }
 }
 
 /// The work of decoding metadata, in the bytes of a scan's budget.

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use frontend::BoxFuture;
 use frontend::view::browser::{
     Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row,
-    Scan, Table, readable_state,
+    Scan, Table, newest_state, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Severity, Text};
-use node::{Failure, Handle, View};
+use node::{Handle, View};
 use resp::Password;
 
 pub(crate) use self::labels::LABELS;
@@ -113,7 +113,7 @@ impl SentinelBrowser {
 
     /// `epoch` is the one that the user saw, so a form that is sent again starts no second failover.
     async fn fail_over(&self, name: &[u8], epoch: &[u8]) -> BrowseResult<()> {
-        let view = self.member.barrier().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
+        let view = newest_state(&self.member).await?;
         let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
         drop(view);
         if set.topology.epoch.to_string().as_bytes() != epoch {

@@ -143,7 +143,7 @@ impl<'a> Lister<'a> {
 
     fn offer(&mut self, key: &[u8], row: &state::Row) -> ControlFlow<()> {
         let (rights, path) = (self.rights, path::from_node_key(key));
-        let is_searched = self.query.search.as_ref().is_some_and(|search| search.in_values) && rights.may(&path, READ);
+        let is_searched = self.query.searches_values() && rights.may(&path, READ);
         let data = NodeValue::parse(row.value()).data.filter(|_| is_searched).unwrap_or_default();
         let flow = self
             .scan

@@ -123,11 +123,7 @@ impl Browser for ZooKeeperBrowser {
 }
 
 fn require_znodes(collection: &str, operation: &str) -> BrowseResult<()> {
-    match collection {
-        ZNODES => Ok(()),
-        SESSIONS => Err(BrowseError::unsupported(operation)),
-        _ => Err(BrowseError::not_found("collection")),
-    }
+    if collection == ZNODES { Ok(()) } else { Err(BrowseError::unsupported_in(COLLECTIONS, collection, operation)) }
 }
 
 /// The name as a path, if a node can have it.

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use node::{Failure, Reason};
 
+use super::Collection;
 use crate::view::value::cut;
 
 /// The result of a call of a [`super::Browser`].
@@ -60,6 +61,13 @@ impl BrowseError {
     #[must_use]
     pub fn unsupported(operation: &str) -> BrowseError {
         BrowseError::new(BrowseErrorKind::Invalid, format_args!("{operation} is not supported here"))
+    }
+
+    /// The same for a collection that a client has named, which may be none of `collections`.
+    #[must_use]
+    pub fn unsupported_in(collections: &[Collection], collection: &str, operation: &str) -> BrowseError {
+        let is_known = collections.iter().any(|known| known.name == collection);
+        if is_known { BrowseError::unsupported(operation) } else { BrowseError::not_found("collection") }
     }
 }
 

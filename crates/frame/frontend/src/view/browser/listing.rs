@@ -22,6 +22,14 @@ pub struct Query {
     pub limit: usize,
 }
 
+impl Query {
+    /// Whether a scan needs the values of its items.
+    #[must_use]
+    pub fn searches_values(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.in_values)
+    }
+}
+
 /// A search for bytes. It is case-sensitive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
