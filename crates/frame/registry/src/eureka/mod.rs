@@ -24,6 +24,7 @@ pub use delta::{Changed, changed, changes, each_change, revision};
 pub use explain::{APPLICATION_SUBJECT, INSTANCE_SUBJECT, explain, last_scope};
 pub use model::{Change, DataCenter, Entry, Port, Registration, Scope, Standing, Status, application_name};
 pub use read::{
-    Application, Renewal, application, applications, each_entry, entries, entry, entry_by_id, registered_count, renewal,
+    Application, Renewal, application, applications, each_entry, entries, entry, entry_by_id, registered_count,
+    renewal, rival_spellings,
 };
 pub use rows::RECENT_ROWS;

@@ -85,6 +85,21 @@ pub(crate) fn services_of(state: &State, scope: &Scope, application: &str) -> Ve
     keys.filter(|key| state.get(SERVICES, key).is_some()).map(|key| service_of(&key)).collect()
 }
 
+/// The other services that Eureka's clients would see as one application with this one, and whose writers must therefore be its writers too.
+///
+/// A stored service in lower case has none. That spelling is Eureka's default, so no other spelling can lock its writers out.
+#[must_use]
+pub fn rival_spellings(state: &State, service: &ServiceName) -> Vec<ServiceName> {
+    let is_lower_case = service.name.chars().all(|letter| lower(letter) == letter);
+    if is_lower_case && state.get(SERVICES, &service.key()).is_some() {
+        return Vec::new();
+    }
+    let scope = Scope::new(&service.namespace, &service.group);
+    let mut services = services_of(state, &scope, &application_name(&service.name));
+    services.retain(|other| other != service);
+    services
+}
+
 /// All services of a scope, without their settings.
 fn services_in<'a>(state: &'a State, scope: &Scope) -> impl Iterator<Item = ServiceName> + use<'a> {
     let mut rows = state.prefix(SERVICES, &scope.key());

@@ -105,8 +105,12 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
     let Some(user) = caller.user.as_deref() else {
         return Err(denied("user not found! Log in with a user name and a password"));
     };
-    if permissions::allows(&shared.member.view(), user, action, resource) {
-        return Ok(());
+    let view = shared.member.view();
+    if permissions::allows(&view, user, action, resource) {
+        let Some(other) = permissions::forbidden_spelling(&view, user, action, resource) else { return Ok(()) };
+        return Err(Error::Denied(format!(
+            "authorization failed! The user {user} lacks the permission w on the service {other}, whose name differs only in case"
+        )));
     }
     let needed = match (resource.parts(), action) {
         (Some(parts), Action::Read) => format!("the permission r on {}", parts.join(":")),

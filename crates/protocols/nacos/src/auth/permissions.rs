@@ -1,5 +1,6 @@
 //! Permissions: whether the roles of a user allow an action on a resource. Knows no token or connection.
 
+use registry::ServiceName;
 use state::State;
 
 use crate::tables::accounts::{self, ADMINISTRATOR};
@@ -62,6 +63,16 @@ pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resour
     let letter = if action == Action::Read { 'r' } else { 'w' };
     let mut permissions = user.roles.iter().flat_map(|role| accounts::role(state, role).permissions);
     permissions.any(|permission| permission.action.contains(letter) && covers(&permission.resource, &parts))
+}
+
+/// A service that the user may not write, and whose name differs only in case from the one that it writes.
+///
+/// Eureka's clients see both as one application, so the user's instances would get the other service's calls.
+pub(super) fn forbidden_spelling(state: &State, user: &str, action: Action, resource: Resource<'_>) -> Option<String> {
+    let (Action::Write, Resource::Naming { namespace, group, name }) = (action, resource) else { return None };
+    let rivals = registry::eureka::rival_spellings(state, &ServiceName::new(namespace, group, name));
+    let mut names = rivals.into_iter().map(|rival| rival.name);
+    names.find(|name| !allows(state, user, action, Resource::Naming { namespace, group, name }))
 }
 
 /// The patterns of all resources that a user may read. A list reads them once, and compares each row with them.

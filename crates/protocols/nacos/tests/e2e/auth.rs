@@ -50,6 +50,42 @@ async fn no_default_password_and_no_header_replaces_a_login() {
     }
 }
 
+/// Eureka's clients see all spellings as one application.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_cannot_join_a_service_by_another_spelling_of_its_name() {
+    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let (admin, app) = create_users(&member).await;
+    let grant = async |service: &str| {
+        let path = format!("/nacos/v1/auth/permissions?role=team&resource=public:*:naming/{service}&action=w");
+        assert_eq!(status(&member, &admin, "POST", &path).await, 200, "{path}");
+    };
+    for service in ["BILLING", "Billing", "Orders", "stock", "mail"] {
+        grant(service).await;
+    }
+    let register = async |token: &str, service: &str| {
+        let path = format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.1&port=80&ephemeral=false");
+        status(&member, token, "POST", &path).await
+    };
+    for (token, service, expected) in [
+        (&admin, "billing", 200),
+        (&app, "BILLING", 403),
+        (&app, "Billing", 403),
+        // A single spelling needs only its own permission.
+        (&app, "Orders", 200),
+        (&app, "Orders", 200),
+        (&admin, "Stock", 200),
+        (&app, "stock", 403),
+        // A later spelling does not lock out the one in lower case.
+        (&app, "mail", 200),
+        (&admin, "MAIL", 200),
+        (&app, "mail", 200),
+    ] {
+        assert_eq!(register(token, service).await, expected, "{service}");
+    }
+    grant("billing").await;
+    assert_eq!(register(&app, "Billing").await, 200);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
     let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
