@@ -3,7 +3,11 @@
 //! The feature `cluster` builds on `node` and `frontend`. Their unit tests cannot use it: they are a second copy of those crates.
 
 #[cfg(feature = "cluster")]
+mod authority;
+#[cfg(feature = "cluster")]
 mod cluster;
+#[cfg(feature = "cluster")]
+mod http;
 #[cfg(feature = "cluster")]
 mod logs;
 #[cfg(feature = "cluster")]
@@ -16,7 +20,11 @@ mod random;
 mod wait;
 
 #[cfg(feature = "cluster")]
+pub use authority::Authority;
+#[cfg(feature = "cluster")]
 pub use cluster::{Cluster, Plan, PlannedFrontEnd, long_timeouts, member_address, member_options};
+#[cfg(feature = "cluster")]
+pub use http::HttpAnswer;
 #[cfg(feature = "cluster")]
 pub use logs::{capture_log, line_with};
 #[cfg(feature = "cluster")]

@@ -134,3 +134,52 @@ impl Member {
         member
     }
 }
+
+/// Declares a test's own `Member` around a [`Member`], so that the test can add the methods of its protocol.
+///
+/// `$cluster` is a `fn(count, keys) -> Cluster`. Each further field comes with the function that reads it from the running member.
+#[macro_export]
+macro_rules! protocol_member {
+    ($cluster:ident $(, $field:ident: $kind:ty = $read:expr)*) => {
+        pub(crate) struct Member {
+            /// The main port.
+            pub(crate) address: String,
+            pub(crate) view: std::sync::Arc<dyn frontend::ProtocolView>,
+            $(pub(crate) $field: $kind,)*
+            running: $crate::Member,
+        }
+
+        impl std::ops::Deref for Member {
+            type Target = $crate::Member;
+
+            fn deref(&self) -> &$crate::Member {
+                &self.running
+            }
+        }
+
+        #[allow(dead_code, reason = "not every protocol needs each method")]
+        impl Member {
+            pub(crate) fn new(running: $crate::Member) -> Member {
+                $(let $field: fn(&$crate::Member) -> $kind = $read;)*
+                Member { address: running.address(0), view: running.view(), $($field: $field(&running),)* running }
+            }
+
+            /// The only member of an ensemble, with these keys and their values.
+            pub(crate) async fn alone(keys: &[(&str, &str)]) -> Member {
+                Member::new($cluster(1, keys).start_one().await)
+            }
+
+            pub(crate) async fn three(keys: &[(&str, &str)]) -> [Member; 3] {
+                $cluster(3, keys).start_array().await.map(Member::new)
+            }
+
+            pub(crate) async fn stop(self) -> $crate::Plan {
+                self.running.stop().await
+            }
+
+            pub(crate) async fn restart(self) -> Member {
+                Member::new(self.running.restart().await)
+            }
+        }
+    };
+}

@@ -19,9 +19,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use etcd_client::Client;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustix::fs::OFlags;
-use test_kit::{MemberProcess, WAIT_TIMEOUT, http_request, wait_until};
+use test_kit::{Authority, MemberProcess, WAIT_TIMEOUT, http_request, wait_until};
 
 use crate::conclave;
 
@@ -69,14 +68,10 @@ impl SingleMember {
 
     /// Gives it a certificate for this host, and has members encrypt.
     fn certify(&mut self) {
-        let mut parameters = CertificateParams::default();
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = || KeyPair::generate().expect("a key");
-        let authority = CertifiedIssuer::self_signed(parameters, key()).expect("an authority");
-        let (own, parameters) = (key(), CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name"));
-        let certificate = parameters.signed_by(&own, &authority).expect("a certificate").pem();
-        for (name, text) in [("all.pem", authority.pem()), ("m1.pem", certificate), ("m1.key", own.serialize_pem())] {
-            std::fs::write(self.folder.path().join(name), text).expect("it can be written");
+        let authority = Authority::default();
+        let [certificate, key] = authority.sign("m1", "127.0.0.1", None);
+        for (name, file) in [("all.pem", authority.file("authority.pem")), ("m1.pem", certificate), ("m1.key", key)] {
+            std::fs::copy(file, self.folder.path().join(name)).expect("it can be written");
         }
         self.sections =
             "\n[peers]\ntls_certificate = \"m1.pem\"\ntls_key = \"m1.key\"\ntls_authorities = \"all.pem\"\n".to_owned();

@@ -5,45 +5,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_node::{Encryption, Handle, Status};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use tempfile::TempDir;
 use test_kit::notes::{NOTES, protocols, small_limits};
-use test_kit::{Cluster, Member, eventually, wait_for_status};
+use test_kit::{Authority, Cluster, Member, eventually, wait_for_status};
 use tls::{ClientCertificates, MutualTls, Settings};
 
-/// Signs certificates of members.
-struct Authority {
-    folder: TempDir,
-    issuer: CertifiedIssuer<'static, KeyPair>,
-}
-
-impl Authority {
-    fn new() -> Authority {
-        let mut parameters = CertificateParams::default();
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("authority.pem"), issuer.pem()).unwrap();
-        Authority { folder, issuer }
-    }
-
-    /// How the owner of a certificate for this host speaks with the others.
-    fn encryption(&self, name: &str, host: &str, optional: bool) -> Option<Encryption> {
-        let key = KeyPair::generate().unwrap();
-        let parameters = CertificateParams::new(vec![host.to_owned()]).unwrap();
-        let certificate = parameters.signed_by(&key, &self.issuer).unwrap();
-        let file = |ending: &str| self.folder.path().join(format!("{name}.{ending}"));
-        std::fs::write(file("pem"), certificate.pem()).unwrap();
-        std::fs::write(file("key"), key.serialize_pem()).unwrap();
-        let settings = Settings {
-            certificate: file("pem"),
-            key: file("key"),
-            client_authorities: Some(self.folder.path().join("authority.pem")),
-            clients: ClientCertificates::Required,
-            application_protocols: Vec::new(),
-        };
-        Some(Encryption { mutual: Arc::new(MutualTls::new(settings).unwrap()), optional })
-    }
+/// How the owner of a certificate for this host speaks with the others.
+fn encryption(authority: &Authority, name: &str, host: &str, optional: bool) -> Option<Encryption> {
+    let [certificate, key] = authority.sign(name, host, None).map(Into::into);
+    let settings = Settings {
+        certificate,
+        key,
+        client_authorities: Some(authority.file("authority.pem").into()),
+        clients: ClientCertificates::Required,
+        application_protocols: Vec::new(),
+    };
+    Some(Encryption { mutual: Arc::new(MutualTls::new(settings).unwrap()), optional })
 }
 
 fn three() -> Cluster {
@@ -68,9 +44,9 @@ fn connected(status: &Status) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
-    let (members, authority, stranger) = (three(), Authority::new(), Authority::new());
-    let first = run(&members, 1, authority.encryption("m1", "127.0.0.1", false)).await;
-    let second = run(&members, 2, authority.encryption("m2", "127.0.0.1", false)).await;
+    let (members, authority, stranger) = (three(), Authority::default(), Authority::default());
+    let first = run(&members, 1, encryption(&authority, "m1", "127.0.0.1", false)).await;
+    let second = run(&members, 2, encryption(&authority, "m2", "127.0.0.1", false)).await;
     let (one, two) = (first.handle(), second.handle());
     wait_for_status(&one, "a leader", |status| status.can_commit).await;
     // More than a socket takes at once, in both directions, whoever leads.
@@ -82,8 +58,8 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
     assert_eq!(one.view().hash(), two.view().hash());
 
     for (name, encryption) in [
-        ("of another authority", stranger.encryption("m3", "127.0.0.1", false)),
-        ("for another host", authority.encryption("m3", "elsewhere", false)),
+        ("of another authority", encryption(&stranger, "m3", "127.0.0.1", false)),
+        ("for another host", encryption(&authority, "m3", "elsewhere", false)),
         ("none", None),
     ] {
         let third = run(&members, 3, encryption).await;
@@ -96,7 +72,7 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
         assert_eq!((seen_here, seen_there), (1, 0), "a certificate {name}");
         third.stop().await;
     }
-    let third = run(&members, 3, authority.encryption("m3", "127.0.0.1", false)).await;
+    let third = run(&members, 3, encryption(&authority, "m3", "127.0.0.1", false)).await;
     let goal = one.status().applied;
     wait_for_status(&third.handle(), "what the others have", |status| status.applied >= goal).await;
     for running in [third, second, first] {
@@ -106,8 +82,8 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ensemble_learns_to_encrypt_one_member_after_the_other() {
-    let (members, authority) = (three(), Authority::new());
-    let certified = |id: usize, optional| authority.encryption(&format!("m{id}"), "127.0.0.1", optional);
+    let (members, authority) = (three(), Authority::default());
+    let certified = |id: usize, optional| encryption(&authority, &format!("m{id}"), "127.0.0.1", optional);
     let mut running = Vec::new();
     for id in 1..=3 {
         running.push(run(&members, id, None).await);

@@ -1,17 +1,14 @@
 //! Refusals of invalid requests, limits, timeouts, Basic authentication and TLS.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use conclave_eureka::FRONT_END;
 use serde_json::json;
+use test_kit::Authority;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
+use crate::member::HOST;
 use crate::{Answer, Member, instance, within};
 
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -197,21 +194,13 @@ fn incomplete_credentials_are_refused_in_the_configuration() {
 
 #[tokio::test]
 async fn with_a_certificate_only_tls_is_served() {
-    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
-    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-    let files = ["server.pem", "server.key"].map(|name| folder.path().join(name).display().to_string());
-    std::fs::write(&files[0], certificate.pem()).unwrap();
-    std::fs::write(&files[1], key.serialize_pem()).unwrap();
+    let authority = Authority::default();
+    let files = authority.sign("server", "localhost", None);
     let member = Member::alone(&[("eureka.tls_certificate", &files[0]), ("eureka.tls_key", &files[1])]).await;
 
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate.der().clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
-    let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
-    let encrypted = within(connector.connect("localhost".try_into().unwrap(), connect(&member).await)).await.unwrap();
+    let encrypted = authority.connect(&member.address, None, None).await;
     let body = json!({"instance": instance("ORDERS", "one")}).to_string();
-    assert_eq!(Answer::over(encrypted, "POST", "apps/ORDERS", &[JSON], body.into()).await.status, 204);
+    assert_eq!(Answer::over(encrypted, "POST", "/eureka/apps/ORDERS", &[HOST, JSON], body.into()).await.status, 204);
 
     let plain = "GET /eureka/apps HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
     let answer = until_closed(&mut connect(&member).await, plain).await;

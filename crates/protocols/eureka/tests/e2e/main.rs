@@ -9,9 +9,9 @@ mod member;
 mod operations;
 
 use serde_json::{Value, json};
-use test_kit::{eventually, within};
+use test_kit::{HttpAnswer as Answer, eventually, within};
 
-use crate::member::{Answer, Member};
+use crate::member::Member;
 
 /// An instance that is up, with a lease that outlives the test.
 fn instance(app: &str, id: &str) -> Value {

@@ -1,12 +1,9 @@
 //! Guards of the port and of the active controller: quotas, users of certificates, and keys that are checked together.
 
-use std::path::Path;
-
 use conclave_kafka::FRONT_END;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest};
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
-use test_kit::eventually;
+use test_kit::{Authority, eventually};
 use tls::{ClientCertificates, MutualTls};
 use tokio::task::JoinSet;
 
@@ -63,40 +60,23 @@ async fn an_address_has_no_more_connections_than_its_limit() {
     assert_eq!(member.connect().await.receive().await, None);
 }
 
-/// Writes `ca.pem`, and `NAME.pem` with `NAME.key` for each common name.
-fn write_certificates(folder: &Path, names: &[&str]) {
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
-    std::fs::write(folder.join("ca.pem"), authority.self_signed(&key).unwrap().pem()).unwrap();
-    let issuer = Issuer::new(authority, key);
-    for name in names {
-        let mut leaf = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-        leaf.distinguished_name = DistinguishedName::new();
-        leaf.distinguished_name.push(DnType::CommonName, *name);
-        let key = KeyPair::generate().unwrap();
-        std::fs::write(folder.join(format!("{name}.pem")), leaf.signed_by(&key, &issuer).unwrap().pem()).unwrap();
-        std::fs::write(folder.join(format!("{name}.key")), key.serialize_pem()).unwrap();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn rules_map_the_subject_of_a_certificate_to_its_user() {
-    let folder = tempfile::tempdir().unwrap();
-    write_certificates(folder.path(), &["member", "Broker-1", "guest-1", "stranger"]);
-    let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let authority = Authority::default();
+    let file = |name: &str| authority.file(name);
+    authority.sign("member", "127.0.0.1", None);
     let member = Member::start(&[
         ("kafka.tls_certificate", &file("member.pem")),
         ("kafka.tls_key", &file("member.key")),
-        ("kafka.tls_client_authorities", &file("ca.pem")),
+        ("kafka.tls_client_authorities", &file("authority.pem")),
         ("kafka.tls_principal_rules", r"RULE:^CN=(\w+)-\d$/$1/L"),
         ("kafka.authorization", "true"),
         ("kafka.super_users", "User:broker"),
     ])
     .await;
     let holder = |name: &str| {
-        let (certificate, key) = (file(&format!("{name}.pem")).into(), file(&format!("{name}.key")).into());
-        let (client_authorities, clients) = (Some(file("ca.pem").into()), ClientCertificates::Required);
+        let [certificate, key] = authority.sign(name, "127.0.0.1", None).map(Into::into);
+        let (client_authorities, clients) = (Some(file("authority.pem").into()), ClientCertificates::Required);
         MutualTls::new(tls::Settings {
             certificate,
             key,

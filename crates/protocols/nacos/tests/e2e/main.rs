@@ -18,7 +18,7 @@ mod operations;
 mod ports;
 mod pushes;
 
-use test_kit::{eventually, within};
+use test_kit::{HttpAnswer, eventually, within};
 
 use crate::client::{Client, Message};
-use crate::member::{HttpAnswer, Member, encode_form};
+use crate::member::{Member, encode_form};

@@ -1,15 +1,9 @@
 //! TLS on both ports, and the log lines for a client that uses a port wrongly.
 
-use std::sync::Arc;
-
 use serde_json::json;
-use tempfile::TempDir;
-use test_kit::line_with;
+use test_kit::{Authority, line_with};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::client::{Payload, Transport};
 use crate::{HttpAnswer, Member, within};
@@ -24,44 +18,19 @@ async fn connect(address: &str) -> (TcpStream, String) {
 }
 
 /// The certificate of a member, in files.
-struct Certificate {
-    folder: TempDir,
-    roots: RootCertStore,
-}
+#[derive(Default)]
+struct Certificate(Authority);
 
 impl Certificate {
-    fn new() -> Certificate {
-        let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
-        let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-        std::fs::write(folder.path().join("server.pem"), certificate.pem()).unwrap();
-        std::fs::write(folder.path().join("server.key"), key.serialize_pem()).unwrap();
-        let mut roots = RootCertStore::empty();
-        roots.add(certificate.der().clone()).unwrap();
-        Certificate { folder, roots }
-    }
-
     async fn member(&self, mode: &str) -> Member {
-        let [certificate, key] = ["server.pem", "server.key"].map(|name| self.folder.path().join(name));
-        Member::alone(&[
-            ("nacos.tls_certificate", certificate.to_str().unwrap()),
-            ("nacos.tls_key", key.to_str().unwrap()),
-            ("nacos.tls_mode", mode),
-        ])
-        .await
-    }
-
-    fn connector(&self, protocol: &str) -> TlsConnector {
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(self.roots.clone());
-        let mut config = config.with_no_client_auth();
-        config.alpn_protocols = vec![protocol.into()];
-        TlsConnector::from(Arc::new(config))
+        let [certificate, key] = self.0.sign("server", "localhost", None);
+        Member::alone(&[("nacos.tls_certificate", &certificate), ("nacos.tls_key", &key), ("nacos.tls_mode", mode)])
+            .await
     }
 
     /// An address that takes one plain connection, and passes it on to `address` by TLS.
     async fn tunnel(&self, address: &str, protocol: &str) -> String {
-        let handshake = self.connector(protocol).connect("localhost".try_into().unwrap(), connect(address).await.0);
-        let mut encrypted = within(handshake).await.unwrap();
+        let mut encrypted = self.0.connect(address, None, Some(protocol)).await;
         assert_eq!(encrypted.get_ref().1.alpn_protocol(), Some(protocol.as_bytes()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let entry = listener.local_addr().unwrap().to_string();
@@ -84,7 +53,7 @@ async fn publishes_and_reads(grpc: &str, http: &str, content: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_ports_serve_grpc_and_http_by_tls_and_log_a_client_without_it() {
-    let certificate = Certificate::new();
+    let certificate = Certificate::default();
     let member = certificate.member("auto").await;
     for address in [&member.address, &member.grpc_address] {
         let (grpc, http) = (certificate.tunnel(address, "h2").await, certificate.tunnel(address, "http/1.1").await);
@@ -103,7 +72,7 @@ async fn both_ports_serve_grpc_and_http_by_tls_and_log_a_client_without_it() {
 /// Java's client encrypts only gRPC, unless its server address has `https://`.
 #[tokio::test(flavor = "multi_thread")]
 async fn with_optional_tls_a_client_chooses_for_each_port() {
-    let certificate = Certificate::new();
+    let certificate = Certificate::default();
     let member = certificate.member("optional").await;
     publishes_and_reads(&certificate.tunnel(&member.grpc_address, "h2").await, &member.address, "one").await;
     publishes_and_reads(&member.grpc_address, &certificate.tunnel(&member.address, "http/1.1").await, "two").await;
@@ -114,7 +83,7 @@ async fn with_optional_tls_a_client_chooses_for_each_port() {
 async fn a_client_with_tls_on_a_plain_port_has_a_log_line() {
     let member = Member::alone(&[]).await;
     let (socket, client) = connect(&member.grpc_address).await;
-    within(Certificate::new().connector("h2").connect("localhost".try_into().unwrap(), socket)).await.unwrap_err();
+    Authority::default().handshake(socket, None, Some("h2")).await.unwrap_err();
     line_with(&["the client uses TLS, but this port does not: set nacos.tls_certificate", &client]).await;
     member.stop().await;
 }

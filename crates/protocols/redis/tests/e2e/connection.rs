@@ -1,13 +1,8 @@
 //! The handshake, pipelines, passwords and TLS.
 
-use std::sync::Arc;
-
 use frontend::view::Page;
 use resp::{Value, write_command};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use test_kit::Authority;
 
 use crate::client::Client;
 use crate::eventually;
@@ -135,22 +130,11 @@ async fn a_password_guards_every_command_until_auth() {
 
 #[tokio::test]
 async fn two_keys_turn_tls_on() {
-    let (folder, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
-    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
-    let file = |name: &str, text: String| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        folder.path().join(name).display().to_string()
-    };
-    let files = [file("server.pem", certificate.pem()), file("server.key", key.serialize_pem())];
+    let authority = Authority::default();
+    let files = authority.sign("server", "localhost", None);
     let member = Member::alone(&[("redis.tls_certificate", &files[0]), ("redis.tls_key", &files[1])]).await;
 
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate.der().clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
-    let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
-    let socket = TcpStream::connect(&member.address).await.unwrap();
-    let mut client = Client::new(connector.connect("localhost".try_into().unwrap(), socket).await.unwrap());
+    let mut client = Client::new(authority.connect(&member.address, None, None).await);
     let large = "x".repeat(60_000);
     assert_eq!(client.ask(&["SET", "a", &large, "NX"]).await, Value::ok());
     assert_eq!(client.ask(&["GET", "a"]).await, Value::bulk(large));

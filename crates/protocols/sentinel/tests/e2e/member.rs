@@ -1,10 +1,6 @@
 //! Members on loopback that serve Sentinel's port.
 
-use std::ops::Deref;
-use std::sync::Arc;
-
 use conclave_sentinel::FRONT_END;
-use frontend::ProtocolView;
 use node::{Limits, NodeId};
 use test_kit::{Cluster, free_address, long_timeouts};
 
@@ -16,12 +12,7 @@ const PATIENT: &[(&str, &str)] = &[("sentinel.read_timeout", "1h"), ("sentinel.r
 /// The password in the file `password`, which each member has in its folder.
 pub(crate) const PASSWORD: &str = "correct-horse";
 
-pub(crate) struct Member {
-    pub(crate) id: NodeId,
-    pub(crate) address: String,
-    pub(crate) view: Arc<dyn ProtocolView>,
-    running: test_kit::Member,
-}
+test_kit::protocol_member!(cluster, id: NodeId = |running| running.plan.options.id);
 
 fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat());
@@ -31,25 +22,7 @@ fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
     cluster.limits(long_timeouts())
 }
 
-impl Deref for Member {
-    type Target = test_kit::Member;
-
-    fn deref(&self) -> &test_kit::Member {
-        &self.running
-    }
-}
-
 impl Member {
-    fn new(running: test_kit::Member) -> Member {
-        Member { id: running.plan.options.id, address: running.address(0), view: running.view(), running }
-    }
-
-    /// The only member of an ensemble, with these keys and their values. It has no `redis` address.
-    pub(crate) async fn alone(keys: &[(&str, &str)]) -> Member {
-        let [member] = Member::ensemble(keys, [false]).await;
-        member
-    }
-
     /// The only member of an ensemble, with this `limits.client_memory_bytes`.
     pub(crate) async fn with_memory(client_memory_bytes: usize) -> Member {
         Member::new(cluster(1, &[]).limits(Limits { client_memory_bytes, ..long_timeouts() }).start_one().await)
@@ -77,14 +50,6 @@ impl Member {
     /// Its `redis` address. Nothing listens there.
     pub(crate) fn lock_address(&self) -> &str {
         &self.plan.options.own().unwrap().client["redis"]
-    }
-
-    pub(crate) async fn stop(self) {
-        self.running.stop().await;
-    }
-
-    pub(crate) async fn restart(self) -> Member {
-        Member::new(self.running.restart().await)
     }
 
     pub(crate) async fn client(&self) -> Client {
