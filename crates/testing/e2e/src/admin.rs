@@ -81,8 +81,9 @@ fn follow(
     bail!("the member is gone")
 }
 
-/// One request, with a connection of its own and this time for all of it.
-fn agent(time_limit: Duration) -> Agent {
+/// A client that uses no proxy and takes any status. Each request has this time for all of it.
+#[must_use]
+pub fn agent(time_limit: Duration) -> Agent {
     Agent::config_builder().timeout_global(Some(time_limit)).http_status_as_error(false).proxy(None).build().into()
 }
 

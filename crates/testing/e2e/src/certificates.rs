@@ -3,14 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::ensure;
-
-use crate::process::run;
+use crate::process::output_of;
 
 fn openssl(folder: &Path, arguments: &str) -> anyhow::Result<()> {
-    let printed = run(Command::new("openssl").current_dir(folder).args(arguments.split(' ')), "")?;
-    ensure!(printed.success, "openssl {arguments}: {}", printed.errors);
-    Ok(())
+    output_of(Command::new("openssl").current_dir(folder).args(arguments.split(' ')), "").map(drop)
 }
 
 /// An authority in `ca.crt`, and certificates by it in `NAME.crt` and `NAME.key`: for `server`, and for clients of these

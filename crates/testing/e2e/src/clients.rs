@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::ensure;
 use tempfile::TempDir;
 
-use crate::java::{QUICK_START, compiler};
+use crate::java::{QUICK_START, compile_classes};
 use crate::process::{CommandOutput, Process, run};
 use crate::python;
 
@@ -157,10 +157,7 @@ impl Curator {
         let jars = CURATOR.map(|name| format!("/usr/share/java/{name}.jar")).join(":");
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/curator");
         let sources = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
-        let mut command = compiler();
-        command.args(["-cp", &jars, "-d"]).arg(classes.path()).args(sources);
-        let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
-        ensure!(success, "javac:\n{output}{errors}");
+        compile_classes(&jars, classes.path(), &sources)?;
         Ok(Curator { classes, jars })
     }
 

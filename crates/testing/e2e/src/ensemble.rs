@@ -21,7 +21,7 @@ const REMOVED: i32 = 4;
 pub const STEADY: [&str; 2] = ["timing.election_min=4s", "timing.election_max=6s"];
 
 /// One member, as `conclave dev --json` describes it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Member {
     /// Its name.
     pub name: String,
@@ -49,6 +49,17 @@ pub struct Member {
     pub config: PathBuf,
     /// Its data folder.
     pub data: PathBuf,
+}
+
+impl Member {
+    /// Its log, over all of its starts.
+    ///
+    /// # Panics
+    /// If it has never started.
+    #[must_use]
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.config.with_extension("log")).expect("a member that has started has a log")
+    }
 }
 
 /// An ensemble in a folder of its own. Everything is stopped and removed when it is dropped; members' logs are shown then
@@ -444,21 +455,8 @@ impl Ensemble {
         std::fs::write(&config, text)?;
         let [_, etcd, zookeeper, rocketmq, admin] = addresses;
         let (name, data) = (name.to_owned(), self.data().join(name));
-        self.members.push(Member {
-            name: name.clone(),
-            pid: 0,
-            zookeeper,
-            etcd,
-            kafka: String::new(),
-            rocketmq,
-            nacos: String::new(),
-            eureka: String::new(),
-            sentinel: String::new(),
-            redis: String::new(),
-            admin,
-            config,
-            data,
-        });
+        let new = Member { name: name.clone(), zookeeper, etcd, rocketmq, admin, config, data, ..Member::default() };
+        self.members.push(new);
         self.restart(&name)
     }
 
@@ -513,13 +511,10 @@ impl Ensemble {
     pub fn stop(mut self) -> anyhow::Result<()> {
         for (name, mut process) in std::mem::take(&mut self.by_hand) {
             process.signal(Signal::TERM)?;
-            let (status, _) = process.ended()?;
-            ensure!(status.success(), "{name} ended with {status}");
+            process.finish().context(name)?;
         }
         self.dev.signal(Signal::TERM)?;
-        let (status, _) = self.dev.ended()?;
-        ensure!(status.success(), "conclave dev ended with {status}");
-        Ok(())
+        self.dev.finish()
     }
 
     /// The ends of all members' logs, for the report of a failure.

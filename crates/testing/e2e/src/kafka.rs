@@ -19,8 +19,8 @@ use test_kit::Wait;
 pub use self::controllers::{CLUSTER_ID, Controllers, KafkaControllers, controller_addresses, format_storage};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;
-use crate::java::compiler;
-use crate::process::{CommandOutput, Process, run};
+use crate::java::compile_classes;
+use crate::process::Process;
 use crate::{chosen, free_addresses};
 
 /// Java that starts quickly: none of these processes lives long.
@@ -102,10 +102,7 @@ pub fn server(title: &str, java: &[&str], jars: &str, properties: &Path) -> anyh
 /// Compiles one of the programs in `scripts/kafka`, and returns the command that runs it.
 pub fn program(name: &str, jars: &str, classes: &Path) -> anyhow::Result<Command> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/kafka").join(name).with_extension("java");
-    let mut compile = compiler();
-    compile.args(["-cp", jars, "-d"]).arg(classes).arg(source);
-    let CommandOutput { success, output, errors, .. } = run(&mut compile, "")?;
-    ensure!(success, "javac:\n{output}{errors}");
+    compile_classes(jars, classes, &[source])?;
     let mut command = Command::new("java");
     command.arg("-Xmx192m").args(&JAVA[..2]).args(["-cp", &format!("{jars}:{}", classes.display()), name]);
     Ok(command)

@@ -219,6 +219,16 @@ impl Process {
         Ok((status, rest))
     }
 
+    /// Ends its input, and waits for its end.
+    ///
+    /// # Errors
+    /// Fails unless it exits with code 0 within [`WAIT_TIMEOUT`].
+    pub fn finish(&mut self) -> anyhow::Result<()> {
+        let (status, lines) = self.ended()?;
+        anyhow::ensure!(status.success(), "{} ended with {status}:\n{}", self.title, lines.join("\n"));
+        Ok(())
+    }
+
     /// Whether it ends within a time.
     ///
     /// # Errors
@@ -287,6 +297,16 @@ pub fn run(command: &mut Command, input: &str) -> anyhow::Result<CommandOutput> 
     anyhow::ensure!(in_time, "{shown} did not end within {WAIT_TIMEOUT:?}\n{output}\n{errors}");
     anyhow::ensure!(status.signal().is_none(), "{shown} was ended by a signal: {status}\n{output}\n{errors}");
     Ok(CommandOutput { success: status.success(), code: status.code(), output, errors })
+}
+
+/// Runs a program that must succeed, and returns its standard output.
+///
+/// # Errors
+/// Fails like [`run`], and for any exit code but 0. The error has the command and all that it printed.
+pub fn output_of(command: &mut Command, input: &str) -> anyhow::Result<String> {
+    let CommandOutput { success, output, errors, .. } = run(command, input)?;
+    anyhow::ensure!(success, "{command:?} failed:\n{output}{errors}");
+    Ok(output)
 }
 
 fn read_all(stream: Option<impl Read + Send + 'static>) -> JoinHandle<String> {

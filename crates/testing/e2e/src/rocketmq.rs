@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_kit::Wait;
 
-use crate::java::{QUICK_START, compiler};
+use crate::java::{QUICK_START, compile_classes};
 use crate::process::{CommandOutput, Process, run};
 use crate::{free_addresses, rocketmq_jars};
 
@@ -386,10 +386,7 @@ impl JavaProgram {
     pub fn compile(name: &'static str, jars: &str) -> anyhow::Result<JavaProgram> {
         let classes = tempfile::tempdir()?;
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scripts/rocketmq/{name}.java"));
-        let mut command = compiler();
-        command.args(["-cp", jars, "-d"]).arg(classes.path()).arg(source);
-        let CommandOutput { success, output, errors, .. } = run(&mut command, "")?;
-        ensure!(success, "javac:\n{output}{errors}");
+        compile_classes(jars, classes.path(), &[source])?;
         Ok(JavaProgram { name, jars: format!("{}:{jars}", classes.path().display()), classes })
     }
 

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use conclave_e2e::eureka::http::Client;
-use conclave_e2e::java::compiler;
-use conclave_e2e::process::{self, Process};
+use conclave_e2e::java::compile_classes;
+use conclave_e2e::process::Process;
 use conclave_e2e::zookeeper::server::Purpose;
 use tempfile::TempDir;
 
@@ -33,10 +33,7 @@ pub(crate) fn compile(folder: &Path) -> anyhow::Result<String> {
     let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
     let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
     // Java can also start from the source, but the compiler would then count as the server's memory.
-    let mut javac = compiler();
-    javac.args(["-cp", &jars, "-d"]).arg(folder).arg(conclave_e2e::eureka::source("Server.java"));
-    let compiled = process::run(&mut javac, "")?;
-    ensure!(compiled.success, "Server.java does not compile: {}", compiled.errors);
+    compile_classes(&jars, folder, &[conclave_e2e::eureka::source("Server.java")])?;
     Ok(format!("{}:{jars}", folder.display()))
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
-use conclave_e2e::process::{self, CommandOutput, Process, run};
+use conclave_e2e::process::{self, CommandOutput, Process, output_of, run};
 use rustix::process::Signal;
 use test_kit::Wait;
 
@@ -88,8 +88,7 @@ impl Cluster {
         let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
         let path = |name: &str| cluster.folder.path().join(name).display().to_string();
         let (key, tokens, certificates) = (path("accounts.key"), path("tokens"), path("certificates"));
-        let made = run(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
-        ensure!(made.success, "openssl genrsa: {}", made.errors);
+        output_of(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
         std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n"))?;
         let port = address.rsplit(':').next().context("an address has a port")?;
         let urls: Vec<String> = etcd.iter().map(|address| format!("http://{address}")).collect();
@@ -147,9 +146,7 @@ impl Cluster {
             &["use-context", "trial"],
         ] {
             let mut command = Command::new(self.programs.join("kubectl"));
-            let CommandOutput { success, errors, .. } =
-                run(command.args(["--kubeconfig", &file, "config"]).args(arguments), "")?;
-            ensure!(success, "kubectl config {arguments:?}: {errors}");
+            output_of(command.args(["--kubeconfig", &file, "config"]).args(arguments), "")?;
         }
         Ok(file)
     }

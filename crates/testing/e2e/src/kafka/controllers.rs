@@ -3,13 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::ensure;
 use tempfile::TempDir;
 
 use super::{JAVA, SERVES, jars, server};
 use crate::ensemble::Ensemble;
 use crate::free_addresses;
-use crate::process::{CommandOutput, Process, run};
+use crate::process::{Process, output_of};
 
 /// The options with which `kafka-server-start.sh` runs a server.
 const AS_SHIPPED: [&str; 8] = [
@@ -59,9 +58,7 @@ pub fn controller_addresses<const N: usize>() -> [String; N] {
 pub fn format_storage(jars: &str, properties: &Path, options: &[&str]) -> anyhow::Result<()> {
     let mut format = Command::new("java");
     format.args(&JAVA[..2]).args(["-cp", jars, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID]);
-    let CommandOutput { success, output, errors, .. } = run(format.args(options).arg("-c").arg(properties), "")?;
-    ensure!(success, "kafka-storage format:\n{output}{errors}");
-    Ok(())
+    output_of(format.args(options).arg("-c").arg(properties), "").map(drop)
 }
 
 /// Kafka's own controllers, usually three, with the IDs from 3001 on. All are killed when this is dropped.

@@ -32,8 +32,7 @@ impl Client {
     /// A client of the server at this main address.
     #[must_use]
     pub fn new(address: &str) -> Client {
-        let config = Agent::config_builder().timeout_global(Some(WAIT_TIMEOUT)).http_status_as_error(false);
-        Client { agent: config.proxy(None).build().into(), address: address.to_owned() }
+        Client { agent: crate::admin::agent(WAIT_TIMEOUT), address: address.to_owned() }
     }
 
     /// The same, once the server reports that it is up.

@@ -3,7 +3,6 @@
 use std::process::Command;
 
 use conclave_e2e::WAIT_TIMEOUT;
-use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::etcd::wire::etcdserverpb as pb;
@@ -310,16 +309,8 @@ fn curl_speaks_to_the_gateway() {
 #[test]
 fn a_certificate_is_needed_and_names_its_user() {
     let folder = tempfile::tempdir().unwrap();
-    certificates(folder.path(), &["root", "alice"]).unwrap();
+    let ensemble = crate::etcd_clients::certified_member(folder.path());
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let settings = [
-        format!("etcd.tls_certificate={}", path("server.crt")),
-        format!("etcd.tls_key={}", path("server.key")),
-        format!("etcd.tls_client_authorities={}", path("ca.crt")),
-        "etcd.bcrypt_cost=4".to_owned(),
-    ];
-    let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let ensemble = Ensemble::start_with(1, &settings).unwrap();
     let endpoint = format!("https://{}", ensemble.members()[0].etcd);
     let call = |name: &str, arguments: &[&str]| {
         let (certificate, key, authority) =
@@ -332,7 +323,7 @@ fn a_certificate_is_needed_and_names_its_user() {
     let bare =
         Command::new("curl").args(["-s", "--cacert", &authority, &format!("{endpoint}/health")]).output().unwrap();
     assert!(!bare.status.success(), "a client without a certificate was served");
-    let log = || std::fs::read_to_string(ensemble.members()[0].config.with_extension("log")).unwrap();
+    let log = || ensemble.members()[0].log();
     wait_for_words("the log", log, &["WARN", "client certificate rejected", "client=127.0.0.1:"]);
     assert!(call("alice", &["member", "list"]).unwrap().contains("https://"));
 

@@ -1,6 +1,7 @@
 //! The clients of etcd, each against three real members: Python's, the whole of the Rust one, the rest of etcdctl; writes that
 //! need a lock; and what clients meet after a failover.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -15,24 +16,36 @@ use etcd_client::{
 use rustix::process::Signal;
 use test_kit::wait_until;
 
-#[test]
-fn the_python_client_works_against_each_member() {
+/// Runs one of our Python scripts with the etcd addresses of a new ensemble.
+pub(crate) fn succeeds_against_three_members(name: &str) {
     let ensemble = Ensemble::start(3).unwrap();
     let addresses = ensemble.etcd();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
-    let mut python = script("etcd_everyday.py", &addresses).unwrap();
+    let mut python = script(name, &addresses).unwrap();
     python.wait_for_line("success", |line| line == "all well").unwrap();
     ensemble.stop().unwrap();
 }
 
+/// One member that asks for client certificates. Those of `root` and `alice` are written to the folder.
+pub(crate) fn certified_member(folder: &Path) -> Ensemble {
+    certificates(folder, &["root", "alice"]).unwrap();
+    let settings = [
+        format!("etcd.tls_certificate={}", folder.join("server.crt").display()),
+        format!("etcd.tls_key={}", folder.join("server.key").display()),
+        format!("etcd.tls_client_authorities={}", folder.join("ca.crt").display()),
+        "etcd.bcrypt_cost=4".to_owned(),
+    ];
+    Ensemble::start_with(1, &settings.each_ref().map(String::as_str)).unwrap()
+}
+
+#[test]
+fn the_python_client_works_against_each_member() {
+    succeeds_against_three_members("etcd_everyday.py");
+}
+
 #[test]
 fn the_python_client_of_the_gateway_works_against_each_member() {
-    let ensemble = Ensemble::start(3).unwrap();
-    let addresses = ensemble.etcd();
-    let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
-    let mut python = script("etcd_gateway.py", &addresses).unwrap();
-    python.wait_for_line("success", |line| line == "all well").unwrap();
-    ensemble.stop().unwrap();
+    succeeds_against_three_members("etcd_gateway.py");
 }
 
 /// What comes with the Go client beside its `concurrency` package, each thing through each member.
@@ -248,15 +261,8 @@ fn a_write_needs_the_current_lock() {
 #[test]
 fn a_write_that_needs_a_lock_goes_over_tls_and_says_who_asks() {
     let folder = tempfile::tempdir().unwrap();
-    certificates(folder.path(), &["root", "alice"]).unwrap();
+    let ensemble = certified_member(folder.path());
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let settings = [
-        format!("etcd.tls_certificate={}", path("server.crt")),
-        format!("etcd.tls_key={}", path("server.key")),
-        format!("etcd.tls_client_authorities={}", path("ca.crt")),
-        "etcd.bcrypt_cost=4".to_owned(),
-    ];
-    let ensemble = Ensemble::start_with(1, &settings.each_ref().map(String::as_str)).unwrap();
     let address = &ensemble.members()[0].etcd;
     let endpoint = format!("https://{address}");
     let authority = path("ca.crt");

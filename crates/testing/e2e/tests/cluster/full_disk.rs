@@ -220,7 +220,7 @@ async fn a_write_that_fails_stops_the_member_with_its_file_and_offset_and_nothin
     })
     .await;
     ensemble.forget(&name).unwrap();
-    let log = std::fs::read_to_string(ensemble.member(&name).config.with_extension("log")).unwrap();
+    let log = ensemble.member(&name).log();
     let told =
         log.lines().find(|line| line.contains("the log failed: ")).unwrap_or_else(|| panic!("it says so: {log}"));
     assert!(told.contains(".segment at offset ") && told.contains("File too large"), "{told}");

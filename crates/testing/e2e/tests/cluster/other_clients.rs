@@ -13,14 +13,11 @@ use conclave_e2e::free_addresses;
 use conclave_e2e::process::Process;
 use test_kit::wait_until;
 
+use crate::etcd_clients::succeeds_against_three_members;
+
 #[test]
 fn a_c_core_client_calls_with_several_addresses_and_compressed() {
-    let ensemble = Ensemble::start(3).unwrap();
-    let addresses = ensemble.etcd();
-    let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
-    let mut python = script("etcd_addresses.py", &addresses).unwrap();
-    python.wait_for_line("success", |line| line == "all well").unwrap();
-    ensemble.stop().unwrap();
+    succeeds_against_three_members("etcd_addresses.py");
 }
 
 #[test]

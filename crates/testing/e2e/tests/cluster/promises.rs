@@ -9,10 +9,11 @@ use std::time::Duration;
 use conclave_e2e::WAIT_TIMEOUT;
 use conclave_e2e::clients::go_program;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::Process;
 use etcd_client::{Client, Compare, CompareOp, LockOptions, ProclaimOptions, ResignOptions, Txn, TxnOp, WatchOptions};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+use crate::recipes::while_leaders_are_killed;
 
 /// How often the leader is killed in one test.
 const KILLS: usize = 2;
@@ -302,31 +303,6 @@ fn the_go_clients_recipes_keep_their_promises_under_leader_kills() {
     let mut ensemble = Ensemble::start(3).unwrap();
     let mut recipes = go_program("concurrency", &ensemble.etcd()).unwrap();
     recipes.wait_for_line("the recipes in quiet", |line| line == "quiet").unwrap();
-    let mut counts = [0; 3];
-    let mut advance = |recipes: &mut Process| {
-        let goals = counts.map(|count| count + EACH);
-        let all = |line: &str| {
-            for (count, word) in counts.iter_mut().zip(["held ", "won ", "moved "]) {
-                if let Some(number) = line.strip_prefix(word) {
-                    *count = number.parse::<u64>().unwrap().max(*count);
-                }
-            }
-            counts.iter().zip(goals).all(|(count, goal)| *count >= goal)
-        };
-        recipes.wait_for_line("locks, elections and moves", all).unwrap();
-    };
-    advance(&mut recipes);
-    for _ in 0..KILLS {
-        let leader = ensemble.leader_known_by("m1").unwrap();
-        ensemble.kill(&leader).unwrap();
-        advance(&mut recipes);
-        ensemble.restart(&leader).unwrap();
-        ensemble.leader_known_by(&leader).unwrap();
-    }
-    recipes.write_line("enough").unwrap();
-    recipes.wait_for_line("the end without a broken promise", |line| line == "all well").unwrap();
+    while_leaders_are_killed(&mut ensemble, &mut recipes, ["held ", "won ", "moved "]);
     ensemble.stop().unwrap();
 }
-
-/// What the Go program must have achieved of each kind before, between and after the kills.
-const EACH: u64 = 15;

@@ -33,7 +33,7 @@ fn go_zookeeper_keeps_its_promises_while_leaders_are_killed() {
 
 /// Kills leaders while a program works, which counts by these words, and ends it. It must go on between the kills, and find
 /// no promise broken.
-fn while_leaders_are_killed<const COUNTS: usize>(
+pub(crate) fn while_leaders_are_killed<const COUNTS: usize>(
     ensemble: &mut Ensemble,
     program: &mut Process,
     words: [&str; COUNTS],

@@ -55,7 +55,7 @@ async fn one_survivor_becomes_a_new_ensemble_and_the_lost_are_refused() {
     );
     // One that was lost comes back with all that it had: it is nobody here.
     ensemble.restart("m2").unwrap();
-    let log = || std::fs::read_to_string(survivor.config.with_extension("log")).unwrap();
+    let log = || survivor.log();
     wait_for_words("the survivor", log, &["peer refused", "ensemble ID mismatch"]);
     assert_eq!(admin::status(&lost.admin).unwrap()["can_commit"], false);
     etcdctl(&survivor.etcd, &["put", "after", "all"], "").unwrap();

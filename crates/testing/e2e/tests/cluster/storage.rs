@@ -68,10 +68,6 @@ pub(crate) fn diary(member: &Member) -> String {
     admin::get(&member.admin, "/diary?limit=100000").map(|(_, diary)| diary).unwrap_or_default()
 }
 
-fn log(member: &Member) -> String {
-    std::fs::read_to_string(member.config.with_extension("log")).unwrap()
-}
-
 #[test]
 fn a_backup_becomes_a_new_ensemble_with_a_history_of_its_own() {
     let old = Ensemble::start(3).unwrap();
@@ -213,8 +209,8 @@ fn an_emptied_folder_under_an_old_id_is_refused_by_the_peers() {
     let _emptied = serve(&lost.config, &own).unwrap();
 
     let words = ["data folder of member ", "remove the member and add it again with an empty data folder"];
-    wait_for_words("its peer", || log(&peer), &words);
-    wait_for_words("the leader", || log(ensemble.member(&leader)), &words);
+    wait_for_words("its peer", || peer.log(), &words);
+    wait_for_words("the leader", || ensemble.member(&leader).log(), &words);
     wait_for_words("the member itself", || std::fs::read_to_string(&own).unwrap(), &words);
     // With the peer gone only the emptied one could make a majority, and it is none.
     ensemble.kill(&peer.name).unwrap();

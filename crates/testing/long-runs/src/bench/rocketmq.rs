@@ -6,7 +6,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_e2e::cpu_clock::CpuClock;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::rocketmq::{BrokerSet, ask, controller, frame, name_server};
 use conclave_e2e::statistics::{median, with_commas};
@@ -15,7 +14,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_kit::Wait;
 
-use super::rounds::medians;
+use super::rounds::{medians, per_second, side_by_side};
 use crate::command_line::say;
 
 /// Topics of the route requests.
@@ -107,16 +106,10 @@ fn register(address: &str) -> anyhow::Result<(TcpStream, Vec<u8>)> {
 /// Asks for routes for this long. Returns the requests per second, and per second of the server's CPU time.
 fn routes(address: &str, process: u32, lasts: Duration) -> anyhow::Result<[f64; 2]> {
     let streams = (0..CLIENTS).map(|_| connected(address)).collect::<anyhow::Result<Vec<_>>>()?;
-    let (clock, begin) = (CpuClock::start(&[process])?, Instant::now());
-    let asked = std::thread::scope(|scope| {
-        let mut clients = Vec::new();
-        for (client, stream) in streams.into_iter().enumerate() {
-            clients.push(scope.spawn(move || ask_for_routes(stream, client, begin + lasts)));
-        }
-        let counts = clients.into_iter().map(|client| client.join().expect("a client does not panic"));
-        counts.sum::<anyhow::Result<usize>>()
-    })?;
-    Ok([begin.elapsed(), clock.elapsed()?].map(|time| asked as f64 / time.as_secs_f64()))
+    per_second(&[process], |begin| {
+        let ask = |(client, stream)| ask_for_routes(stream, client, begin + lasts);
+        Ok(side_by_side(streams.into_iter().enumerate(), ask)?.into_iter().sum())
+    })
 }
 
 /// Sends one request after the other, and returns their number.

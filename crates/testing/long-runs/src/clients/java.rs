@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::ensure;
-use conclave_e2e::java::compiler;
-use conclave_e2e::process::{CommandOutput, run};
+use conclave_e2e::java::compile_classes;
 use tempfile::TempDir;
 
 use super::told;
@@ -42,11 +40,8 @@ impl Java {
         variable: &str,
     ) -> anyhow::Result<Java> {
         let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
-        let mut javac = compiler();
-        javac.args(["-cp", &jars, "-d"]).arg(classes.path());
-        javac.args([main].iter().chain(others).map(|class| source(&format!("{class}.java"))));
-        let CommandOutput { success, output, errors, .. } = run(&mut javac, "")?;
-        ensure!(success, "javac:\n{output}{errors}");
+        let sources: Vec<_> = [main].iter().chain(others).map(|class| source(&format!("{class}.java"))).collect();
+        compile_classes(&jars, classes.path(), &sources)?;
         // This file replaces DNS. Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.
         let machine = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
         std::fs::write(classes.path().join("hosts"), format!("127.0.0.1 localhost provider.test {machine}"))?;

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use conclave_e2e::clients::script_by;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::java::{QUICK_START, compiler};
-use conclave_e2e::process::{Process, run};
+use conclave_e2e::java::{QUICK_START, compile_classes};
+use conclave_e2e::process::Process;
 use conclave_e2e::proxy::CuttingProxy;
 
 use super::told;
@@ -60,8 +60,7 @@ pub(crate) fn mapped_ports() -> anyhow::Result<()> {
 fn curator(classes: &Path, mapped: &[(String, String)]) -> anyhow::Result<Process> {
     let jars = told("CONCLAVE_JARS")?;
     let source = conclave_e2e::scripts().join("mapped/Mapped.java");
-    let compiled = run(compiler().args(["-Xlint:all", "-cp", &jars, "-d"]).arg(classes).arg(source), "")?;
-    ensure!(compiled.success, "javac:\n{}{}", compiled.output, compiled.errors);
+    compile_classes(&jars, classes, &[source])?;
     let addresses: Vec<&str> = mapped.iter().map(|(_, address)| address.as_str()).collect();
     let mut command = Command::new("java");
     command.args(QUICK_START).args(["-Xmx128m", "-cp", &format!("{jars}:{}", classes.display()), "Mapped"]);

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::ensure;
 use conclave_e2e::binary;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::run;
+use conclave_e2e::process::output_of;
 use conclave_e2e::zookeeper::connection::Session;
 use conclave_e2e::zookeeper::nodes::{NodeClient, Nodes, require_same, snapshots};
 use conclave_e2e::zookeeper::server::{RealServer, SUPER_DIGEST};
@@ -66,7 +66,5 @@ fn check(folder: &Path, session: Session, expected: &Nodes, is_old: bool) -> any
 }
 
 fn conclave(arguments: &[&Path]) -> anyhow::Result<()> {
-    let printed = run(Command::new(binary()).args(arguments), "")?;
-    ensure!(printed.success, "conclave {arguments:?}:\n{}{}", printed.output, printed.errors);
-    Ok(())
+    output_of(Command::new(binary()).args(arguments), "").map(drop)
 }

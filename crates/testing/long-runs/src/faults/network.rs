@@ -5,8 +5,7 @@
 use std::fmt;
 use std::process::Command;
 
-use anyhow::ensure;
-use conclave_e2e::process;
+pub(super) use conclave_e2e::process::output_of as run;
 
 /// A host, by the last byte of its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,13 +65,6 @@ pub(crate) enum Cut {
 }
 
 const TABLE: &str = "table inet lab { chain input { type filter hook input priority 0; }; }";
-
-/// Runs a command of the system, which must succeed.
-pub(super) fn run(command: &mut Command, input: &str) -> anyhow::Result<String> {
-    let ended = process::run(command, input)?;
-    ensure!(ended.success, "{command:?} failed: {}", ended.errors.trim());
-    Ok(ended.output)
-}
 
 /// Makes the bridge that joins all hosts.
 pub(super) fn create() -> anyhow::Result<()> {

@@ -8,6 +8,8 @@ use conclave_e2e::eureka::registration;
 use conclave_e2e::process::resident_bytes;
 use serde_json::{Value, json};
 
+use crate::bench::rounds::side_by_side;
+
 /// The connections to a side. Each has one request at a time.
 pub(crate) const CLIENTS: usize = 48;
 /// The headers of Spring's renewals and of its requests for lists.
@@ -93,12 +95,7 @@ pub(crate) fn on_each<C: Send, T: Send>(
     clients: &mut [C],
     work: impl Fn(usize, &mut C) -> anyhow::Result<T> + Sync,
 ) -> anyhow::Result<Vec<T>> {
-    let work = &work;
-    std::thread::scope(|scope| {
-        let numbered = clients.iter_mut().enumerate();
-        let threads: Vec<_> = numbered.map(|(number, client)| scope.spawn(move || work(number, client))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a client does not panic")).collect()
-    })
+    side_by_side(clients.iter_mut().enumerate(), |(number, client)| work(number, client))
 }
 
 /// The application and the ID of an instance.

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use conclave_e2e::cpu_clock::CpuClock;
 use conclave_e2e::nacos::grpc::Connection;
 use conclave_e2e::nacos::http;
 use serde_json::json;
@@ -11,6 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use super::Side;
+use crate::bench::rounds::{per_second, side_by_side};
 
 const CLIENTS: usize = 30;
 /// Configurations or services that the clients ask for in turns.
@@ -73,23 +73,17 @@ pub(crate) fn measure(runtime: &Runtime, side: &Side, load: Load, lasts: Duratio
             connections.push(runtime.block_on(Connection::ready(side.address(client), module))?);
         }
     }
-    let (clock, begin) = (CpuClock::start(&side.processes)?, Instant::now());
-    let until = begin + lasts;
-    let count = if load == Load::Beats {
-        std::thread::scope(|scope| {
-            let start = |client| scope.spawn(move || beat(side.address(client), client, until));
-            let clients: Vec<_> = (0..CLIENTS).map(start).collect();
-            let counts = clients.into_iter().map(|client| client.join().expect("a client does not panic"));
-            counts.sum::<anyhow::Result<usize>>()
-        })?
-    } else {
+    per_second(&side.processes, |begin| {
+        let until = begin + lasts;
+        if load == Load::Beats {
+            return Ok(side_by_side(0..CLIENTS, |client| beat(side.address(client), client, until))?.into_iter().sum());
+        }
         runtime.block_on(async {
             let clients = connections.into_iter().enumerate();
             let clients: JoinSet<_> = clients.map(|(client, to)| query(to, load, client, until)).collect();
             clients.join_all().await.into_iter().sum::<anyhow::Result<usize>>()
-        })?
-    };
-    Ok([begin.elapsed(), clock.elapsed()?].map(|time| count as f64 / time.as_secs_f64()))
+        })
+    })
 }
 
 fn beat(address: &str, client: usize, until: Instant) -> anyhow::Result<usize> {

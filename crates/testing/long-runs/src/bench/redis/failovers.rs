@@ -6,8 +6,8 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::statistics::with_commas;
 
 use super::report::{Targets, cell, head, range, row};
-use super::side_by_side;
 use super::trial::{KEYS, Trial};
+use crate::bench::rounds::side_by_side;
 
 /// `down-after-milliseconds` of the real Sentinels: the default, and a tuned value.
 const DOWN_AFTER: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(1)];

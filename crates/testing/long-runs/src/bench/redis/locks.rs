@@ -1,14 +1,13 @@
 //! The table of locks: clients take and release locks as fast as a side answers. Each has its own lock, and one request in flight.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use conclave_e2e::cpu_clock::CpuClock;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::redis::{Client, Reply, Server, debian_server};
 
 use super::report::{cell, head, row};
-use super::side_by_side;
+use crate::bench::rounds::{per_second, side_by_side};
 
 const ROUND: Duration = Duration::from_secs(1);
 /// Only the holder may release a lock.
@@ -55,18 +54,18 @@ fn measure(side: &Side, clients: usize) -> anyhow::Result<[f64; 2]> {
     let mut connections = (0..clients).map(|_| Client::connect(&side.address)).collect::<anyhow::Result<Vec<_>>>()?;
     let loaded = connections[0].ok(&["SCRIPT", "LOAD", RELEASE])?;
     let script = loaded.text().context("SCRIPT LOAD gives no hash")?;
-    let (clock, began) = (CpuClock::start(&side.processes)?, Instant::now());
-    let counts = side_by_side(connections.iter_mut().enumerate(), |(number, client)| {
-        let (key, mut count) = (format!("lock-{number}"), 0_u32);
-        while began.elapsed() < ROUND {
-            let token = format!("{count:032}");
-            let taken = client.ok(&["SET", &key, &token, "NX", "PX", "30000"])?;
-            let released = client.ok(&["EVALSHA", script, "1", &key, &token])?;
-            ensure!(taken.text() == Some("OK") && released == Reply::Integer(1), "{key}: {taken:?}, {released:?}");
-            count += 1;
-        }
-        Ok(f64::from(count))
-    })?;
-    let count: f64 = counts.iter().sum();
-    Ok([began.elapsed(), clock.elapsed()?].map(|time| count / time.as_secs_f64()))
+    per_second(&side.processes, |began| {
+        let counts = side_by_side(connections.iter_mut().enumerate(), |(number, client)| {
+            let (key, mut count) = (format!("lock-{number}"), 0_usize);
+            while began.elapsed() < ROUND {
+                let token = format!("{count:032}");
+                let taken = client.ok(&["SET", &key, &token, "NX", "PX", "30000"])?;
+                let released = client.ok(&["EVALSHA", script, "1", &key, &token])?;
+                ensure!(taken.text() == Some("OK") && released == Reply::Integer(1), "{key}: {taken:?}, {released:?}");
+                count += 1;
+            }
+            Ok(count)
+        })?;
+        Ok(counts.into_iter().sum())
+    })
 }

@@ -34,15 +34,3 @@ pub(crate) fn main() -> anyhow::Result<()> {
     }
     targets.conclude()
 }
-
-/// Runs `work` for all items at once, each on its own thread.
-fn side_by_side<I: Send, T: Send>(
-    items: impl IntoIterator<Item = I>,
-    work: impl Fn(I) -> anyhow::Result<T> + Sync,
-) -> anyhow::Result<Vec<T>> {
-    std::thread::scope(|scope| {
-        let work = &work;
-        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(move || work(item))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("the work does not panic")).collect()
-    })
-}

@@ -12,9 +12,9 @@ use conclave_e2e::statistics::with_commas;
 use test_kit::Wait;
 
 use super::report::{Targets, cell, head, row};
-use super::side_by_side;
 use super::small_servers::SmallServers;
 use super::trial::Trial;
+use crate::bench::rounds::side_by_side;
 
 /// The sets whose masters are killed. Their servers have the default settings.
 const KILLS: usize = 5;

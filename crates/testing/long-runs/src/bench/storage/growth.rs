@@ -3,11 +3,11 @@
 use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use conclave_e2e::binary;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::fill::{Fill, fill};
-use conclave_e2e::process::run;
+use conclave_e2e::process::output_of;
 
 use super::{Figure, Limit, SNAPSHOTS, STARTS, VALUE, best, copy, puts, restart, say};
 
@@ -38,8 +38,7 @@ async fn seconds(keys: usize) -> anyhow::Result<[f64; 4]> {
     }
     let (file, begin) = (ensemble.data().join("backup.snapshot"), Instant::now());
     let mut save = Command::new(binary());
-    let saved = run(save.args(["snapshot", "save", "--config"]).arg(&ensemble.members()[0].config).arg(&file), "")?;
-    ensure!(saved.success, "the backup failed: {}", saved.errors);
+    output_of(save.args(["snapshot", "save", "--config"]).arg(&ensemble.members()[0].config).arg(&file), "")?;
     let backup = begin.elapsed();
     std::fs::remove_file(file)?;
     let join = copy(&mut ensemble, keys).await?.measured;

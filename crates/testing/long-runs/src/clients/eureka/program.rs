@@ -96,8 +96,6 @@ impl Program {
 
     /// Ends the program's input, and waits until it exits.
     pub(super) fn stop(mut self) -> anyhow::Result<()> {
-        let (status, lines) = self.process.ended()?;
-        ensure!(status.success(), "a client ended with {status}:\n{}", lines.join("\n"));
-        Ok(())
+        self.process.finish()
     }
 }

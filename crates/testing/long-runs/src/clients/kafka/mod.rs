@@ -12,7 +12,7 @@ use conclave_e2e::ensemble::{Ensemble, serve};
 use conclave_e2e::kafka::{
     Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, controller_addresses, wait_for_replicas,
 };
-use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::process::{Process, output_of};
 
 use super::{go_client, told};
 
@@ -77,11 +77,7 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
 
 /// Runs a command of the binary with these arguments, files and further arguments, and a last file. Returns its output.
 fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], last: &Path) -> anyhow::Result<String> {
-    let mut conclave = Command::new(binary());
-    let CommandOutput { success, output, errors, .. } =
-        run(conclave.args(command).args(files).args(arguments).arg(last), "")?;
-    ensure!(success, "conclave {command:?}:\n{output}{errors}");
-    Ok(output)
+    output_of(Command::new(binary()).args(command).args(files).args(arguments).arg(last), "")
 }
 
 /// A member for each controller, from its translated file and this backup.

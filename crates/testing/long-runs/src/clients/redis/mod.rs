@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::ScopedJoinHandle;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::{CommandOutput, run};
+use conclave_e2e::process::output_of;
 
 use super::java::Java;
 use super::told;
@@ -79,9 +79,7 @@ pub(crate) fn redisson_objects() -> anyhow::Result<()> {
     let ensemble = Ensemble::start(3)?;
     let leader = ensemble.leader_known_by(&ensemble.members()[0].name)?;
     let followers = ensemble.members().iter().filter(|member| member.name != leader);
-    let CommandOutput { success, output, errors, .. } =
-        run(program.command(&[]).args(followers.map(|member| &member.redis)), "")?;
-    ensure!(success, "{output}{errors}");
+    output_of(program.command(&[]).args(followers.map(|member| &member.redis)), "")?;
     ensemble.stop()
 }
 

@@ -14,7 +14,7 @@
 
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use conclave_e2e::process::Process;
 
 /// The answer to one line.
@@ -59,8 +59,6 @@ impl Program {
 
     /// Ends the program's input, and waits until it exits.
     pub(super) fn stop(mut self) -> anyhow::Result<()> {
-        let (status, lines) = self.process.ended()?;
-        ensure!(status.success(), "a client ended with {status}:\n{}", lines.join("\n"));
-        Ok(())
+        self.process.finish()
     }
 }

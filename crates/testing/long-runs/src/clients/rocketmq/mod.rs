@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::process::{Process, output_of};
 use conclave_e2e::rocketmq::{BrokerSet, JavaProgram, SET, mqadmin, proxy, wait_for_both, wait_for_messages};
 use conclave_e2e::{free_addresses, rocketmq_jars};
 use rustix::process::Signal;
@@ -99,10 +99,7 @@ pub(crate) fn grpc_proxy() -> anyhow::Result<()> {
 
 /// Sends ten messages with a Go client, each once.
 fn send_by(client: &str, servers: &str) -> anyhow::Result<()> {
-    let CommandOutput { success, output, errors, .. } =
-        run(Command::new(go_client(client)?).args([servers, "numbers"]), "")?;
-    ensure!(success, "{client}:\n{output}{errors}");
-    Ok(())
+    output_of(Command::new(go_client(client)?).args([servers, "numbers"]), "").map(drop)
 }
 
 /// The Go clients tell a master from its slave. The client 2.1.1 needs broker IDs without quotes for that.

@@ -28,8 +28,10 @@ pub(super) struct Http {
 
 impl Http {
     pub(super) fn new(hosts: &[Host], port: u16) -> Http {
-        let config = Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false).proxy(None);
-        Http { agent: config.build().into(), servers: hosts.iter().map(|host| host.address(port)).collect() }
+        Http {
+            agent: conclave_e2e::admin::agent(TIMEOUT),
+            servers: hosts.iter().map(|host| host.address(port)).collect(),
+        }
     }
 
     /// The body of a success, or `None` for the status 404. `body` is JSON or a form.
