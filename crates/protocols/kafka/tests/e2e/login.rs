@@ -135,6 +135,24 @@ async fn users_of_the_configuration_log_in_by_each_mechanism() {
     assert_eq!(refused.error_code, CLUSTER_AUTHORIZATION_FAILED, "the user is the principal");
 }
 
+/// Gives the user `carol` the password `song`, for SCRAM-SHA-512 alone.
+async fn add_carol(broker: &mut Client) {
+    let added = ScramCredentialUpsertion::default()
+        .with_name(StrBytes::from_static_str("carol"))
+        .with_mechanism(2)
+        .with_iterations(8192)
+        .with_salt(b"salt".to_vec().into())
+        .with_salted_password(SCRAM_SHA_512.salted("song", b"salt", 8192).into());
+    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![added]);
+    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+}
+
+async fn delete_carol(broker: &mut Client) {
+    let deleted = ScramCredentialDeletion::default().with_name(StrBytes::from_static_str("carol")).with_mechanism(2);
+    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deleted]);
+    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn users_of_the_cluster_log_in_by_scram() {
     let (member, _folder) = member().await;
@@ -142,23 +160,13 @@ async fn users_of_the_cluster_log_in_by_scram() {
     plain(&mut broker, "broker", "secret").await.unwrap();
     broker.fetch(1, 0).await;
     let scram = SCRAM_SHA_512;
-    let name = StrBytes::from_static_str("carol");
-    let added = ScramCredentialUpsertion::default()
-        .with_name(name.clone())
-        .with_mechanism(2)
-        .with_iterations(8192)
-        .with_salt(b"salt".to_vec().into())
-        .with_salted_password(scram.salted("song", b"salt", 8192).into());
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![added]);
-    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+    add_carol(&mut broker).await;
     let mut carol = member.connect().await;
     assert_eq!(scram.log_in(&mut carol, "carol", "song").await, Ok(()));
     let mut carol = member.connect().await;
     assert_eq!(SCRAM_SHA_256.log_in(&mut carol, "carol", "song").await, Err(AUTHENTICATION_FAILED));
 
-    let deleted = ScramCredentialDeletion::default().with_name(name).with_mechanism(2);
-    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deleted]);
-    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+    delete_carol(&mut broker).await;
     let mut carol = member.connect().await;
     assert_eq!(scram.log_in(&mut carol, "carol", "song").await, Err(AUTHENTICATION_FAILED));
 }
@@ -169,15 +177,7 @@ async fn the_console_takes_the_users_of_the_port_and_applies_their_acls() {
     let mut broker = member.connect().await;
     plain(&mut broker, "broker", "secret").await.unwrap();
     broker.fetch(1, 0).await;
-    let name = StrBytes::from_static_str("carol");
-    let added = ScramCredentialUpsertion::default()
-        .with_name(name.clone())
-        .with_mechanism(2)
-        .with_iterations(8192)
-        .with_salt(b"salt".to_vec().into())
-        .with_salted_password(SCRAM_SHA_512.salted("song", b"salt", 8192).into());
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![added]);
-    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+    add_carol(&mut broker).await;
 
     let browser = member.running.views[0].browser().unwrap();
     let operator = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
@@ -193,9 +193,7 @@ async fn the_console_takes_the_users_of_the_port_and_applies_their_acls() {
         caller.login = Some(browser.login(&operator, user, password).await.unwrap());
         assert_eq!(refusal(&caller), expected, "{user}");
     }
-    let deleted = ScramCredentialDeletion::default().with_name(name).with_mechanism(2);
-    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deleted]);
-    assert_eq!(broker.ask(&request, 0).await.results[0].error_code, 0);
+    delete_carol(&mut broker).await;
     assert_eq!(refusal(&caller), Some(LoginNeeded), "the login ends with its credential");
 }
 

@@ -4,8 +4,8 @@ use node::{Context, NodeId, Protocol as _};
 use state::State;
 
 use crate::command::{
-    AdoptReplica, AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, ElectMaster, Import, Kind,
-    RegisterReplica, ReportPosition,
+    AdoptReplica, AlterInSync, ApplyId, BrokerDown, Candidate, CleanMetadata, Import, Kind, RegisterReplica,
+    ReportPosition,
 };
 use crate::error::code;
 use crate::migration::EPOCH_GAP;
@@ -95,16 +95,7 @@ impl Ensemble {
     }
 
     fn elect(&mut self, id: Option<u64>, is_designated: bool) -> Response {
-        let candidates = self.candidates();
-        self.decide(Kind::ElectMaster(ElectMaster {
-            set: "b".to_owned(),
-            id,
-            is_designated,
-            candidates,
-            cause: "a test".to_owned(),
-            evidence: String::new(),
-            objections: Vec::new(),
-        }))
+        self.decide(super::tests::elect(id, is_designated, self.candidates()))
     }
 
     /// What a broker asks when it starts. Returns the last answer.

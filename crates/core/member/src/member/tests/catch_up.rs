@@ -5,19 +5,11 @@ use std::time::Duration;
 use raft::{Index, NodeId};
 use state::LeaseId;
 
+use super::log_memory::write;
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits, RequestTag, STREAM};
 use crate::{Archived, BackupStatus, Reason, SnapshotTransferStep};
 
 const SNAPSHOT_EVERY: u64 = 4_000;
-
-/// As much log as calls for some six snapshots.
-fn write(ensemble: &mut Ensemble) {
-    let leader = ensemble.leader();
-    for number in 0..100u64 {
-        ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
-    }
-    ensemble.pass(Duration::from_secs(1));
-}
 
 /// Three members, and the one of them to which a snapshot is on its way.
 fn sending(catch_up_log_bytes: u64) -> (Ensemble, NodeId) {

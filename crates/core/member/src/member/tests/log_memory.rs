@@ -60,8 +60,8 @@ fn ensemble(limits: Limits) -> Ensemble {
     ensemble
 }
 
-/// Some three times as much log as stays in memory.
-fn write(ensemble: &mut Ensemble) {
+/// Some three times as much log as stays in memory. In the tests of `catch_up`, it calls for some six snapshots.
+pub(super) fn write(ensemble: &mut Ensemble) {
     let leader = ensemble.leader();
     for number in 0..100u64 {
         ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
@@ -77,7 +77,7 @@ fn bytes_in_memory(ensemble: &Ensemble, id: NodeId) -> usize {
     ensemble.seat(id).member.raft.held_weight()
 }
 
-fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
+pub(super) fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
     ensemble.seat(id).member.committed.hash()
 }
 

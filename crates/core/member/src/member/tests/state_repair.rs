@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use state::Damage;
 
+use super::log_memory::hash;
 use super::{Ask, DiaryKind, Ensemble, Event, Failure, Limits, NodeId, RequestTag, TABLE};
 use crate::Reason;
 
@@ -11,10 +12,6 @@ use crate::Reason;
 fn damage(ensemble: &mut Ensemble, id: NodeId, key: &[u8]) {
     let member = &mut ensemble.seats.get_mut(&id).expect("it is a member").member;
     assert!(member.damage(TABLE, key, 3, Damage::Divergence), "there is such a bit");
-}
-
-fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
-    ensemble.seat(id).member.committed.hash()
 }
 
 /// Brings a follower out of step, and lets it heal while clients go on. `before` is what happens first.
