@@ -59,6 +59,10 @@ data:
     redis = "conclave-2.conclave:6379"
     admin = "conclave-2.conclave:7281"
 
+    # Other pods read status and metrics. `kubectl exec` may also change the members and save backups.
+    [admin]
+    anonymous_role = "local"
+
     # A pod does not find itself by its name before it runs.
     [listen]
     peer = "0.0.0.0:7271"

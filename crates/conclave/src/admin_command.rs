@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow, order};
 use admin::source::Source;
 use clap::{ArgMatches, FromArgMatches as _};
 use frontend::{AdminClient, AdminError, BoxFuture, RunAdminCommand};
-use node::Encryption;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
@@ -15,24 +15,24 @@ use crate::terminal;
 /// Finds the members, and runs the command.
 pub(crate) async fn run(command: &RunAdminCommand, arguments: &ArgMatches) -> anyhow::Result<String> {
     let cluster = Cluster::from_arg_matches(arguments)?;
-    let (mut sources, encryption) = (cluster.find().await?, cluster.encryption()?);
+    let (mut sources, credentials) = (cluster.find().await?, cluster.credentials()?);
     sources.sort_by_key(|source| (!source.is_named, source.data.is_none()));
-    Ok(command(arguments, Arc::new(Members { sources, encryption })).await?)
+    Ok(command(arguments, Arc::new(Members { sources, credentials })).await?)
 }
 
 struct Members {
     sources: Vec<Source>,
-    encryption: Option<Encryption>,
+    credentials: Option<Credentials>,
 }
 
 impl Members {
     async fn ask(&self, member: &str, path: &str, json_body: Option<String>) -> anyhow::Result<Value> {
         let source = self.sources.iter().find(|source| source.name == member);
         let source = source.ok_or_else(|| anyhow::anyhow!("unknown member {member:?}"))?;
-        let certificate = source.certified(self.encryption.as_ref());
+        let authentication = source.authentication(self.credentials.as_ref());
         match json_body {
-            Some(body) => order(&source.admin, certificate, path, &serde_json::from_str::<Value>(&body)?).await,
-            None => get_json_slow(&source.admin, certificate, path).await,
+            Some(body) => order(&source.admin, authentication, path, &serde_json::from_str::<Value>(&body)?).await,
+            None => get_json_slow(&source.admin, authentication, path).await,
         }
     }
 }

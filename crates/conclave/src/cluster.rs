@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use admin::Report;
-use admin::client::get_json;
+use admin::client::{Credentials, get_json};
 use admin::source::{Source, of_report};
 use anyhow::{Context as _, bail};
-use node::Encryption;
 use settings::translation::{Address, LOOPBACK_HOST};
 
 use crate::config::{self, ADMIN, Configuration};
@@ -21,9 +20,15 @@ pub(crate) struct Cluster {
     /// Admin address of a member (repeatable). The other members are found through it
     #[arg(long, value_name = "HOST:PORT", global = true)]
     admin: Vec<String>,
-    /// Configuration file of a member. Required with peers.tls_certificate, for the client certificate
+    /// Configuration file of a member. Its certificate proves the role operator, unless there are --credentials
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) config: Option<PathBuf>,
+    /// File with the line `user:password` of an operator or reader [default: the environment variable CONCLAVE_CREDENTIALS]
+    #[arg(long, value_name = "FILE", global = true)]
+    credentials: Option<PathBuf>,
+    /// CA file (PEM) of the members' certificates, so that the password is sent by TLS [default: CONCLAVE_ADMIN_CA, or that of --config]
+    #[arg(long, value_name = "FILE", global = true)]
+    admin_ca: Option<PathBuf>,
     /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<PathBuf>,
@@ -35,11 +40,43 @@ impl Cluster {
         find(&self.admin, self.config.as_deref(), self.data.as_deref()).await
     }
 
-    /// The certificate of the member of `--config`, if it has one.
-    pub(crate) fn encryption(&self) -> anyhow::Result<Option<Encryption>> {
-        let Some(path) = &self.config else { return Ok(None) };
-        config::load(path)?.configuration.encryption().context("peers.tls_*")
+    /// The same with the member on this machine first, which may take orders only from here. `--admin` counts too: an address that
+    /// is asked in place of the listed one is local.
+    pub(crate) async fn find_own_first(&self) -> anyhow::Result<Vec<Source>> {
+        let mut sources = self.find().await?;
+        sources.sort_by_key(|source| source.data.is_none() && source.listed.is_none());
+        Ok(sources)
     }
+
+    /// The account of `--credentials`, or else the certificate of the member of `--config`.
+    pub(crate) fn credentials(&self) -> anyhow::Result<Option<Credentials>> {
+        let configuration = self.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+        let Some(file) = self.account_file() else {
+            let encryption = configuration.map(|own| own.encryption()).transpose().context("peers.tls_*")?;
+            return Ok(encryption.flatten().map(Credentials::Member));
+        };
+        let lines = settings::users::read("--credentials", &file)?;
+        let [line] = &lines[..] else {
+            bail!("--credentials {} has {} users: it needs one line `user:password`", file.display(), lines.len());
+        };
+        let of_members = configuration.and_then(|own| Some(own.base.join(own.peers_tls.client_authorities?)));
+        let authority = self.admin_ca.clone().or_else(|| variable("CONCLAVE_ADMIN_CA")).or(of_members);
+        let tls = authority.map(|file| tls::Connector::new(&file, None)).transpose().context("--admin-ca")?;
+        Ok(Some(Credentials::account(&line.name, &line.password, tls)))
+    }
+
+    /// The same for a command that also works for a user who cannot read the member's key.
+    pub(crate) fn optional_credentials(&self) -> anyhow::Result<Option<Credentials>> {
+        self.credentials().or_else(|error| if self.account_file().is_some() { Err(error) } else { Ok(None) })
+    }
+
+    fn account_file(&self) -> Option<PathBuf> {
+        self.credentials.clone().or_else(|| variable("CONCLAVE_CREDENTIALS"))
+    }
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 /// All members that the arguments lead to.

@@ -1,11 +1,11 @@
 //! `conclave console`: prints a link that opens the web console as an operator. The link works once.
 
+use admin::client::Credentials;
 use admin::client::{HttpError, order};
 use admin::source::Source;
 use anyhow::{Context as _, bail};
 use console::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
 use hyper::StatusCode;
-use node::Encryption;
 use settings::translation::Address;
 
 use crate::cluster::Cluster;
@@ -40,7 +40,7 @@ fn base_url(text: &str) -> Result<String, &'static str> {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let Arguments { cluster, member, url, seconds, json } = arguments;
-    let (mut sources, encryption) = (cluster.find().await?, cluster.encryption()?);
+    let (mut sources, credentials) = (cluster.find().await?, cluster.credentials()?);
     if let Some(member) = &member {
         let names: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
         sources.retain(|source| source.name == *member);
@@ -53,7 +53,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
     let mut problems = Vec::new();
     for source in &sources {
-        match link(source, encryption.as_ref(), seconds, url.as_deref()).await {
+        match link(source, credentials.as_ref(), seconds, url.as_deref()).await {
             Ok(link) if json => {
                 let answer = serde_json::json!({ "member": source.name, "link": link, "seconds": seconds });
                 terminal::print_line(&answer.to_string());
@@ -75,11 +75,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 /// A new link to the console of a member. It begins with `base`, or with an address of the member.
 pub(crate) async fn link(
     source: &Source,
-    encryption: Option<&Encryption>,
+    credentials: Option<&Credentials>,
     seconds: u64,
     base: Option<&str>,
 ) -> anyhow::Result<String> {
-    let answer = order(&source.admin, source.certified(encryption), LINK_PATH, &LinkOrder { seconds }).await;
+    let answer = order(&source.admin, source.authentication(credentials), LINK_PATH, &LinkOrder { seconds }).await;
     let report: LinkReport = match answer {
         Err(error) if error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND) => {
             bail!("{} has no console: its console.mode is \"off\", or it runs an older version", source.name)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use admin::ImportLine;
+use admin::client::Credentials;
 use admin::client::{exchange, get_json};
 use admin::source::Source;
 use anyhow::{Context as _, Error, bail, ensure};
@@ -12,7 +13,6 @@ use clap::{ArgMatches, FromArgMatches as _};
 use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target};
 use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
-use node::Encryption;
 
 use crate::cluster::Cluster;
 use crate::{deferred_start, protocols, terminal};
@@ -131,13 +131,17 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
 /// The members that take the data.
 pub(crate) struct ClusterClient {
     pub(crate) members: Vec<Source>,
-    encryption: Option<Encryption>,
+    credentials: Option<Credentials>,
     /// Which of them answered last.
     place: AtomicUsize,
 }
 
 pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
-    Ok(ClusterClient { members: cluster.find().await?, encryption: cluster.encryption()?, place: AtomicUsize::new(0) })
+    Ok(ClusterClient {
+        members: cluster.find_own_first().await?,
+        credentials: cluster.credentials()?,
+        place: AtomicUsize::new(0),
+    })
 }
 
 impl Target for ClusterClient {
@@ -148,8 +152,13 @@ impl Target for ClusterClient {
             for _ in &self.members {
                 let place = self.place.load(Ordering::Relaxed) % self.members.len();
                 let member = &self.members[place];
-                match exchange(&member.admin, member.certified(self.encryption.as_ref()), "/import", order.clone())
-                    .await
+                match exchange(
+                    &member.admin,
+                    member.authentication(self.credentials.as_ref()),
+                    "/import",
+                    order.clone(),
+                )
+                .await
                 {
                     Ok(answer) => return Ok(answer),
                     Err(error) => reasons.push(format!("{error:#}")),

@@ -110,7 +110,7 @@ enum Command {
     /// Convert a backup to data of another system
     #[command(subcommand)]
     Export(commands::OfProtocol<commands::InExport>),
-    /// List configuration keys, and check or convert configuration files
+    /// List configuration keys, and write, check or convert configuration files
     #[command(subcommand)]
     Config(ConfigCommand),
 }
@@ -134,6 +134,8 @@ enum ConfigCommand {
         #[arg(long)]
         markdown: bool,
     },
+    /// Write the files, certificates and passwords of a new, secure cluster
+    Init(config::init::Arguments),
     #[command(flatten)]
     OfProtocol(commands::OfProtocol<commands::InConfig>),
     /// Check a configuration file
@@ -211,6 +213,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             terminal::print(&if markdown { config::page() } else { config::listing() });
             Ok(())
         }
+        Command::Config(ConfigCommand::Init(arguments)) => config::init::run(&arguments),
         Command::Config(ConfigCommand::OfProtocol(command)) => command.run(),
         Command::Config(ConfigCommand::Check { config, member }) => check(&config, member.as_deref()),
     }
@@ -236,6 +239,7 @@ fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     let configuration = loaded.configuration;
     let problems = config::invalid_files(&configuration, &files);
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    terminal::print(&config::access_table(&configuration.port_access(None), terminal::Style::for_output()));
     terminal::print_line(&configuration.sizing());
     terminal::print_line(&format!(
         "{}: OK (member {} of ensemble {}, {} members)",

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use frontend::credentials::LoginLimit;
 use frontend::{ConnectionBudget, FrontEnd, Scope, Service, unreachable_clients, wait_for_shutdown};
 use node::{FileBudget, Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
@@ -19,6 +20,8 @@ pub(crate) struct ClientLimits {
     pub(crate) connections: usize,
     /// How long a new connection may be silent.
     pub(crate) first_byte_timeout: Duration,
+    /// The failed logins after which an address is slowed.
+    pub(crate) login_attempts: usize,
     /// The most worker threads of one runtime.
     pub(crate) threads: usize,
 }
@@ -35,7 +38,12 @@ impl ClientLimits {
 impl Default for ClientLimits {
     fn default() -> ClientLimits {
         // One protocol gets 16,250 of them, at nearly 8 KiB each. With its 132 MiB of the default budget, that is below 256 MiB.
-        ClientLimits { connections: 20_000, first_byte_timeout: Duration::from_secs(30), threads: 8 }
+        ClientLimits {
+            connections: 20_000,
+            first_byte_timeout: Duration::from_secs(30),
+            login_attempts: 10,
+            threads: 8,
+        }
     }
 }
 
@@ -51,7 +59,7 @@ pub(crate) struct Scopes {
 
 impl Scopes {
     pub(crate) fn new(configuration: &Configuration) -> Scopes {
-        let ClientLimits { connections, first_byte_timeout, .. } = configuration.clients;
+        let ClientLimits { connections, first_byte_timeout, login_attempts, .. } = configuration.clients;
         let (served, files) = (deferred_start::served(configuration).count(), FileBudget::of_process().clients);
         let budget = if files < connections {
             ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
@@ -60,7 +68,8 @@ impl Scopes {
         } else {
             ConnectionBudget::new(connections, served, "Raise limits.client_connections")
         };
-        let scope = |name| Scope::new(name, budget.share(), first_byte_timeout);
+        let scope =
+            |name| Scope::with_logins(name, budget.share(), first_byte_timeout, LoginLimit::new(login_attempts));
         Scopes {
             front_ends: FRONT_ENDS
                 .iter()

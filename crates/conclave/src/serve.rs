@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin::{Admin, Mount, Role};
+use admin::{Admin, Mount};
 use anyhow::Context as _;
 use frontend::{Component, FrontEnd, Listen, ListenError, Scope, bind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -80,6 +80,8 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
     }
     let configuration = Arc::new(loaded.configuration);
     info!("{}", configuration.sizing());
+    let _audit = frontend::audit::start(&configuration.audit, &configuration.base, &configuration.member)
+        .map_err(anyhow::Error::msg)?;
     let scopes = Arc::new(Scopes::new(&configuration));
     panics::contain(Arc::clone(&scopes));
     let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
@@ -151,7 +153,8 @@ async fn start(
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
-    let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone())));
+    let admin =
+        Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone(), configuration.access_options()?)));
     let mut served = Vec::new();
     let supervisor = |component: Component, scope: &Arc<Scope>| Supervisor {
         component,
@@ -257,6 +260,7 @@ fn admin_options(
     configuration: &Arc<Configuration>,
     scopes: &Scopes,
     encryption: Option<node::Encryption>,
+    access: admin::AccessOptions,
 ) -> admin::Options {
     let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
     let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
@@ -274,13 +278,13 @@ fn admin_options(
         service,
         scope: Arc::clone(scope),
     };
-    let by_default = if configuration.requires_peer_tls() { Role::Monitor } else { Role::Operator };
     admin::Options {
         member: configuration.member.clone(),
         ensemble: configuration.ensemble.clone(),
         encryption,
         hosts: hosts.chain(&configuration.console.listen).cloned().collect(),
-        anonymous_role: configuration.anonymous_role.unwrap_or(by_default),
+        anonymous_role: configuration.stranger_role(),
+        access,
         timeout: configuration.clients.first_byte_timeout,
         protocols: FRONT_ENDS.iter().map(protocol).collect(),
         services: scopes.services.iter().map(service).collect(),
@@ -296,8 +300,8 @@ fn admin_options(
 
 fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
     let file = |(key, file): (String, String)| {
-        let has_authorities = key.contains(".tls_") && key.ends_with("authorities");
-        let is_certificate = has_authorities || key.ends_with(".tls_certificate");
+        let has_authorities = (key.contains(".tls_") || key.starts_with("tls.")) && key.ends_with("authorities");
+        let is_certificate = has_authorities || key.ends_with(".tls_certificate") || key == "tls.certificate";
         is_certificate.then(|| admin::CertificateFile { key, path: configuration.base.join(file), has_authorities })
     };
     admin::HostOptions {

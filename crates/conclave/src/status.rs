@@ -5,12 +5,12 @@
 mod tests;
 mod text;
 
+use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
 use admin::overview::{self, Answer, Overview};
 use admin::source::Source;
 use anyhow::bail;
 use hyper::StatusCode;
-use node::Encryption;
 
 use crate::cluster::Cluster;
 use crate::protocols::FRONT_ENDS;
@@ -29,10 +29,10 @@ pub(crate) struct Arguments {
 /// Fails only if no member answers, or if the members are of several ensembles.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     // The certificate only adds the subjects of problems, so a user who cannot read its key gets the rest.
-    let encryption = arguments.cluster.encryption().unwrap_or_default();
-    let mut answers = ask_all(arguments.cluster.find().await?, encryption.as_ref()).await?;
+    let credentials = arguments.cluster.optional_credentials()?;
+    let mut answers = ask_all(arguments.cluster.find().await?, credentials.as_ref()).await?;
     overview::check_one_ensemble(&answers)?;
-    answers.extend(ask_all(overview::unasked(&answers), encryption.as_ref()).await?);
+    answers.extend(ask_all(overview::unasked(&answers), credentials.as_ref()).await?);
     let Some(overview) = Overview::of(&answers, FRONT_ENDS) else {
         let reasons: Vec<&str> =
             answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
@@ -47,8 +47,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 }
 
 /// Asks these members at the same time.
-async fn ask_all(sources: Vec<Source>, encryption: Option<&Encryption>) -> anyhow::Result<Vec<Answer>> {
-    let tasks: Vec<_> = sources.into_iter().map(|source| tokio::spawn(ask(source, encryption.cloned()))).collect();
+async fn ask_all(sources: Vec<Source>, credentials: Option<&Credentials>) -> anyhow::Result<Vec<Answer>> {
+    let tasks: Vec<_> = sources.into_iter().map(|source| tokio::spawn(ask(source, credentials.cloned()))).collect();
     let mut answers = Vec::new();
     for task in tasks {
         answers.push(task.await?);
@@ -56,14 +56,16 @@ async fn ask_all(sources: Vec<Source>, encryption: Option<&Encryption>) -> anyho
     Ok(answers)
 }
 
-async fn ask(mut source: Source, encryption: Option<Encryption>) -> Answer {
+async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
     let report = source.status().await.map_err(|error| format!("{error:#}"));
     let view = match &report {
-        Ok(_) => get_json_slow(&source.admin, source.certified(encryption.as_ref()), "/view").await.map_err(|error| {
-            let is_missing =
-                error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
-            if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
-        }),
+        Ok(_) => {
+            get_json_slow(&source.admin, source.authentication(credentials.as_ref()), "/view").await.map_err(|error| {
+                let is_missing =
+                    error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
+                if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
+            })
+        }
         Err(reason) => Err(reason.clone()),
     };
     if let Ok(report) = &report {

@@ -1,6 +1,7 @@
 //! Terminal output: all text for standard output and errors, with colours, and without a panic if the reader is gone. Knows nothing
 //! of what it prints.
 
+use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -103,4 +104,20 @@ impl Style {
         };
         format!("\x1b[{code}m{text}\x1b[0m")
     }
+}
+
+/// Rows in columns, below a faint head. All text is escaped.
+pub(crate) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>, style: Style) -> String {
+    let rows = rows.map(|row| row.map(|cell| printable(&cell)));
+    let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut text = String::new();
+    for (number, row) in rows.iter().enumerate() {
+        let padded =
+            |(column, cell): (usize, &String)| cell.clone() + &" ".repeat(width(column) - cell.chars().count());
+        let line = row.iter().enumerate().map(padded).collect::<Vec<_>>().join("  ");
+        let line = line.trim_end();
+        let _ = writeln!(text, "{}", if number == 0 { style.paint(Paint::Faint, line) } else { line.to_owned() });
+    }
+    text
 }

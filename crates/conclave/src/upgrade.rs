@@ -33,14 +33,15 @@ enum Task {
 
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let found = arguments.cluster.find().await?;
+    let found = arguments.cluster.find_own_first().await?;
     let (source, mut report) = newest(&found).await?;
     if matches!(arguments.task, Task::Finish) {
         if let Some(why) = &report.waits {
             bail!("{why}");
         }
-        let encryption = arguments.cluster.encryption()?;
-        report = order(&source.admin, source.certified(encryption.as_ref()), "/upgrade", &UpgradeOrder::Finish).await?;
+        let credentials = arguments.cluster.credentials()?;
+        report = order(&source.admin, source.authentication(credentials.as_ref()), "/upgrade", &UpgradeOrder::Finish)
+            .await?;
     }
     if arguments.json {
         terminal::print_line(&serde_json::to_string(&report)?);

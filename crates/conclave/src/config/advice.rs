@@ -62,6 +62,14 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             format!("{missing} is missing: peers.tls_certificate and peers.tls_authorities are required together")
         });
     }
+    let tls = &configuration.tls;
+    if tls.certificate.is_some() != tls.key.is_some() || (tls.client_authorities.is_some() && tls.key.is_none()) {
+        let missing = if tls.certificate.is_none() { "tls.certificate" } else { "tls.key" };
+        found.push(format!("{missing} is missing: [tls] requires tls.certificate and tls.key"));
+    }
+    if configuration.audit.level == frontend::audit::Level::Writes && configuration.audit.file.is_none() {
+        found.push("audit.file is missing: audit.level = \"writes\" requires it, because its lines would flood the member's log".to_owned());
+    }
     found.extend(configuration.console.check());
     for &front_end in FRONT_ENDS {
         found.extend(configuration.protocols.of(front_end).check());
@@ -153,6 +161,7 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));
     found.extend(bypassed_logins(configuration));
+    found.extend(super::access_warning(configuration));
     // Who votes, a member that joins is told by the others.
     if configuration.members.len().is_multiple_of(2) && !configuration.join {
         let count = configuration.members.len();

@@ -1,6 +1,7 @@
 //! The table of keys: each key of the configuration, once. The keys of protocols follow from their descriptions. Knows values
 //! and the structure they fill, no file.
 
+mod access;
 mod addresses;
 mod backup;
 mod console;
@@ -10,9 +11,7 @@ pub(super) mod quotas;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use settings::{
-    GIB, KIB, KeyDescription, Kind, LEAST_MEMORY_BYTES, MIB, Presence, SettingKey, key, milliseconds, seconds,
-};
+use settings::{GIB, KIB, KeyDescription, LEAST_MEMORY_BYTES, MIB, Presence, SettingKey, milliseconds, seconds};
 
 use super::{Configuration, Member};
 use crate::protocols::components;
@@ -93,7 +92,8 @@ fn named<T: 'static>(
 
 /// The program's own keys. Those of protocols follow them.
 fn program() -> impl Iterator<Item = &'static SettingKey<Configuration>> {
-    let sections = [START, ROLE, LIMITS, peers::KEYS, backup::KEYS, console::MODE, console::KEYS];
+    let sections =
+        [START, access::CHOICES, access::KEYS, LIMITS, peers::KEYS, backup::KEYS, console::MODE, console::KEYS];
     GENERAL.iter().chain(addresses::LISTEN.iter()).chain(sections.into_iter().flatten())
 }
 
@@ -118,18 +118,6 @@ const START: &[SettingKey<Configuration>] = settings::keys! {
     /// Further host names of the admin address, separated by commas. Under any other name it serves only health and metrics.
     "admin.hosts": admin_hosts => OptionalText;
 };
-
-const ROLE: &[SettingKey<Configuration>] = &[key(
-    "admin.anonymous_role",
-    Kind::Choice(
-        |c| c.anonymous_role.map_or("auto", admin::Role::name),
-        |c, word| c.anonymous_role = admin::Role::ALL.into_iter().find(|role| role.name() == word),
-        &["auto", "monitor", "reader", "operator"],
-    ),
-    Presence::Default,
-    "Role of clients of the admin address without a member's certificate. `auto` is `monitor` if members require TLS, else \
-         `operator`.",
-)];
 
 const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Interval of the leader's heartbeats. Use about the longest round trip between members.
@@ -158,6 +146,8 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     "limits.client_connections": clients.connections => Count(16, 16_777_216);
     /// Time in which a new connection must send its first byte. On the admin address also the time for each HTTP head and body.
     "limits.first_byte_timeout": clients.first_byte_timeout => Time(milliseconds(100), seconds(86_400));
+    /// Number of failed logins in a minute after which a port slows down the logins of a client address. 0 means never.
+    "limits.login_attempts": clients.login_attempts => Count(0, 1_000_000);
     /// Number of rows that the leader reads or writes for one request before other requests get a turn.
     "limits.step_rows": limits.step_rows => Count(16, 16_777_216);
     /// Maximum size of uncommitted changes on the leader. Further requests wait in the queue.
@@ -239,7 +229,9 @@ pub(crate) fn clamped(name: &str, text: &str) -> Result<(String, bool), String> 
 /// What `configuration` says that may be alike on all members, where it differs from the defaults.
 pub(crate) fn common(configuration: &Configuration) -> BTreeMap<String, String> {
     let (default, sizing) = (Configuration::default(), configuration.sizing_keys());
-    let keys = Configuration::keys().iter().filter(|key| key.presence == Presence::Default);
+    let keys = Configuration::keys()
+        .iter()
+        .filter(|key| key.presence == Presence::Default && !configuration.inherited.contains(key.name));
     let values = keys.filter_map(|key| {
         let value = configuration.show(key.name);
         let differs =

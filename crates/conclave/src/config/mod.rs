@@ -3,8 +3,11 @@
 //! Every key is defined once, in [`keys`] or by its protocol; reading, checking, the listing of `conclave config keys` and the
 //! page `docs/configuration.md` all derive from that table. It opens no data folder, and knows no protocol.
 
+mod access;
 mod advice;
 mod file;
+mod inheritance;
+pub(crate) mod init;
 mod keys;
 mod named_files;
 mod ports;
@@ -18,6 +21,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub(crate) use access::{table as access_table, warning as access_warning};
 pub(crate) use admin::{ADMIN, PEER};
 pub(crate) use frontend::Listen;
 use frontend::{FrontEnd, TlsFiles};
@@ -54,6 +58,14 @@ pub(crate) struct Configuration {
     pub(crate) admin_hosts: Option<String>,
     /// The role of clients of the admin address without a certificate. `None`: it follows from the TLS of the peers.
     pub(crate) anonymous_role: Option<admin::Role>,
+    /// Those on the member's machine are operators, and others monitors.
+    pub(crate) trusts_machine: bool,
+    /// Named operators and readers.
+    pub(crate) accounts: admin::AccountFiles,
+    /// The audit log.
+    pub(crate) audit: frontend::audit::Settings,
+    /// The files that listeners inherit.
+    pub(crate) tls: TlsFiles,
     /// What connections between members are encrypted by. That clients are optional means that members need not encrypt.
     pub(crate) peers_tls: TlsFiles,
     /// Heartbeats and elections.
@@ -76,6 +88,8 @@ pub(crate) struct Configuration {
     pub(crate) quotas: keys::quotas::Quotas,
     /// The keys that the file sets.
     pub(crate) stated: BTreeSet<String>,
+    /// The keys whose values follow from other sections.
+    pub(crate) inherited: BTreeSet<String>,
 }
 
 /// One line of the list of members.
@@ -267,6 +281,7 @@ fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused
     }
     if problems.is_empty() {
         configuration.derive_defaults();
+        configuration.inherit();
         problems =
             advice::contradictions(&configuration).into_iter().map(|problem| format!("{shown}: {problem}")).collect();
     }

@@ -10,7 +10,8 @@ use crate::protocols::FRONT_ENDS;
 /// Each key with a file that this member needs and this user cannot read, with a sentence about it.
 pub(crate) fn unreadable_files(configuration: &Configuration) -> Vec<(&'static str, String)> {
     let default = Configuration::default();
-    let keys = Configuration::keys().iter().filter(|key| key.names_file());
+    let keys =
+        Configuration::keys().iter().filter(|key| key.names_file() && !configuration.inherited.contains(key.name));
     let mut named: Vec<(&str, String)> = keys.map(|key| (key.name, configuration.show(key.name))).collect();
     named.retain(|(key, file)| *file != default.show(key));
     for &front_end in FRONT_ENDS {
@@ -34,7 +35,11 @@ pub(crate) fn invalid_files(configuration: &Configuration, unreadable: &[(&str, 
     let checked = FRONT_ENDS
         .iter()
         .filter(|front_end| configuration.listen_on(front_end.name).is_some() && is_readable(front_end.name));
-    checked.flat_map(|&front_end| configuration.protocols.of(front_end).check_files(&configuration.base)).collect()
+    let accounts = configuration.accounts.open(&configuration.base).err().filter(|_| is_readable(super::ADMIN));
+    checked
+        .flat_map(|&front_end| configuration.protocols.of(front_end).check_files(&configuration.base))
+        .chain(accounts)
+        .collect()
 }
 
 /// A folder can be opened as well, so a byte is read.

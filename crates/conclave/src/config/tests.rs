@@ -478,3 +478,35 @@ fn one_key_sets_the_time_for_half_sent_requests_on_every_port() {
         assert_eq!(configuration.show(&format!("{}.receive_timeout", section_of(older))), "7s");
     }
 }
+
+#[test]
+fn listeners_inherit_the_files_of_tls_unless_they_choose_their_own() {
+    let shown = |sections: &str, keys: [&str; 3]| {
+        let tls = "[tls]\ncertificate = \"c\"\nkey = \"k\"\nclient_authorities = \"a\"\n";
+        let configuration = load(&file("", &format!("{tls}{sections}"))).unwrap().configuration;
+        assert!(common(&configuration).keys().all(|key| key.starts_with("tls.") || configuration.stated.contains(key)));
+        keys.map(|key| {
+            Some(configuration.show(key))
+                .filter(|value| *value != Configuration::default().show(key))
+                .unwrap_or("-".to_owned())
+        })
+    };
+    let zookeeper = ["zookeeper.tls_certificate", "zookeeper.tls_client_authorities", "zookeeper.tls_mode"];
+    assert_eq!(shown("", zookeeper), ["c", "a", "required"]);
+    assert_eq!(shown("[zookeeper]\ntls_mode = \"off\"", zookeeper), ["-", "-", "off"]);
+    assert_eq!(shown("[zookeeper]\ntls_listen = \"127.0.0.1:2281\"", zookeeper), ["c", "a", "-"]);
+    let own = "[zookeeper]\ntls_certificate = \"x\"\ntls_key = \"y\"\ntls_mode = \"optional\"";
+    assert_eq!(shown(own, zookeeper), ["x", "-", "optional"]);
+    let peers = ["peers.tls_certificate", "peers.tls_authorities", "etcd.member_changes"];
+    assert_eq!(shown("", peers), ["-", "-", "-"], "a client's certificate must not make a member");
+    assert_eq!(shown("[peers]\ntls_authorities = \"m\"", peers), ["c", "m", "false"]);
+}
+
+#[test]
+fn an_open_port_beside_a_guarded_one_gets_a_warning() {
+    let warnings =
+        |host: &str, sections: &str| load(&file("", sections).replace("127.0.0.1", host)).unwrap().warnings.join("\n");
+    let guarded = "[zookeeper]\nrequired_schemes = \"sasl\"";
+    assert!(warnings("10.0.0.1", guarded).starts_with("open ports beside guarded ones: peer, admin. "));
+    assert_eq!([warnings("10.0.0.1", ""), warnings("127.0.0.1", guarded)], ["", ""]);
+}

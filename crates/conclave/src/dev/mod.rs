@@ -146,9 +146,9 @@ async fn console_address(plan: &Plan) -> Option<String> {
         return None;
     }
     let source = Source { name: first.name.clone(), admin: first.addresses[ADMIN].clone(), ..Source::default() };
-    let encryption = configuration.encryption().ok().flatten();
+    let credentials = configuration.encryption().ok().flatten().map(admin::client::Credentials::Member);
     // The user may try the other lines first, so the link lasts long.
-    let link = console_link::link(&source, encryption.as_ref(), console::LINK_SECONDS_MAX, None).await;
+    let link = console_link::link(&source, credentials.as_ref(), console::LINK_SECONDS_MAX, None).await;
     // With a lower admin.anonymous_role the member gives no link, and the console opens without a login.
     Some(link.unwrap_or_else(|_| format!("http://{}/console/", source.admin)))
 }

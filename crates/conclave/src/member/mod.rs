@@ -101,15 +101,15 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     if let Task::RecoverMajority { survivor, yes } = &arguments.task {
         return recover::run(arguments.cluster.config.as_deref(), survivor, *yes);
     }
-    let found = arguments.cluster.find().await?;
+    let found = arguments.cluster.find_own_first().await?;
     let like = arguments.cluster.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
     let source = reachable_member(&found).await?;
     let added = matches!(arguments.task, Task::Add { .. });
     let report: MembersReport = match order_of(&arguments.task)? {
         Some(what) => {
             check_offsets(&source.admin, &what).await?;
-            let encryption = arguments.cluster.encryption()?;
-            order(&source.admin, source.certified(encryption.as_ref()), "/members", &what).await?
+            let credentials = arguments.cluster.credentials()?;
+            order(&source.admin, source.authentication(credentials.as_ref()), "/members", &what).await?
         }
         None => get_json(&source.admin, "/members").await?,
     };

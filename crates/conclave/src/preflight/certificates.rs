@@ -26,8 +26,11 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, file) in &stated {
         let Some((section, name)) = key.split_once('.') else { continue };
-        let is_authority = name.starts_with("tls_") && name.ends_with("authorities");
-        if !is_authority && name != "tls_certificate" {
+        // The keys of `[tls]` are those of a listener, without their prefix.
+        let prefix = if section == "tls" { "" } else { "tls_" };
+        let Some(name) = name.strip_prefix(prefix) else { continue };
+        let is_authority = name.ends_with("authorities");
+        if !is_authority && name != "certificate" {
             continue;
         }
         let dates = match ValidityPeriod::in_file(&configuration.base.join(file)) {
@@ -45,13 +48,13 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
             // A chain is as good as its worst certificate.
             findings.extend(dates.iter().filter_map(|dates| judge(&place, dates, now)).min());
         }
-        if name == "tls_certificate" && section != "peers" {
-            let part = |name: &str| stated.get(&format!("{section}.{name}")).cloned();
-            let (key, client_authorities) = (part("tls_key"), part("tls_client_authorities"));
+        if name == "certificate" && section != "peers" {
+            let part = |name: &str| stated.get(&format!("{section}.{prefix}{name}")).cloned();
+            let (key, client_authorities) = (part("key"), part("client_authorities"));
             let files = TlsFiles { certificate: Some(file.clone()), key, client_authorities, client_optional: false };
             let acceptor = files.settings(&configuration.base).map(Acceptor::new);
             if let Some(Err(problem)) = acceptor {
-                findings.push(Finding::error(Check::Certificates, format!("{section}.tls_*: {problem}")));
+                findings.push(Finding::error(Check::Certificates, format!("{section}.{prefix}*: {problem}")));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use admin::PortAccess;
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -47,6 +48,8 @@ pub(super) enum Check {
     PortRange,
     /// Another service starts at boot and takes a port of the member
     OldService,
+    /// A port is open beside guarded ones
+    Access,
 }
 
 impl Check {
@@ -108,11 +111,12 @@ pub(super) fn text(findings: &[Finding], style: Style) -> String {
 struct Report<'a> {
     member: &'a str,
     findings: &'a [Finding],
+    ports: &'a [PortAccess],
 }
 
 /// All findings as one JSON object.
-pub(super) fn json(member: &str, findings: &[Finding]) -> serde_json::Result<String> {
-    serde_json::to_string(&Report { member, findings })
+pub(super) fn json(member: &str, findings: &[Finding], ports: &[PortAccess]) -> serde_json::Result<String> {
+    serde_json::to_string(&Report { member, findings, ports })
 }
 
 /// A number of bytes for people, rounded down to a tenth of its unit.
@@ -135,8 +139,9 @@ mod tests {
         let findings = [Finding::error(Check::OldService, "a: b"), Finding::skipped(Check::Clock, "c")];
         let expected = "error   old-service   a: b\nskipped clock         c\n";
         assert_eq!(text(&findings, Style::for_stream(false)), expected);
-        let expected = r#"{"member":"m1","findings":[{"severity":"error","check":"old-service","message":"a: b"}]}"#;
-        assert_eq!(json("m1", &findings[..1]).unwrap(), expected);
+        let expected =
+            r#"{"member":"m1","findings":[{"severity":"error","check":"old-service","message":"a: b"}],"ports":[]}"#;
+        assert_eq!(json("m1", &findings[..1], &[]).unwrap(), expected);
     }
 
     #[test]

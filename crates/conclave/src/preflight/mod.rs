@@ -95,9 +95,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         findings.extend(import::check(&backup, &configuration));
         findings.sort();
     }
+    let ports = if arguments.ignore.contains(&Check::Access) { Vec::new() } else { configuration.port_access(None) };
     if arguments.json {
-        terminal::print_line(&finding::json(&configuration.member, &findings)?);
+        terminal::print_line(&finding::json(&configuration.member, &findings, &ports)?);
     } else {
+        if !ports.is_empty() {
+            // Standard output has only findings, so that a script can test it for being empty.
+            terminal::print_note(config::access_table(&ports, Style::for_output()).trim_end());
+        }
         terminal::print(&finding::text(&findings, Style::for_output()));
     }
     match findings.iter().filter(|finding| finding.severity == Severity::Error).count() {
@@ -120,6 +125,9 @@ fn probes(configuration: &Arc<Configuration>) -> Vec<Probe> {
         Probe::new(&[Check::Peers, Check::Ensemble, Check::Level, Check::Clock], peers::check(own())),
         Probe::new(&[Check::Certificates], certificates::check(own())),
         Probe::blocking(&[Check::OldService], own(), services::check),
+        Probe::blocking(&[Check::Access], own(), |own| {
+            config::access_warning(own).into_iter().map(|open| Finding::warning(Check::Access, open)).collect()
+        }),
     ]
 }
 

@@ -7,13 +7,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use admin::Report;
+use admin::client::Credentials;
 use admin::source::Source;
 use anyhow::{Context as _, bail, ensure};
 use backup::Backup;
 use http_body_util::BodyExt as _;
 use hyper::Request;
 use hyper::body::Incoming;
-use node::Encryption;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
@@ -42,7 +42,7 @@ impl Candidate {
 
 /// What all attempts share.
 struct Saving<'a> {
-    encryption: Option<Encryption>,
+    credentials: Option<Credentials>,
     stale: bool,
     /// The newest entry that a member with a quorum knew to be committed when the command began.
     acknowledged: u64,
@@ -53,11 +53,11 @@ struct Saving<'a> {
 /// nothing is left.
 pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::Result<()> {
     let unfinished = &unfinished(file)?;
-    let candidates = candidates(cluster.find().await?).await?;
+    let candidates = candidates(cluster.find_own_first().await?).await?;
     let with_quorum = candidates.iter().filter(|candidate| candidate.has_quorum());
     let acknowledged =
         with_quorum.filter_map(|candidate| Some(candidate.report.as_ref()?.commit)).max().unwrap_or_default();
-    let saving = Saving { encryption: cluster.encryption()?, stale, acknowledged, unfinished };
+    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, unfinished };
     let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     // A file that cannot be written is no fault of a member.
@@ -158,8 +158,12 @@ impl Saving<'_> {
 
     async fn open(&self, source: &Source) -> anyhow::Result<Incoming> {
         let request = Request::get(if self.stale { "/snapshot?stale=true" } else { "/snapshot" });
-        let opened =
-            admin::client::open(&source.admin, source.certified(self.encryption.as_ref()), request, String::new());
+        let opened = admin::client::open(
+            &source.admin,
+            source.authentication(self.credentials.as_ref()),
+            request,
+            String::new(),
+        );
         timeout(TIMEOUT, opened).await.with_context(|| late(&source.admin))?
     }
 

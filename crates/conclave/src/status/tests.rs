@@ -40,7 +40,7 @@ fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
     let protocol = ProtocolReport { name, title, state: ProtocolState::Serving, connections: id, summary, kinds: &[] };
     let problems = member_problems(&report(id, connected));
     Answer {
-        view: Ok(ViewReport { member: format!("m{id}"), problems, protocols: vec![protocol] }),
+        view: Ok(ViewReport { member: format!("m{id}"), problems, protocols: vec![protocol], ports: Vec::new() }),
         ..older(id, connected)
     }
 }

@@ -6,7 +6,7 @@ use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
 use admin::{ProtocolState, shell_word, size};
 use frontend::view::Severity;
 
-use crate::terminal::{Paint, Style, printable};
+use crate::terminal::{Paint, Style, printable, table};
 
 /// The verdict, the members, the protocols and the problems.
 pub(super) fn screen(overview: &Overview, style: Style) -> String {
@@ -24,6 +24,9 @@ pub(super) fn screen(overview: &Overview, style: Style) -> String {
     let head = ["PROTOCOL", "CONNECTIONS", "DATA", "HISTORY", "SUMMARY"];
     text += &table(head, overview.protocols.iter().map(protocol), style);
     text += "\n";
+    if !overview.ports.is_empty() {
+        let _ = writeln!(text, "{}", crate::config::access_table(&overview.ports, style));
+    }
     if overview.problems.is_empty() {
         // A member without summaries may have problems of its protocols.
         let is_complete =
@@ -118,21 +121,6 @@ fn problem(open: &OpenProblem, style: Style) -> String {
     let paint = if problem.severity == Severity::Critical { Paint::Alarm } else { Paint::Warning };
     let severity = style.paint(paint, &format!("{:<8}", problem.severity.name()));
     format!("{severity}  {}\n{:10}{}\n", printable(&line), "", style.paint(Paint::Faint, &printable(&advice)))
-}
-
-fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>, style: Style) -> String {
-    let rows = rows.map(|row| row.map(|cell| printable(&cell)));
-    let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let mut text = String::new();
-    for (number, row) in rows.iter().enumerate() {
-        let padded =
-            |(column, cell): (usize, &String)| cell.clone() + &" ".repeat(width(column) - cell.chars().count());
-        let line = row.iter().enumerate().map(padded).collect::<Vec<_>>().join("  ");
-        let line = line.trim_end();
-        let _ = writeln!(text, "{}", if number == 0 { style.paint(Paint::Faint, line) } else { line.to_owned() });
-    }
-    text
 }
 
 fn cell(value: Option<impl ToString>) -> String {

@@ -39,7 +39,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let subject = arguments.subject.as_deref().map(subject::Subject::parse).transpose()?;
     let members = arguments.cluster.find().await?;
     if let Some(subject) = &subject {
-        let response = subject::explain(&members, subject, || arguments.cluster.encryption()).await?;
+        let response = subject::explain(&members, subject, || arguments.cluster.credentials()).await?;
         let shown = if arguments.json {
             format!("{}\n", serde_json::to_string(&response)?)
         } else {
@@ -59,8 +59,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let reachable = members.into_iter().zip(&diaries).filter(|(_, diary)| diary.report.is_some());
     let reachable: Vec<_> = reachable.map(|(member, _)| member).collect();
     // The diaries need no certificate, so an unreadable one costs only these lines.
-    let encryption = arguments.cluster.encryption().ok().flatten();
-    answer.extend(subject::last_decisions(&reachable, encryption.as_ref()).await);
+    let credentials = arguments.cluster.optional_credentials()?;
+    answer.extend(subject::last_decisions(&reachable, credentials.as_ref()).await);
     if arguments.json {
         terminal::print_line(&show::json(&answer, &diaries, &entries, arguments.last));
     } else {

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use admin::LOCAL_SENTENCE;
+use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
 use admin::source::Source;
 use admin::time_format::date_and_time;
@@ -13,7 +14,6 @@ use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Component, Explanation, ProtocolEvent};
 use hyper::StatusCode;
-use node::Encryption;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -38,19 +38,26 @@ enum Reply {
     Failed(Vec<String>),
 }
 
-/// Explains `PROTOCOL/SUBJECT`, or lists the last decisions of `PROTOCOL`. The certificate is read only if no member answers without it.
+/// Explains `PROTOCOL/SUBJECT`, or lists the last decisions of `PROTOCOL`. Unreadable credentials matter only if no member answers without them.
 pub(super) async fn explain(
     members: &[Source],
     subject: &Subject,
-    encryption: impl FnOnce() -> anyhow::Result<Option<Encryption>>,
+    credentials: impl FnOnce() -> anyhow::Result<Option<Credentials>>,
 ) -> anyhow::Result<WhyResponse> {
     let patience = if subject.name.is_empty() { Duration::ZERO } else { LOCAL_TIMEOUT };
-    let mut reply = ask_all(members.to_vec(), subject.path(), None, patience).await;
-    if matches!(reply, Reply::Failed(_))
-        && let Some(encryption) = encryption()?
-    {
-        reply = ask_all(members.to_vec(), subject.path(), Some(encryption), patience).await;
-    }
+    let credentials = credentials();
+    let reply = ask_all(members.to_vec(), subject.path(), credentials.as_ref().ok().cloned().flatten(), patience).await;
+    let reply = match (reply, credentials) {
+        (Reply::Failed(_), Err(unreadable)) => return Err(unreadable),
+        // While TLS is being introduced, the members may have no certificate yet.
+        (Reply::Failed(errors), Ok(Some(Credentials::Member(_)))) => {
+            match ask_all(members.to_vec(), subject.path(), None, patience).await {
+                Reply::Failed(_) => Reply::Failed(errors),
+                answered => answered,
+            }
+        }
+        (reply, _) => reply,
+    };
     let forms = subject_forms(&[subject.component]);
     match reply {
         Reply::Explained(response) => Ok(response),
@@ -60,10 +67,10 @@ pub(super) async fn explain(
 }
 
 /// A line for each of the newest decisions of all protocols, routine ones aside. A protocol that no member explains has none.
-pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encryption>) -> Vec<String> {
+pub(super) async fn last_decisions(members: &[Source], credentials: Option<&Credentials>) -> Vec<String> {
     let asked = FRONT_ENDS.iter().map(|&front_end| {
         let path = Subject { component: front_end.into(), name: String::new() }.path();
-        (front_end.name, tokio::spawn(ask_all(members.to_vec(), path, encryption.cloned(), Duration::ZERO)))
+        (front_end.name, tokio::spawn(ask_all(members.to_vec(), path, credentials.cloned(), Duration::ZERO)))
     });
     let mut lines = Vec::new();
     for (protocol, reply) in asked.collect::<Vec<_>>() {
@@ -78,13 +85,14 @@ pub(super) async fn last_decisions(members: &[Source], encryption: Option<&Encry
 
 /// Takes the first answer from the newest state, and waits `patience` longer for the local sentences of the others. Without such an
 /// answer, the member that has applied the most entries wins.
-async fn ask_all(members: Vec<Source>, path: String, encryption: Option<Encryption>, patience: Duration) -> Reply {
+async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credentials>, patience: Duration) -> Reply {
     let mut missing: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();
     let mut asked = JoinSet::new();
     for member in members {
-        let (path, encryption) = (path.clone(), encryption.clone());
+        let (path, credentials) = (path.clone(), credentials.clone());
         asked.spawn(async move {
-            let response = get_json_slow::<WhyResponse>(&member.admin, member.certified(encryption.as_ref()), &path);
+            let response =
+                get_json_slow::<WhyResponse>(&member.admin, member.authentication(credentials.as_ref()), &path);
             let response = timeout(ANSWER_TIMEOUT, response).await;
             let response = response.with_context(|| format!("{}: timed out after {ANSWER_TIMEOUT:?}", member.admin));
             (member.name, response.flatten())

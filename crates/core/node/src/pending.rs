@@ -25,8 +25,9 @@ pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
     cutoff: Option<Arc<Cutoff>>,
-    /// Only for the requests of clients, until their answer.
+    /// Only for the requests of clients.
     stopwatch: Option<Box<Stopwatch>>,
+    is_answered: bool,
 }
 
 enum PendingState {
@@ -43,7 +44,9 @@ impl<T> Pending<T> {
         stopwatch: Option<Box<Stopwatch>>,
     ) -> Pending<T> {
         match posted {
-            Ok(receiver) => Pending { state: PendingState::Waiting(receiver), convert, cutoff, stopwatch },
+            Ok(receiver) => {
+                Pending { state: PendingState::Waiting(receiver), convert, cutoff, stopwatch, is_answered: false }
+            }
             Err(failure) => Pending::failed(failure),
         }
     }
@@ -51,7 +54,13 @@ impl<T> Pending<T> {
     /// A request that is refused at once.
     pub(crate) fn failed(failure: Failure) -> Pending<T> {
         let convert: fn(Answer, Arc<View>) -> T = |_, _| unreachable!("a refused request has no answer");
-        Pending { state: PendingState::Failed(Some(failure)), convert, cutoff: None, stopwatch: None }
+        Pending {
+            state: PendingState::Failed(Some(failure)),
+            convert,
+            cutoff: None,
+            stopwatch: None,
+            is_answered: false,
+        }
     }
 
     pub(crate) fn is_refused(&self) -> bool {
@@ -66,6 +75,12 @@ impl<T> Pending<T> {
         }
         self
     }
+
+    /// The name of a client's request.
+    #[must_use]
+    pub fn operation(&self) -> Option<&Operation> {
+        self.stopwatch.as_ref().map(|stopwatch| &stopwatch.operation)
+    }
 }
 
 impl<T> Future for Pending<T> {
@@ -73,7 +88,7 @@ impl<T> Future for Pending<T> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         const STOPPING: Failure = Failure::Unknown(Reason::Stopping);
-        let Pending { state, convert, cutoff, stopwatch } = &mut *self;
+        let Pending { state, convert, cutoff, stopwatch, is_answered } = &mut *self;
         let (answered, progress) = match state {
             PendingState::Failed(failure) => (Err(failure.take().unwrap_or(STOPPING)), None),
             // An error: the core thread is gone with the request in its hands.
@@ -81,7 +96,9 @@ impl<T> Future for Pending<T> {
                 ready!(Pin::new(receiver).poll(context)).unwrap_or((Err(STOPPING), None))
             }
         };
-        if let Some(stopwatch) = stopwatch.take() {
+        if !std::mem::replace(is_answered, true)
+            && let Some(stopwatch) = stopwatch
+        {
             stopwatch.stop(answered.as_ref().err(), progress.as_deref());
         }
         Poll::Ready(match answered {
@@ -93,7 +110,9 @@ impl<T> Future for Pending<T> {
 
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
-        if let Some(stopwatch) = &self.stopwatch {
+        if !self.is_answered
+            && let Some(stopwatch) = &self.stopwatch
+        {
             stopwatch.cancel();
         }
     }

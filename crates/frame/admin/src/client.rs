@@ -1,19 +1,22 @@
-//! HTTP client of the admin address, with a member's certificate where one is required. Knows nothing of what stands on a page.
+//! HTTP client of the admin address, with a member's certificate or an account where one is required. Knows nothing of what stands on a page.
 
 use std::fmt;
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
+use hyper::header::HeaderValue;
 use hyper::http::request::Builder;
 use hyper::{Request, Response, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tls::{MaybeTls, MutualTls};
+use tls::MaybeTls;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -24,11 +27,29 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// The certificate of a member, for one admin address.
+/// A client's proof of its role.
+#[derive(Clone)]
+pub enum Credentials {
+    /// The certificate of a member.
+    Member(node::Encryption),
+    /// The header for an account, and TLS if the members have a certificate.
+    Account(HeaderValue, Option<tls::Connector>),
+}
+
+impl Credentials {
+    /// Those of a named operator or reader.
+    #[must_use]
+    pub fn account(name: &str, password: &str, tls: Option<tls::Connector>) -> Credentials {
+        let header = format!("Basic {}", STANDARD.encode(format!("{name}:{password}")));
+        Credentials::Account(header.try_into().expect("Base64 is ASCII"), tls)
+    }
+}
+
+/// Credentials for one admin address.
 #[derive(Clone, Copy)]
-pub struct ClientCertificate<'a> {
-    /// The member's certificate and authorities.
-    pub mutual: &'a MutualTls,
+pub struct Authentication<'a> {
+    /// The proof.
+    pub credentials: &'a Credentials,
     /// The address in the list of members, if the member is reached at another one. Its certificate names that host.
     pub listed: Option<&'a str>,
 }
@@ -61,43 +82,43 @@ pub async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow:
 /// The same for a page that the command cannot do without, and that may take a certificate.
 pub async fn get_json_slow<T: DeserializeOwned>(
     address: &str,
-    certified: Option<ClientCertificate<'_>>,
+    authentication: Option<Authentication<'_>>,
     path: &str,
 ) -> anyhow::Result<T> {
-    decode(address, path, open(address, certified, Request::get(path), String::new()), ORDER_TIMEOUT).await
+    decode(address, path, open(address, authentication, Request::get(path), String::new()), ORDER_TIMEOUT).await
 }
 
 /// The answer in JSON to an order in JSON, given at `path` of the member that listens on `address`.
 pub async fn order<T: DeserializeOwned>(
     address: &str,
-    certified: Option<ClientCertificate<'_>>,
+    authentication: Option<Authentication<'_>>,
     path: &str,
     order: &impl Serialize,
 ) -> anyhow::Result<T> {
     let body = serde_json::to_string(order).context("cannot encode the request as JSON")?;
     let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-    decode(address, path, open(address, certified, request, body), ORDER_TIMEOUT).await
+    decode(address, path, open(address, authentication, request, body), ORDER_TIMEOUT).await
 }
 
 /// Sends a request and returns the body of its answer, which is still on its way. An answer other than 200 is an error.
 pub async fn open(
     address: &str,
-    certified: Option<ClientCertificate<'_>>,
+    authentication: Option<Authentication<'_>>,
     request: Builder,
     body: String,
 ) -> anyhow::Result<Incoming> {
-    Ok(respond(address, certified, request, body).await?.into_body())
+    Ok(respond(address, authentication, request, body).await?.into_body())
 }
 
 /// The bytes that a member answers to these bytes at `path`.
 pub async fn exchange(
     address: &str,
-    certified: Option<ClientCertificate<'_>>,
+    authentication: Option<Authentication<'_>>,
     path: &str,
     body: Bytes,
 ) -> anyhow::Result<Bytes> {
     let request = Request::post(path).header(header::CONTENT_TYPE, "application/octet-stream");
-    let answer = async { read(address, respond(address, certified, request, body).await?.into_body()).await };
+    let answer = async { read(address, respond(address, authentication, request, body).await?.into_body()).await };
     let answer = timeout(ORDER_TIMEOUT, answer).await;
     answer.with_context(|| format!("{address}: timed out after {ORDER_TIMEOUT:?}"))?.map(Bytes::from)
 }
@@ -105,15 +126,19 @@ pub async fn exchange(
 /// The same with the head of the answer.
 pub async fn respond(
     address: &str,
-    certified: Option<ClientCertificate<'_>>,
+    authentication: Option<Authentication<'_>>,
     request: Builder,
     body: impl Into<Bytes>,
 ) -> anyhow::Result<Response<Incoming>> {
-    let stream = TokioIo::new(connect(address, certified).await?);
+    let stream = TokioIo::new(connect(address, authentication).await?);
     let failed = || format!("no HTTP response from {address}");
     let (mut requests, connection) = http1::handshake(stream).await.with_context(failed)?;
     // It ends with the answer, and its errors are those of the answer.
     tokio::spawn(connection);
+    let request = match authentication.map(|sent| sent.credentials) {
+        Some(Credentials::Account(basic, _)) => request.header(header::AUTHORIZATION, basic),
+        _ => request,
+    };
     // By this version the admin address knows that no browser asks.
     let request = request.version(Version::HTTP_10).header(header::HOST, address).body(Full::new(body.into()))?;
     let answer = requests.send_request(request).await.with_context(failed)?;
@@ -126,17 +151,29 @@ pub async fn respond(
     Ok(answer)
 }
 
-/// A connection to the admin address of a member, encrypted if there is a certificate to show.
-async fn connect(address: &str, certified: Option<ClientCertificate<'_>>) -> anyhow::Result<MaybeTls> {
-    let Some(ClientCertificate { mutual, listed }) = certified else {
+/// A connection to the admin address of a member, encrypted if the credentials have TLS.
+async fn connect(address: &str, authentication: Option<Authentication<'_>>) -> anyhow::Result<MaybeTls> {
+    let Some(Authentication { credentials, listed }) = authentication else {
         return Ok(MaybeTls::Plain(dial(address).await?));
     };
     if let Some(listed) = listed
-        && let Ok(wire) = mutual.connect(listed, dial(address).await?).await
+        && let Ok(wire) = handshake(credentials, listed, dial(address).await?).await
     {
         return Ok(wire);
     }
-    mutual.connect(address, dial(address).await?).await.with_context(|| format!("TLS handshake with {address} failed"))
+    handshake(credentials, address, dial(address).await?)
+        .await
+        .with_context(|| format!("TLS handshake with {address} failed"))
+}
+
+/// The member's certificate must name the host of `address`.
+async fn handshake(credentials: &Credentials, address: &str, socket: TcpStream) -> std::io::Result<MaybeTls> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    match credentials {
+        Credentials::Member(encryption) => encryption.mutual.connect(address, socket).await,
+        Credentials::Account(_, Some(connector)) => connector.connect(host, socket).await,
+        Credentials::Account(_, None) => Ok(MaybeTls::Plain(socket)),
+    }
 }
 
 async fn dial(address: &str) -> anyhow::Result<TcpStream> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
+use axum::http::request::Parts;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use frontend::wait_for_shutdown;
@@ -26,7 +27,8 @@ use tower_service::Service as _;
 use tracing::debug;
 
 use crate::access::Role;
-use crate::{Admin, Connection, Mount, starting};
+use crate::caller::{Origin, is_local};
+use crate::{Admin, Caller, Connection, Mount, OwnAddress, starting};
 
 /// The pause after the system refuses to hand over a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -86,22 +88,19 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
 impl Server {
     async fn serve(&self, socket: TcpStream, address: SocketAddr, slot: &Arc<Slot>) -> io::Result<()> {
         SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
+        let is_local = is_local(address.ip(), socket.local_addr()?.ip());
         let wire = tokio::select! {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
             () = wait_for_shutdown(self.stop.clone()) => return Ok(()),
         };
         let is_encrypted = matches!(wire, MaybeTls::Encrypted(_));
-        let role = match self.security {
-            // The handshake has checked the certificate.
-            Security::Members if is_encrypted => Role::Operator,
-            Security::Members => self.admin.anonymous_role,
-            Security::Own(_) => Role::Monitor,
-        };
-        let service = hyper::service::service_fn(|mut request: Request<Incoming>| async move {
+        // The handshake has checked the certificate. Only the acceptor for accounts takes a client without one.
+        let name = wire.peer().map(|peer| peer.common_name.unwrap_or_default());
+        let certificate = name.or_else(|| (is_encrypted && self.admin.access.acceptor.is_none()).then(String::new));
+        let origin = &Origin { address, certificate, is_encrypted, is_local };
+        let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
             slot.touch();
-            request.extensions_mut().insert(role);
-            request.extensions_mut().insert(Connection { address, role, is_encrypted });
-            let response = self.answer(request, role).await;
+            let response = self.answer(request, origin).await;
             Ok::<_, Infallible>(self.charged(response, slot).await)
         });
         let mut builder = http1::Builder::new();
@@ -118,20 +117,43 @@ impl Server {
 
     /// Waits for the first byte, and for the TLS handshake if the client begins one.
     async fn handshake(&self, socket: TcpStream) -> io::Result<MaybeTls> {
-        match (tls::begins_encrypted(&socket).await?, &self.security, &self.admin.encryption) {
-            (true, Security::Members, Some(encryption)) => encryption.mutual.accept(socket).await,
-            (_, Security::Own(Some(acceptor)), _) => {
+        let Admin { access, encryption, .. } = &*self.admin;
+        match (tls::begins_encrypted(&socket).await?, &self.security, &access.acceptor, encryption) {
+            (true, Security::Members, None, Some(encryption)) => encryption.mutual.accept(socket).await,
+            (true, Security::Members, Some(acceptor), _) | (_, Security::Own(Some(acceptor)), ..) => {
                 Ok(MaybeTls::Encrypted(Box::new(acceptor.accept(socket).await?.into())))
             }
             _ => Ok(MaybeTls::Plain(socket)),
         }
     }
 
+    /// Adds the caller to a request, and returns its role. A mount checks the logins of its own pages.
+    async fn identify(&self, head: &mut Parts, origin: &Origin, is_mounted: bool) -> Result<Role, Response> {
+        let Origin { address, is_encrypted, .. } = *origin;
+        let caller = match self.security {
+            Security::Members if is_mounted => self.admin.caller(origin, &head.headers),
+            Security::Members => self.admin.authenticate(origin, &head.headers).await?,
+            Security::Own(_) => {
+                head.extensions.insert(OwnAddress);
+                Caller { address, role: Role::Monitor, name: String::new(), account: None }
+            }
+        };
+        let role = caller.role;
+        head.extensions.insert(Connection { address, role, is_encrypted });
+        head.extensions.insert(caller);
+        head.extensions.insert(role);
+        Ok(role)
+    }
+
     /// Reads the whole body within the budget and the deadline, and calls the page.
-    async fn answer(&self, request: Request<Incoming>, role: Role) -> Response {
-        let (head, body) = request.into_parts();
+    async fn answer(&self, request: Request<Incoming>, origin: &Origin) -> Response {
+        let (mut head, body) = request.into_parts();
         let member = self.admin.handle.get();
         let mount = self.mount.as_ref().filter(|(_, mount)| mount.takes(&head));
+        let role = match self.identify(&mut head, origin, mount.is_some()).await {
+            Ok(role) => role,
+            Err(refusal) => return refusal,
+        };
         let limit = if let Some((_, mount)) = mount {
             mount.body_limit(&head).max(UNCHARGED_BYTES)
         } else if role < Role::Operator {

@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::body::to_bytes;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
+use frontend::audit::{Audit, Kind};
 use frontend::live::{self, Stage, import_status, refusal};
 use node::{Reason, StreamId};
 use serde::{Deserialize, Serialize};
 
-use crate::{ProtocolOptions, Shared, starting};
+use crate::{Caller, ProtocolOptions, Shared, starting};
 
 /// A protocol in the answer of `/import`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +51,11 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     Json(shared.admin.all_protocols().map(line).collect::<Vec<_>>()).into_response()
 }
 
-pub(crate) async fn order(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+pub(crate) async fn order(
+    State(shared): State<Arc<Shared>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
     let limit = handle.limits().request_bytes;
     let Ok(order) = to_bytes(request.into_body(), limit).await else {
@@ -61,7 +67,14 @@ pub(crate) async fn order(State(shared): State<Arc<Shared>>, request: Request) -
     {
         return answer;
     }
-    match handle.submit(live::PROTOCOL, StreamId::NONE, order).await {
+    let audit = live::audited(&order).map_or_else(Audit::default, |(id, operation)| {
+        let protocol = shared.admin.all_protocols().find(|protocol| protocol.id == id);
+        let name = protocol.map_or_else(|| format!("protocol {}", id.0), |protocol| protocol.front_end.name.to_owned());
+        caller.audit(Kind::Admin).operation(operation).subject(name)
+    });
+    let decided = handle.submit(live::PROTOCOL, StreamId::NONE, order).await;
+    audit.decided(&decided, |reply| !live::is_refusal(&reply.bytes));
+    match decided {
         Ok(reply) => reply.bytes.into_response(),
         // The same order would be refused again until an operator acts.
         Err(failure) => match failure.reason() {

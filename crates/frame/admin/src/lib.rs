@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `connections` | accepts connections, with limits on their number, time and memory |
 //! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
+//! | `accounts`, `caller` | named operators and readers; the caller of a request |
+//! | `ports` | the rights of a stranger on each port of the member |
 //! | `routes` | the table of all routes, by role, and the index |
 //! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
 //! | `container` | the limits of the process's cgroup |
@@ -25,8 +27,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
 mod access;
+mod accounts;
 pub mod activity;
 pub mod archive;
+mod caller;
 pub mod client;
 mod clients;
 mod connections;
@@ -46,6 +50,7 @@ mod members;
 mod metrics;
 mod mount;
 pub mod overview;
+mod ports;
 pub mod preview;
 mod probe;
 mod problems;
@@ -70,12 +75,15 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use frontend::credentials::LoginLimit;
 use frontend::{Pages, ProtocolView, Scope};
 use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 pub use access::Role;
+pub use accounts::{Account, AccountFiles, Accounts};
+pub use caller::Caller;
 pub use findings::FindingReport;
 pub use footprint::{MemoryReport, size};
 use host::Host;
@@ -85,7 +93,8 @@ pub use import::ImportLine;
 pub use item_clients::ItemClientsReport;
 pub use load::LoadReport;
 pub use members::{Failed, MemberLine, MembersReport, Order};
-pub use mount::{Connection, Mount, serve_mount};
+pub use mount::{Connection, Mount, OwnAddress, serve_mount};
+pub use ports::{PortAccess, open_beside_guarded};
 use probe::Probe;
 pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
@@ -115,6 +124,8 @@ pub struct Options {
     pub hosts: Vec<String>,
     /// The role of a client without a certificate of the members.
     pub anonymous_role: Role,
+    /// The other ways to a role.
+    pub access: AccessOptions,
     /// The time that a client has for its first byte, for each head and for each body.
     pub timeout: Duration,
     /// All protocols of the program, in the order in which they are shown.
@@ -131,6 +142,24 @@ pub struct Options {
     pub host: HostOptions,
 }
 
+/// Gives the ports of the member, by its state.
+pub type ListPorts = Box<dyn Fn(&node::View) -> Vec<PortAccess> + Send + Sync>;
+
+/// The ways to a role beside a certificate of the members.
+#[derive(Default)]
+pub struct AccessOptions {
+    /// Named operators and readers.
+    pub accounts: Accounts,
+    /// TLS for their clients, which have no certificate. One that a client shows must be of the members.
+    pub acceptor: Option<tls::Acceptor>,
+    /// `limits.login_attempts`
+    pub login_attempts: usize,
+    /// Clients on the member's machine are operators.
+    pub trusts_machine: bool,
+    /// For `/view`.
+    pub ports: Option<ListPorts>,
+}
+
 /// The admin address of one start of a member.
 pub struct Admin {
     member: String,
@@ -138,6 +167,8 @@ pub struct Admin {
     encryption: Option<Encryption>,
     hosts: Hosts,
     anonymous_role: Role,
+    access: AccessOptions,
+    logins: LoginLimit,
     timeout: Duration,
     /// The protocols, and then the services.
     slots: Vec<Arc<ProtocolSlot>>,
@@ -168,6 +199,8 @@ impl Admin {
             encryption: options.encryption,
             hosts: Hosts::new(&options.hosts),
             anonymous_role: options.anonymous_role,
+            logins: LoginLimit::new(options.access.login_attempts),
+            access: options.access,
             timeout: options.timeout,
             slots: protocols.chain(options.services.into_iter().map(ProtocolSlot::of_service)).collect(),
             import_scope: options.import_scope,

@@ -9,7 +9,7 @@ use hyper::Request;
 use node::Handle;
 use serde::de::DeserializeOwned;
 
-use crate::client::{self, ClientCertificate, GET_TIMEOUT};
+use crate::client::{self, Authentication, Credentials, GET_TIMEOUT};
 use crate::protocols::{Server, Unavailable};
 use crate::source::{Source, of_report};
 use crate::{Admin, ProtocolOptions, Report, Role, ViewReport};
@@ -37,6 +37,12 @@ impl Admin {
     #[must_use]
     pub fn anonymous_role(&self) -> Role {
         self.anonymous_role
+    }
+
+    /// The named operators and readers.
+    #[must_use]
+    pub fn accounts(&self) -> &crate::Accounts {
+        &self.access.accounts
     }
 
     /// Whether the value of a `Host` header can only mean this member.
@@ -109,10 +115,11 @@ impl Admin {
     /// # Errors
     /// The member does not answer. An answer other than 200 is a [`client::HttpError`].
     pub async fn ask<T: DeserializeOwned>(&self, address: &str, path: &str) -> anyhow::Result<T> {
-        let open = |certificate| client::open(address, certificate, Request::get(path), String::new());
+        let own = self.encryption.clone().map(Credentials::Member);
+        let open = |authentication| client::open(address, authentication, Request::get(path), String::new());
         let page = async {
-            let Some(encryption) = &self.encryption else { return open(None).await };
-            match open(Some(ClientCertificate { mutual: &encryption.mutual, listed: None })).await {
+            let Some(own @ Credentials::Member(encryption)) = &own else { return open(None).await };
+            match open(Some(Authentication { credentials: own, listed: None })).await {
                 // While TLS is being introduced, the other member may have no certificate yet.
                 Err(error) if encryption.optional && !error.is::<client::HttpError>() => open(None).await,
                 answer => answer,

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
+use frontend::audit::Kind;
 use node::{Handle, MemberAddress, Members, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Admin, Shared, starting};
+use crate::access::outcome_of;
+use crate::{Admin, Caller, Shared, starting};
 
 /// The answer of `/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,16 +171,27 @@ pub(crate) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     }
 }
 
-pub(crate) async fn order(State(shared): State<Arc<Shared>>, Json(order): Json<Order>) -> Response {
+pub(crate) async fn order(
+    State(shared): State<Arc<Shared>>,
+    Extension(caller): Extension<Caller>,
+    Json(order): Json<Order>,
+) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    let (operation, subjects) = match &order {
+        Order::Add { name, peer, .. } => ("member add", [Some(name), Some(peer)]),
+        Order::Promote { member } => ("member promote", [Some(member), None]),
+        Order::Remove { member } => ("member remove", [Some(member), None]),
+        Order::Update { member, peer, .. } => ("member update", [Some(member), peer.as_ref()]),
+        Order::Lead { member } => ("member lead", [member.as_ref(), None]),
+    };
+    let audit = caller.audit(Kind::Admin).operation(operation).subjects(subjects.into_iter().flatten());
     let done = async {
         let members = handle.members().await?;
         carry_out(handle, &members, order).await
     };
-    match done.await {
-        Ok(report) => Json(report).into_response(),
-        Err(failed) => failed.into_response(),
-    }
+    let response = done.await.map(Json).into_response();
+    audit.end(outcome_of(response.status()));
+    response
 }
 
 /// An order whose names are looked up.

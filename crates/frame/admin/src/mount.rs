@@ -41,6 +41,10 @@ pub struct Connection {
     pub is_encrypted: bool,
 }
 
+/// In the extensions of a request to an address of [`serve_mount`].
+#[derive(Clone, Copy, Debug)]
+pub struct OwnAddress;
+
 /// Serves only the pages of `mount`, until `shutdown` becomes true. With `acceptor`, it takes only TLS.
 ///
 /// Every client has the role monitor. The connections count against the limit of the admin address.

@@ -49,6 +49,8 @@ pub struct Overview {
     pub members: Vec<MemberRow>,
     /// The protocols that a member serves.
     pub protocols: Vec<ProtocolRow>,
+    /// The ports of the most current member, with the rights of a stranger.
+    pub ports: Vec<crate::PortAccess>,
     /// The most urgent first.
     pub problems: Vec<OpenProblem>,
 }
@@ -166,6 +168,11 @@ impl Overview {
             can_commit: current.can_commit,
             failures_tolerated: voters().filter(makes_progress).count().saturating_sub(quorum),
             protocols: protocols(current, &ranked, front_ends),
+            ports: ranked
+                .first()
+                .and_then(|(_, answer)| answer.view.as_ref().ok())
+                .map(|view| view.ports.clone())
+                .unwrap_or_default(),
             problems: problems(current, &ranked, &members),
             members,
         })

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::middleware::from_fn;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 
-use crate::access::{Role, require};
+use crate::access::{Role, audit, require};
 use crate::{
     LOCAL_SENTENCE, Shared, activity, archive, diary, import, load, members, metrics, snapshot, status, upgrade, view,
 };
@@ -59,17 +60,19 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/view/{protocol}/item-clients", get(crate::item_clients::show))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
     let operator = Router::new()
-        .route("/import", post(import::order))
-        .route("/members", post(members::order))
         .route("/snapshot", get(snapshot::send))
-        .route("/upgrade", post(upgrade::order));
+        .route("/upgrade", post(upgrade::order))
+        .route_layer(from_fn(audit))
+        .route("/import", post(import::order))
+        .route("/members", post(members::order));
     #[cfg(debug_assertions)]
     let operator = operator
         .route("/debug/crash", post(crate::debug::crash))
         .route("/debug/damage", post(crate::debug::damage))
         .route("/debug/panic", post(crate::debug::panic));
     let hosts = &shared.admin.hosts;
-    let mounted = shared.mount.as_ref().map(|mount| mount.operator_routes()).unwrap_or_default();
+    let mounted =
+        shared.mount.as_ref().map(|mount| mount.operator_routes().route_layer(from_fn(audit))).unwrap_or_default();
     // Probes and scrapes may use any host name.
     Router::new()
         .route("/", get(index))

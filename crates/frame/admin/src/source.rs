@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use anyhow::bail;
-use node::Encryption;
 
-use crate::client::{ClientCertificate, get_json};
+use crate::client::{Authentication, Credentials, get_json};
 use crate::{ADMIN, MemberReport, Report};
 
 /// A member, as far as it is known before the first request.
@@ -26,9 +25,9 @@ pub struct Source {
 }
 
 impl Source {
-    /// What to show this member, if the members use TLS.
-    pub fn certified<'a>(&'a self, encryption: Option<&'a Encryption>) -> Option<ClientCertificate<'a>> {
-        encryption.map(|encryption| ClientCertificate { mutual: &encryption.mutual, listed: self.listed.as_deref() })
+    /// These credentials, for a request to this member.
+    pub fn authentication<'a>(&'a self, credentials: Option<&'a Credentials>) -> Option<Authentication<'a>> {
+        credentials.map(|credentials| Authentication { credentials, listed: self.listed.as_deref() })
     }
 
     /// Its status. Another member at its address is an error.

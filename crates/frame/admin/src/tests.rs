@@ -128,6 +128,7 @@ fn a_report_names_members_instead_of_numbers_and_survives_json() {
 #[test]
 fn metrics_are_open_metrics_text() {
     let view = ViewReport {
+        ports: Vec::new(),
         member: "m2".to_owned(),
         problems: member_problems(&Report::of(&leading())),
         protocols: Vec::new(),

@@ -11,12 +11,13 @@ use axum::response::{IntoResponse, Json, Response};
 use frontend::failure_detector::leader_cannot_reach;
 use frontend::live::{Stage, import_status};
 use frontend::view::{Item, Page, Problem, ResourceKind, Summary};
-use frontend::{MetricsPage, ProtocolView};
+use frontend::{MetricsPage, ProtocolView, audit, credentials};
 use node::Handle;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::access::Role;
+use crate::ports::{OPEN_PORTS, PortAccess, open_beside_guarded};
 use crate::problems::{MIXED_VERSIONS, member_problems, mixed_versions};
 use crate::protocols::{ProtocolSlot, Server, Unavailable};
 use crate::{Admin, Report, Shared, starting};
@@ -38,6 +39,9 @@ pub struct ViewReport {
     pub problems: Vec<Problem>,
     /// The protocols for which the member has an address, and the services that are in use.
     pub protocols: Vec<ProtocolReport>,
+    /// Its ports, with the rights of a stranger. Older versions do not tell them.
+    #[serde(default)]
+    pub ports: Vec<PortAccess>,
 }
 
 /// One protocol on one member: the answer of `/view/NAME`.
@@ -110,13 +114,19 @@ impl ViewReport {
         let mut problems = member_problems(&admin.report_of(member));
         problems.extend(mixed_versions(&status));
         problems.extend((!has_caught_up).then(not_caught_up));
-        ViewReport { member: status.name.clone(), problems, protocols }
+        // The last snapshot may lack the users that switch a login on.
+        let ports =
+            admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
+        let of_access = [open_beside_guarded(&ports), credentials::reload_problem(), audit::problem()];
+        problems.extend(of_access.into_iter().filter(|problem| problem.count > 0));
+        ViewReport { member: status.name.clone(), problems, protocols, ports }
     }
 
     /// The same with the problems of a newer status of its member.
     #[must_use]
     pub fn with_problems_of(mut self, report: &Report) -> ViewReport {
-        self.problems.retain(|problem| [MIXED_VERSIONS, NOT_CAUGHT_UP].contains(&problem.kind.as_str()));
+        let kept = [MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, credentials::NOT_RELOADED, audit::FAILING];
+        self.problems.retain(|problem| kept.contains(&problem.kind.as_str()));
         self.problems.splice(..0, member_problems(report));
         self
     }
@@ -309,7 +319,8 @@ mod tests {
             summary: Summary::default().figure("z", 1_u64).figure("a", None::<bool>).problem(problem),
             kinds: &[],
         };
-        let report = ViewReport { member: "m1".to_owned(), problems: Vec::new(), protocols: vec![protocol] };
+        let report =
+            ViewReport { member: "m1".to_owned(), problems: Vec::new(), protocols: vec![protocol], ports: Vec::new() };
         let json = |role| serde_json::to_string(&report.clone().for_role(role)).unwrap();
         assert!(json(Role::Reader).contains(r#""figures":{"z":1,"a":null}"#), "{}", json(Role::Reader));
         assert_eq!(serde_json::from_str::<ViewReport>(&json(Role::Reader)).unwrap(), report);

@@ -82,6 +82,7 @@ impl Console {
             encryption: None,
             hosts: vec!["conclave.example.org".to_owned()],
             anonymous_role: admin::Role::Monitor,
+            access: admin::AccessOptions::default(),
             timeout: Duration::from_secs(30),
             protocols,
             services: Vec::new(),

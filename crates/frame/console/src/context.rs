@@ -8,15 +8,15 @@
 //! | clients and slow requests | the role reader | an operator's |
 //! | changes of members and backups | – | an operator's |
 //!
-//! The protocol then checks the [`Caller`] as it would on its own port.
+//! A reader's session has the rights of the role reader. The protocol then checks the [`Caller`] as it would on its own port.
 
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::Instant;
 
 use admin::{Admin, Role};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
+use frontend::audit::{Audit, Kind, Outcome};
 use frontend::view::browser::Caller;
 use tracing::{info, warn};
 
@@ -49,7 +49,7 @@ impl Context {
     pub(crate) fn new(console: Arc<Console>, page: &'static str, head: Parts) -> Context {
         let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
         let client = Client::of(&head, &console.proxies);
-        let session = console.logins.session(&client, &head.headers, Instant::now());
+        let session = console.session(&client, &head);
         let language = Preferences::of(&query, &head.headers).language;
         let (form, Parts { headers, method, .. }) = (Query::default(), head);
         Context { console, page, query, form, headers, method, language, client, session }
@@ -60,7 +60,11 @@ impl Context {
     pub(crate) fn for_test(language: Language) -> Context {
         let (head, ()) = axum::http::Request::new(()).into_parts();
         let context = Context::new(Console::for_test(crate::Settings::default()), "overview", head);
-        let session = Session::of_operator(None, Instant::now(), context.console.settings.session_timeout);
+        let session = Session::of_staff(
+            None,
+            crate::login::Staff::operator(),
+            std::time::Instant::now() + context.console.settings.session_timeout,
+        );
         Context { language, session: Some(Arc::new(session)), ..context }
     }
 
@@ -68,13 +72,13 @@ impl Context {
         &self.console.admin
     }
 
-    /// The role of the connection, or of an operator's session.
+    /// The role of the connection, or of the session.
     pub(crate) fn role(&self) -> Role {
-        if self.has_operator_session() { Role::Operator } else { self.client.role }
+        self.session.iter().map(|session| session.role()).fold(self.client.role, Role::max)
     }
 
     fn has_operator_session(&self) -> bool {
-        self.session.as_ref().is_some_and(|session| session.is_operator)
+        self.session.as_ref().is_some_and(|session| session.role() == Role::Operator)
     }
 
     /// Whether the session gives all rights of the console for the data of this protocol.
@@ -175,7 +179,12 @@ impl Context {
         Ok(page.respond(&self.viewer()))
     }
 
-    /// Writes the line of a change into the member's log: the user, the address and the subject, but no value.
+    /// The line of this request in the audit log.
+    pub(crate) fn audit(&self, kind: Kind) -> Audit {
+        Audit::new(kind, "console", &self.client.address.ip()).user(&self.users().join(", "))
+    }
+
+    /// Writes the line of a change into the member's log and the audit log: the user, the address and the subject, but no value.
     pub(crate) fn log_change(
         &self,
         action: &str,
@@ -183,6 +192,9 @@ impl Context {
         subject: &[u8],
         outcome: Result<(), &dyn Display>,
     ) {
+        let audit = self.audit(Kind::Admin).operation(action).subjects(protocol).subject(subject);
+        // The error does not tell whether the change was applied.
+        audit.end(if outcome.is_ok() { Outcome::Ok } else { Outcome::Unknown });
         let (user, client) = (html::visible(self.users().join(", ")), self.client.address.ip());
         let (action, protocol, subject) = (html::visible(action), protocol.map(html::visible), html::visible(subject));
         match outcome.map_err(|error| html::visible(error.to_string())) {

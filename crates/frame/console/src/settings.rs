@@ -42,6 +42,14 @@ pub struct Settings {
     pub tls: TlsFiles,
     /// IP addresses and networks of reverse proxies, separated by commas.
     pub trusted_proxies: Option<String>,
+    /// The header in which such a proxy names the user whom it has logged in.
+    pub proxy_user_header: Option<String>,
+    /// The header with that user's groups, separated by commas.
+    pub proxy_groups_header: Option<String>,
+    /// The groups whose users are operators, separated by commas.
+    pub operator_groups: Option<String>,
+    /// The same for readers.
+    pub reader_groups: Option<String>,
     /// The most sessions.
     pub sessions: usize,
     /// The lifetime of a session.
@@ -65,6 +73,10 @@ impl Default for Settings {
             listen: Vec::new(),
             tls: TlsFiles::default(),
             trusted_proxies: None,
+            proxy_user_header: None,
+            proxy_groups_header: None,
+            operator_groups: None,
+            reader_groups: None,
             sessions: 256,
             session_timeout: Duration::from_secs(12 * 3600),
             login_attempts: 10,
@@ -85,6 +97,7 @@ impl Settings {
             found.push("console.tls_certificate requires console.listen: the admin address does not use it".to_owned());
         }
         found.extend(self.proxies().err());
+        found.extend(crate::login::check_proxy_login(self));
         found
     }
 

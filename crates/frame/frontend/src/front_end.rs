@@ -12,10 +12,14 @@ use node::{Handle, Protocol};
 use settings::Section;
 use tokio::sync::watch::Receiver;
 
+use crate::access::AccessRules;
 use crate::live::ImportStatus;
 use crate::live::load::LoadRules;
 use crate::sample::SampleClient;
-use crate::{CommandResult, Description, ListenError, NamedPort, Pages, Port, ProtocolView, SharedProtocol};
+use crate::{
+    AcceptOptions, CommandResult, Description, Incoming, ListenError, NamedPort, Pages, Port, ProtocolView,
+    SharedProtocol, listen_on,
+};
 
 /// Why a protocol cannot be served: a sentence that names the key or the file.
 pub type FrontEndError = Box<dyn Error + Send + Sync>;
@@ -40,6 +44,8 @@ pub struct FrontEnd {
     /// Reads the files that the settings name and binds further ports. Nothing is served yet. It runs on the protocol's own runtime,
     /// and again for each restart of its server.
     pub open: fn(OpenContext<'_>) -> BoxFuture<'_, OpenResult>,
+    /// The rights of strangers, and the settings that close its ports.
+    pub access: AccessRules,
     /// Gives a command that tries this protocol, or lines of a configuration file, for people to paste.
     pub example: fn(&Ensemble<'_>) -> String,
     /// Gives the facts that clients need beside the addresses, by name. `conclave dev --json` prints each as `PROTOCOL_NAME`.
@@ -122,6 +128,29 @@ pub struct OpenContext<'a> {
     pub ports: Vec<Port>,
     /// Whether the members encrypt what they say to each other.
     pub encrypted_peers: bool,
+}
+
+impl OpenContext<'_> {
+    /// The usual end of [`FrontEnd::open`]. Once the member runs, the ports listen, and `start` serves their connections.
+    pub fn serve_with(
+        self,
+        options: AcceptOptions,
+        start: impl FnOnce(Incoming, Handle, Receiver<bool>) -> Serving + Send + 'static,
+    ) -> OpenResult {
+        Ok(Box::new(BoundPorts { ports: self.ports, options, start }))
+    }
+}
+
+struct BoundPorts<F> {
+    ports: Vec<Port>,
+    options: AcceptOptions,
+    start: F,
+}
+
+impl<F: FnOnce(Incoming, Handle, Receiver<bool>) -> Serving + Send> OpenedFrontEnd for BoundPorts<F> {
+    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
+        Ok((self.start)(Incoming::new(listen_on(self.ports)?, self.options), member, shutdown))
+    }
 }
 
 /// A protocol whose ports are bound, while the member starts.

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep, timeout};
 use tracing::{debug, info, warn};
 
+use crate::audit::{Audit, Kind, Outcome};
 use crate::limits::{ConnectionLimiter, ConnectionPermit};
 use crate::{Listener, Metered, Scope};
 
@@ -238,7 +239,11 @@ impl Incoming {
             match Box::pin(encrypt(socket, &acceptor, is_required, handshake_timeout, &permits)).await {
                 Ok(wire) => return Some(connection(wire)),
                 Err(error) => match tls::certificate_refusal(&error) {
-                    Some(reason) => warn!(%client, reason, "client certificate rejected"),
+                    Some(reason) => {
+                        warn!(%client, reason, "client certificate rejected");
+                        let audit = Scope::current().map(|scope| Audit::new(Kind::Refusal, scope.name, &client));
+                        audit.unwrap_or_default().operation("TLS handshake").end(Outcome::Denied);
+                    }
                     None if error.kind() == io::ErrorKind::TimedOut => {
                         info!(%client, "TLS handshake timed out after {handshake_timeout:?}");
                     }

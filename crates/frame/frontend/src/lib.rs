@@ -12,7 +12,8 @@
 //! | [`incoming`], [`metered`] | accepting connections, with limits and TLS, and counting their bytes |
 //! | [`framed`] | a connection that charges large requests before it reads them, and has deadlines |
 //! | [`limits`], [`connection_budget`] | the limits on connections, of one protocol and of all together |
-//! | [`credentials`] | hashes and files of passwords, networks, and trusted proxies |
+//! | [`credentials`] | hashes and files of passwords, the limit on failed logins, networks, and trusted proxies |
+//! | [`access`], [`audit`] | the rights of strangers on a port, and the audit log |
 //! | [`scoped_runtime`] | a runtime whose threads are in one scope |
 //! | [`serving`] | serving connections until the member stops, and work of the leader |
 //! | [`scope`] | a protocol's threads, connections and panics |
@@ -29,6 +30,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
 
+pub mod access;
+pub mod audit;
 pub mod command;
 pub mod connection_budget;
 pub mod credentials;

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 #[doc(hidden)]
-pub use settings::{Kind, Presence, SettingKey};
+pub use settings::{Kind, Presence, SettingKey, key};
 use tls::{Acceptor, TlsError};
 
+use crate::access::Exposure;
 use crate::{AcceptOptions, ConnectionLimiter, ConnectionLimits, TlsFiles, TlsMode};
 
 /// The listeners of one protocol. [`listener_keys!`](crate::listener_keys) makes the keys that fill it.
@@ -101,6 +102,16 @@ impl ListenerSettings {
         self.tls_policy() == TlsPolicy::Required && self.tls.client_authorities.is_some() && !self.tls.client_optional
     }
 
+    /// The rights of a stranger. `rights` are those of a client that gets in, as in "read and change all keys".
+    #[must_use]
+    pub fn exposure(&self, has_passwords: bool, rights: &'static str) -> Exposure {
+        match (self.demands_certificates(), has_passwords) {
+            (true, _) => Exposure::CERTIFICATE,
+            (false, true) => Exposure::PASSWORD,
+            (false, false) => Exposure::open(rights),
+        }
+    }
+
     /// The older keys, each with its value and the policy that it switches on.
     fn older_keys(&self) -> [(&'static str, Option<bool>, TlsPolicy); 2] {
         [
@@ -177,70 +188,60 @@ impl ListenerSettings {
     }
 }
 
-/// The table of the keys that fill a protocol's [`ListenerSettings`].
+/// The table of the keys that fill a protocol's [`ListenerSettings`]. Every protocol gets the same keys.
 ///
-/// The arguments are the protocol's name, the path of the field in its settings, and the keys that it has. Each key takes a note
-/// that is appended to its help. `max_request_bytes` takes its range, and `or` gives a key an older name. The test below has all keys.
+/// The arguments are the protocol's name, the path of the field in its settings, and notes that are appended to the help of keys.
+/// `max_request_bytes` takes its range, and `or` gives it an older name. `older` adds the older keys for TLS. The test below has all forms.
 #[macro_export]
 macro_rules! listener_keys {
-    ($section:literal, $($field:ident).+, $keys:tt) => {
-        $crate::listener_keys!(@table $section [$($field).+] $keys)
+    ($section:literal, $($field:ident).+, $notes:tt) => {
+        $crate::listener_keys!(@table $section [$($field).+] $notes)
     };
-    (@table $section:literal $field:tt { $($name:ident $(($($range:expr),+))? $(or $older:literal)?: $note:tt),* $(,)? }) => {
-        &[$(
+    (@table $section:literal $field:tt {
+        $(connections: $connections:literal,)?
+        $(connections_per_address: $per_address:literal,)?
+        max_request_bytes($least:expr, $most:expr) $(or $alias:literal)?: $request:literal,
+        $(tls_certificate: $certificate:literal,)?
+        $(tls_key: $key:literal,)?
+        $(tls_client_authorities: $authorities:literal,)?
+        $(tls_client_optional: $optional:literal,)?
+        $(tls_mode: $mode:literal,)?
+        $(older: [$($older:ident),+],)?
+    }) => {
+        &[
+            $crate::listener_keys!(@key $section connections [$($connections)?] Count($field connections, 0, 10_000_000)),
+            $crate::listener_keys!(@key $section connections_per_address [$($per_address)?] Count($field connections_per_address, 0, 10_000_000)),
             $crate::listener_settings::SettingKey {
-                name: concat!($section, ".", stringify!($name)),
-                alias: $crate::listener_keys!(@alias $section $($older)?),
-                kind: $crate::listener_keys!(@kind $name $field $($($range),+)?),
-                presence: $crate::listener_settings::Presence::Default,
-                help: $crate::listener_keys!(@noted $name $note),
-            }
-        ),*]
+                alias: [$(Some(concat!($section, ".", $alias)),)? None][0],
+                ..$crate::listener_keys!(@key $section max_request_bytes [$request] Bytes($field max_request_bytes, $least, $most))
+            },
+            $crate::listener_keys!(@key $section tls_certificate [$($certificate)?] OptionalText($field tls.certificate)),
+            $crate::listener_keys!(@key $section tls_key [$($key)?] OptionalText($field tls.key)),
+            $crate::listener_keys!(@key $section tls_client_authorities [$($authorities)?] OptionalText($field tls.client_authorities)),
+            $crate::listener_keys!(@key $section tls_client_optional [$($optional)?] Flag($field tls.client_optional)),
+            $crate::listener_keys!(@mode $section [$($mode)?] $field),
+            $($($crate::listener_keys!(@key $section $older [] OptionalFlag($field $older, "false"))),+)?
+        ]
     };
-
-    (@alias $section:literal) => { None };
-    (@alias $section:literal $older:literal) => { Some(concat!($section, ".", $older)) };
-
-    (@kind connections $field:tt) => { $crate::listener_keys!(@count $field connections) };
-    (@kind connections_per_address $field:tt) => { $crate::listener_keys!(@count $field connections_per_address) };
-    (@kind max_request_bytes [$($field:ident).+] $least:expr, $most:expr) => {
-        $crate::listener_settings::Kind::Bytes(
-            |section| &mut section.$($field).+.max_request_bytes,
-            $least,
-            $most,
-        )
+    (@key $section:literal $name:ident $note:tt $kind:ident([$($field:ident).+] $($own:ident).+ $(, $range:expr)*)) => {
+        $crate::listener_keys!(@of $section $name $note
+            $crate::listener_settings::Kind::$kind(|section| &mut section.$($field).+.$($own).+ $(, $range)*))
     };
-    (@kind tls_certificate $field:tt) => { $crate::listener_keys!(@file $field certificate) };
-    (@kind tls_key $field:tt) => { $crate::listener_keys!(@file $field key) };
-    (@kind tls_client_authorities $field:tt) => { $crate::listener_keys!(@file $field client_authorities) };
-    (@kind tls_client_optional [$($field:ident).+]) => {
-        $crate::listener_settings::Kind::Flag(|section| &mut section.$($field).+.tls.client_optional)
-    };
-    (@kind tls_mode [$($field:ident).+]) => {
-        $crate::listener_settings::Kind::Choice(
+    (@mode $section:literal $note:tt [$($field:ident).+]) => {
+        $crate::listener_keys!(@of $section tls_mode $note $crate::listener_settings::Kind::Choice(
             |section| $crate::TlsPolicy::word(section.$($field).+.tls_mode),
             |section, word| section.$($field).+.tls_mode = $crate::TlsPolicy::from_word(word),
             &["auto", "off", "optional", "required"],
+        ))
+    };
+    (@of $section:literal $name:ident [$($note:literal)?] $kind:expr) => {
+        $crate::listener_settings::key(
+            concat!($section, ".", stringify!($name)),
+            $kind,
+            $crate::listener_settings::Presence::Default,
+            concat!($crate::listener_keys!(@help $name) $(, " ", $note)?).trim_ascii_end(),
         )
     };
-    (@kind tls_required $field:tt) => { $crate::listener_keys!(@older $field tls_required) };
-    (@kind tls_on_plain_port $field:tt) => { $crate::listener_keys!(@older $field tls_on_plain_port) };
-    (@count [$($field:ident).+] $name:ident) => {
-        $crate::listener_settings::Kind::Count(
-            |section| &mut section.$($field).+.$name,
-            0,
-            10_000_000,
-        )
-    };
-    (@file [$($field:ident).+] $name:ident) => {
-        $crate::listener_settings::Kind::OptionalText(|section| &mut section.$($field).+.tls.$name)
-    };
-    (@older [$($field:ident).+] $name:ident) => {
-        $crate::listener_settings::Kind::OptionalFlag(|section| &mut section.$($field).+.$name, "false")
-    };
-
-    (@noted $name:ident "") => { $crate::listener_keys!(@help $name) };
-    (@noted $name:ident $note:literal) => { concat!($crate::listener_keys!(@help $name), " ", $note) };
     (@help connections) => { "Maximum number of connections. With 0, only `limits.client_connections` applies." };
     (@help connections_per_address) => { "Maximum number of connections from one address. 0 means no limit." };
     (@help max_request_bytes) => { "Maximum size of a request." };
@@ -248,7 +249,7 @@ macro_rules! listener_keys {
     (@help tls_key) => { "Private key file (PEM)." };
     (@help tls_client_authorities) => { "CA file (PEM) for client certificates. Without it, clients present none." };
     (@help tls_client_optional) => { "Client certificates are optional." };
-    (@help tls_mode) => { "Encryption of connections. With `optional`, each client chooses. Without a certificate, `auto` is `off`." };
+    (@help tls_mode) => { "Encryption of connections. With `optional`, each client chooses. `auto` is `off` without a certificate, and `required` with that of `[tls]`." };
     (@help tls_required) => { "Older form of `tls_mode = \"required\"`." };
     (@help tls_on_plain_port) => { "Older form of `tls_mode = \"optional\"`." };
 }
@@ -275,16 +276,8 @@ mod tests {
     impl settings::Values for Settings {}
 
     const LISTENER_KEYS: &[SettingKey<Settings>] = crate::listener_keys!("x", listener, {
-        connections: "",
-        connections_per_address: "",
         max_request_bytes(KIB, MIB) or "frame_bytes": "Beyond it the connection is closed.",
-        tls_certificate: "",
-        tls_key: "",
-        tls_client_authorities: "",
-        tls_client_optional: "",
-        tls_mode: "",
-        tls_required: "",
-        tls_on_plain_port: "",
+        older: [tls_required, tls_on_plain_port],
     });
     const KEYS: Keys<Settings> = &[LISTENER_KEYS];
 

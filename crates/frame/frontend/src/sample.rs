@@ -52,6 +52,40 @@ pub trait SampleClient: Send {
     ///
     /// A protocol with flow control appends to `output` what it may send now.
     fn receive(&mut self, input: &mut Vec<u8>, output: &mut Vec<u8>) -> Option<SampleAnswer>;
+
+    /// The login with a password. Only a protocol without passwords has none.
+    fn login(&self) -> Option<SampleLogin> {
+        None
+    }
+}
+
+/// A login with a password, on a connection of its own. The audit log tells its result.
+pub struct SampleLogin {
+    /// The key that names a file with passwords, and the text before the password in its lines.
+    pub file: Option<(&'static str, &'static str)>,
+    /// A change of that file replaces the password. Otherwise the state holds it.
+    pub is_reloaded: bool,
+    /// Further settings (`KEY=VALUE`) with which the port demands the password.
+    pub settings: &'static [&'static str],
+    /// Gives requests that store this password. Each makes one line in the audit log.
+    pub setup: fn(&str) -> Vec<Vec<u8>>,
+    /// Gives the first bytes of a connection that sends this password.
+    pub request: fn(&str) -> Vec<u8>,
+}
+
+impl SampleLogin {
+    /// The login of a port whose passwords are in a file.
+    #[must_use]
+    pub fn of_file(key: &'static str, line_start: &'static str, request: fn(&str) -> Vec<u8>) -> SampleLogin {
+        SampleLogin { file: Some((key, line_start)), is_reloaded: true, settings: &[], setup: |_| Vec::new(), request }
+    }
+}
+
+/// A POST of HTTP/1.1.
+#[must_use]
+pub fn http_post(path: &str, content_type: &str, body: &str) -> Vec<u8> {
+    let head = format!("Host: localhost\r\nContent-Type: {content_type}\r\nContent-Length: {}", body.len());
+    format!("POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").into_bytes()
 }
 
 /// A value of letters that differs from the value of the request before.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::connection_budget::ConnectionShare;
+use crate::credentials::LoginLimit;
 use crate::unreachable_clients::ClientPaths;
 
 thread_local! {
@@ -27,6 +28,8 @@ pub struct Scope {
     pub paths: ClientPaths,
     /// How long a new connection may be silent.
     pub first_byte_timeout: Duration,
+    /// Its failed logins.
+    pub logins: LoginLimit,
     /// Panics in its code since the start.
     pub panics: AtomicU64,
     /// Limits the log lines about them.
@@ -42,11 +45,23 @@ impl Scope {
     /// The scope of a protocol that has no thread yet.
     #[must_use]
     pub fn new(name: &'static str, connections: Arc<ConnectionShare>, first_byte_timeout: Duration) -> Arc<Scope> {
+        Scope::with_logins(name, connections, first_byte_timeout, LoginLimit::new(0))
+    }
+
+    /// The same with a limit on failed logins.
+    #[must_use]
+    pub fn with_logins(
+        name: &'static str,
+        connections: Arc<ConnectionShare>,
+        first_byte_timeout: Duration,
+        logins: LoginLimit,
+    ) -> Arc<Scope> {
         Arc::new(Scope {
             name,
             connections,
             paths: ClientPaths::default(),
             first_byte_timeout,
+            logins,
             panics: AtomicU64::new(0),
             panic_lines: node::LogThrottle::default(),
             broken: Notify::new(),

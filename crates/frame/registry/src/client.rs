@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::audit::{self, Audit};
 use node::{Failure, Handle, Interest, Mailbox, Operation, StreamId, View};
 use prost::Message as _;
 
@@ -54,6 +55,34 @@ pub fn submit<A: Into<Action>>(
         let Outcome { affected, opened_session } = reply::decode(&decided.bytes)?;
         Ok(Done { view: decided.view, affected, opened_session })
     }
+}
+
+/// The same for a client's request. `audit` is its line, with the client's user.
+///
+/// # Errors
+/// As [`submit`].
+pub async fn submit_audited(
+    member: &Handle,
+    stream: StreamId,
+    limits: Limits,
+    action: Action,
+    audit: Audit,
+) -> Result<Done, Error> {
+    let audit = match action {
+        // Signs of life would drown the changes.
+        Action::Renew(_) | Action::Confirm(_) => {
+            audit.discard();
+            Audit::default()
+        }
+        _ => audit.named(&operation(&action)),
+    };
+    let decided = submit(member, stream, limits, action).await;
+    match &decided {
+        Ok(done) => audit.revision(done.view.revision()).end(audit::Outcome::Ok),
+        Err(Error::Refused(_)) => audit.end(audit::Outcome::Failed),
+        Err(Error::Failed(failure)) => audit.end(failure.into()),
+    }
+    decided
 }
 
 /// The hold time that is in force: 0 until all members know holds.

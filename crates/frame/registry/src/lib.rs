@@ -42,7 +42,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Done, Error, hold_milliseconds, submit, watch_again, watch_all};
+pub use client::{Done, Error, hold_milliseconds, submit, submit_audited, watch_again, watch_all};
 pub use command::{
     Action, Confirm, CreateService, DeleteService, Deregister, EndHold, EndSession, Limits, Publish, Register, Revive,
     SetCluster, SetHealth, SetOverride, SetPresence, UpdateService,

@@ -6,7 +6,7 @@
 //! | `request`, `inline` | the reader of commands, for a server |
 //! | `reply` | the reader of replies, for a client |
 //! | `number`, `glob`, [`errors`] | numbers, patterns and error texts as Redis has them |
-//! | `settings`, `password` | the configuration keys of a port, and its password |
+//! | `settings` | the configuration keys of a port |
 //! | `server` | connections: pipelines, memory, the handshake and subscriptions. A protocol adds its commands as a [`Service`] |
 //! | `operations` | the clients, the metrics and the login of a port, for the admin address and the console |
 //! | [`sample`] | parts of a sample client, for the kit of tests |
@@ -20,7 +20,6 @@ mod glob;
 mod inline;
 mod number;
 mod operations;
-mod password;
 mod reply;
 mod request;
 pub mod sample;
@@ -34,10 +33,10 @@ mod write;
 #[doc(hidden)]
 pub use ::settings as keys;
 pub use errors::{ProtocolError, printable};
+pub use frontend::credentials::Password;
 pub use glob::glob_matches;
 pub use inline::words as inline_words;
 pub use number::{format_double, parse_integer};
-pub use password::Password;
 pub use reply::{DEPTH_MAX, ReplyReader};
 pub use request::Request;
 pub use server::{

@@ -1,10 +1,9 @@
-//! The parts of a protocol's view that each port with RESP has: clients, metrics and the console's login. Knows no table.
+//! The parts of a protocol's view that each port with RESP has: clients and metrics. Knows no table.
 
 use frontend::MetricsPage;
-use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Caller, Login};
 use frontend::view::{Client, Page};
 
-use crate::{ClientInfo, Password, Server, Version};
+use crate::{ClientInfo, Server, Version};
 
 impl Server {
     /// Offers the connections, with the fields `name`, `library`, `resp`, `channels` and `patterns`.
@@ -31,34 +30,5 @@ impl Server {
         ] {
             page.counter(&format!("{protocol}_{name}"), help, count);
         }
-    }
-}
-
-impl Password {
-    /// The console's login.
-    ///
-    /// # Errors
-    /// The port has no password, or the user or the password is wrong.
-    pub fn login(&self, user: &str, password: &str) -> BrowseResult<Login> {
-        if !self.is_required() {
-            return Err(BrowseError::unsupported("login"));
-        }
-        if !self.accepts(user.as_bytes(), password.as_bytes()) {
-            return Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "wrong user name or password"));
-        }
-        Ok(Login { user: user.to_owned(), token: password.into(), is_verified: true })
-    }
-
-    /// Checks a user of the console as the port checks a client.
-    ///
-    /// # Errors
-    /// The port has a password, and the caller has not logged in with it.
-    pub fn admit(&self, caller: &Caller) -> BrowseResult<()> {
-        let is_right = |login: &Login| self.accepts(login.user.as_bytes(), &login.token);
-        if !self.is_required() || caller.login.as_ref().is_some_and(is_right) {
-            return Ok(());
-        }
-        let message = "the port has a password: log in. The user is `default`, unless the configuration names another";
-        Err(BrowseError::new(BrowseErrorKind::LoginNeeded, message))
     }
 }

@@ -20,3 +20,11 @@ pub fn receive(input: &mut Vec<u8>) -> Option<Value> {
         }
     }
 }
+
+/// `AUTH` with this password.
+#[must_use]
+pub fn login(password: &str) -> Vec<u8> {
+    let mut command = Vec::new();
+    crate::write_command(&["AUTH", password], &mut command);
+    command
+}

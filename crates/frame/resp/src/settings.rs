@@ -1,6 +1,9 @@
 //! The settings that each port with RESP has, and their configuration keys. Reads no file and opens no port.
 
+use std::path::Path;
 use std::time::Duration;
+
+use crate::Password;
 
 /// The settings of one port. [`port_keys!`](crate::port_keys) makes the keys that fill it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +20,13 @@ pub struct PortSettings {
     pub pattern_bytes: usize,
     /// The most bytes of messages that wait for one subscriber.
     pub subscriber_bytes: usize,
+}
+
+impl PortSettings {
+    /// See [`Password::open`].
+    pub fn password(&self, section: &str, base: &Path) -> Result<Password, String> {
+        Password::open(section, self.user.as_deref(), self.password_file.as_deref(), base)
+    }
 }
 
 impl Default for PortSettings {

@@ -10,7 +10,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::request::{Scanner, Unreadable, words};
 use crate::{
-    DEPTH_MAX, Password, PortSettings, ReplyReader, Value, Version, errors, format_double, glob_matches, parse_integer,
+    DEPTH_MAX, PortSettings, ReplyReader, Value, Version, errors, format_double, glob_matches, parse_integer,
     select_sections, write_command,
 };
 
@@ -257,7 +257,7 @@ fn a_password_comes_from_a_file() {
     let settings = PortSettings { password_file: Some("file".to_owned()), ..PortSettings::default() };
     let open = |text: &str| {
         std::fs::write(folder.path().join("file"), text).unwrap();
-        Password::open("x", &settings, folder.path())
+        settings.password("x", folder.path())
     };
     let password = open("secret\r\n").unwrap();
     assert!(password.accepts(b"default", b"secret") && !password.accepts(b"other", b"secret"));

@@ -40,7 +40,7 @@ impl KeyDescription {
     /// Whether that file belongs to one member: its certificate or its private key.
     #[must_use]
     pub fn names_own_file(&self) -> bool {
-        ["tls_certificate", "tls_key"].iter().any(|ending| self.name.ends_with(ending))
+        ["tls_certificate", "tls_key", "tls.certificate", "tls.key"].iter().any(|ending| self.name.ends_with(ending))
     }
 }
 

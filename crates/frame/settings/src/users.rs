@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::text;
 
+/// A login checks all passwords of its user.
+const PASSWORDS_MAX: usize = 4;
+
 /// One line of such a file. Deliberately without `Debug`: nothing prints it.
 pub struct UserLine {
     /// The number of the line, from 1.
@@ -54,20 +57,21 @@ pub fn read(key: &str, file: &Path) -> Result<Vec<UserLine>, UsersError> {
     lines.map(user).collect()
 }
 
-/// The password of each user in the file that `key` names.
+/// The passwords of each user in the file that `key` names, in the order of their lines.
 ///
 /// # Errors
-/// As [`read`], or a user has two lines.
-pub fn passwords(key: &str, file: &Path) -> Result<BTreeMap<String, String>, UsersError> {
-    let mut passwords = BTreeMap::new();
+/// As [`read`], or a user has too many lines.
+pub fn passwords(key: &str, file: &Path) -> Result<BTreeMap<String, Vec<String>>, UsersError> {
+    let mut users = BTreeMap::<String, Vec<String>>::new();
     for UserLine { number, name, password } in read(key, file)? {
-        if passwords.contains_key(&name) {
-            let cause = format!("line {number} names the user {name:?} again: remove one of its lines");
+        let passwords = users.entry(name.clone()).or_default();
+        if passwords.len() == PASSWORDS_MAX {
+            let cause = format!("line {number} names the user {name:?} again: the limit is {PASSWORDS_MAX} passwords");
             return Err(UsersError::new(key, file, cause));
         }
-        passwords.insert(name, password);
+        passwords.push(password);
     }
-    Ok(passwords)
+    Ok(users)
 }
 
 /// A text without blanks and invisible marks around it.
@@ -109,7 +113,7 @@ fn quoted(text: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn read(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
+    fn read(bytes: &[u8]) -> Result<BTreeMap<String, Vec<String>>, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
         passwords("x.users", file.path()).map_err(|error| error.to_string())
@@ -126,7 +130,7 @@ mod tests {
         ];
         let utf_16: Vec<u8> = "\u{FEFF}broker:pw\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in typed.map(str::as_bytes).into_iter().chain([&utf_16[..]]) {
-            assert_eq!(read(bytes).unwrap()["broker"], "pw", "{bytes:?}");
+            assert_eq!(read(bytes).unwrap()["broker"], ["pw"], "{bytes:?}");
         }
     }
 
@@ -135,7 +139,7 @@ mod tests {
         for (written, password) in
             [("a:b#c d", "a:b#c d"), ("#a", "#a"), ("\" a #b \"", " a #b "), ("'\"a\"'", "\"a\""), ("\"a\"b", "\"a\"b")]
         {
-            assert_eq!(read(format!("bob:{written}").as_bytes()).unwrap()["bob"], password);
+            assert_eq!(read(format!("bob:{written}").as_bytes()).unwrap()["bob"], [password]);
         }
     }
 
@@ -148,7 +152,7 @@ mod tests {
             (b"\"bob:secret\"", "line 1 is invalid"),
             (b"bob:secret # note", "line 1 has a blank and `#`"),
             ("bob:“secret”".as_bytes(), "line 1 has typographic quotes"),
-            (b"bob:secret\nbob:other", "line 2 names the user \"bob\" again"),
+            (b"bob:secret\nbob:2\nbob:3\nbob:4\nbob:5", "line 5 names the user \"bob\" again"),
             (b"bob:secret\xE9", "line 1: invalid UTF-8"),
         ];
         for (bytes, cause) in refused {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, Listen, ListenError, NamedPort, OpenContext,
     OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, bind, listen_on,
@@ -31,6 +32,7 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(Etcd::new(settings.values())),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules { exposure, setup: &[Setup::Certificates(&["root", "app"])] },
     example: |ensemble| format!("etcdctl --endpoints {} put greeting hello", ensemble.addresses),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client::default()),
@@ -71,6 +73,25 @@ impl Values for EtcdOptions {
     fn awaits_import(&self) -> bool {
         self.awaits_import
     }
+}
+
+fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
+    let options: &EtcdOptions = section.values();
+    let rights = if options.member_changes == Some(false) {
+        "read and change all keys"
+    } else {
+        "read and change all keys, and remove members"
+    };
+    let main = match state.map(crate::auth::accounts::enabled) {
+        None if !options.listener.demands_certificates() => {
+            Exposure::new(Protection::Partial, "read and change all keys, until `etcdctl auth enable`")
+        }
+        is_enabled => options.listener.exposure(is_enabled == Some(true), rights),
+    };
+    let metrics = |address: &String| {
+        Exposure::new(Protection::Partial, "read metrics").at("etcd.metrics_listen", address.clone())
+    };
+    [main].into_iter().chain(options.metrics_listen.iter().map(metrics)).collect()
 }
 
 fn commands() -> Vec<ProtocolCommand> {

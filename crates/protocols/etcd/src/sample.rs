@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets: puts and ranges by gRPC. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, sample_value};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
 use grpc::sample::{Calls, Received};
 use prost::Message as _;
 
@@ -23,6 +23,21 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["etcd.receive_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        fn post(path: &str, json: &str) -> Vec<u8> {
+            http_post(&format!("/v3/auth/{path}"), "application/json", json)
+        }
+        fn root(password: &str) -> String {
+            format!(r#"{{"name":"root","password":"{password}"}}"#)
+        }
+        let setup = |password: &str| {
+            let grant = post("user/grant", r#"{"user":"root","role":"root"}"#);
+            vec![post("user/add", &root(password)), grant, post("enable", "{}")]
+        };
+        let request = |password: &str| post("authenticate", &root(password));
+        Some(SampleLogin { file: None, is_reloaded: false, settings: &[], setup, request })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -6,43 +6,31 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use frontend::credentials::{PasswordFile, is_equal};
+use frontend::audit::{Audit, Kind, Outcome};
+use frontend::credentials::Password;
+use node::Meter;
 
 use crate::settings::Settings;
 
 const SCHEME: &[u8] = b"basic ";
 
-/// The credentials that clients must send.
-pub(crate) struct Auth {
-    /// The user with a colon, and the password. `None`: authentication is off.
-    expected: Option<(String, PasswordFile)>,
+/// Reads the password. The error names the key and the file.
+pub(crate) fn open(settings: &Settings, base: &Path) -> Result<Password, String> {
+    Password::open("eureka", settings.user.as_deref(), settings.password_file.as_deref(), base)
 }
 
-impl Auth {
-    /// Reads the password. The error names the key and the file.
-    pub(crate) fn open(settings: &Settings, base: &Path) -> Result<Auth, String> {
-        let (Some(user), Some(file)) = (&settings.user, &settings.password_file) else {
-            return Ok(Auth { expected: None });
-        };
-        let password = PasswordFile::open("eureka.password_file", &base.join(file))?;
-        Ok(Auth { expected: Some((format!("{user}:"), password)) })
+/// Whether authentication is off, or a request of this client has the credentials.
+pub(crate) async fn allows(expected: &Password, meter: &Meter, headers: &HeaderMap) -> bool {
+    if !expected.is_required() {
+        return true;
     }
-
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.expected.is_some()
-    }
-
-    pub(crate) fn allows(&self, headers: &HeaderMap) -> bool {
-        !self.is_enabled() || self.accepts(headers.get(AUTHORIZATION).and_then(|value| credentials(value.as_bytes())))
-    }
-
-    /// Whether authentication is off, or `sent` is the result of [`encode`] for its user and password.
-    pub(crate) fn accepts(&self, sent: Option<&[u8]>) -> bool {
-        let Some((user, password)) = &self.expected else { return true };
-        let sent = sent.and_then(|sent| STANDARD_NO_PAD.decode(sent).ok()).unwrap_or_default();
-        sent.split_at_checked(user.len())
-            .is_some_and(|(name, rest)| is_equal(name, user.as_bytes()) & password.accepts(rest))
-    }
+    let Some(sent) = headers.get(AUTHORIZATION).and_then(|value| credentials(value.as_bytes())) else {
+        Audit::of_meter(Kind::Refusal, meter).user("").operation("request").end(Outcome::Denied);
+        return false;
+    };
+    let sent = STANDARD_NO_PAD.decode(sent).unwrap_or_default();
+    let mut parts = sent.splitn(2, |byte| *byte == b':');
+    expected.log_in(meter, parts.next().unwrap_or_default(), parts.next().unwrap_or_default()).await
 }
 
 /// The credentials as a header has them, without padding.

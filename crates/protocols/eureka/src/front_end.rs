@@ -4,14 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::access::{AccessRules, Setup};
 use frontend::{CLIENT_PORT, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
 use node::{Context, Protocol, ProtocolId};
 use registry::{Clients, Holds};
 use settings::{KIB, MIB, MemoryKey, Section, Values};
 use state::{LeaseId, TableSpec, Transaction};
 
-use crate::auth::Auth;
-use crate::serve::OpenPorts;
+use crate::auth;
+use crate::serve::start;
 use crate::settings::{KEYS, Settings};
 
 /// The memory of Eureka's connections counts under this number.
@@ -34,6 +35,17 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |_| Arc::new(Eureka),
     shared: Some(&registry::SHARED),
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure: |section, _| {
+            let settings = section.values::<Settings>();
+            vec![
+                settings
+                    .listener
+                    .exposure(settings.password_file.is_some(), "register and cancel instances of all applications"),
+            ]
+        },
+        setup: &[Setup::Value("user", "eureka"), Setup::Password("password_file")],
+    },
     example,
     facts: |_| Vec::new(),
     sample_client: || Box::<crate::sample::Client>::default(),
@@ -67,7 +79,7 @@ impl Values for Settings {
     }
 
     fn check_files(&self, base: &Path) -> Vec<String> {
-        Auth::open(self, base).err().into_iter().collect()
+        auth::open(self, base).err().into_iter().collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -90,8 +102,8 @@ impl Values for Settings {
 async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, context.base, &["http/1.1"])?;
-    let auth = Auth::open(&settings, context.base)?;
-    Ok(Box::new(OpenPorts { ports: context.ports, settings, options, auth }))
+    let auth = auth::open(&settings, context.base)?;
+    context.serve_with(options, |incoming, member, shutdown| start(settings, auth, incoming, member, shutdown))
 }
 
 fn example(ensemble: &Ensemble<'_>) -> String {

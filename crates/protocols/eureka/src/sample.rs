@@ -2,7 +2,7 @@
 //!
 //! A key is an application with one instance, and its value the metadata of that instance.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, sample_value};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
 use memchr::memmem;
 use serde_json::json;
 
@@ -19,6 +19,18 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["eureka.receive_timeout=1s", "eureka.idle_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        let request = |password: &str| {
+            let credentials = crate::auth::encode("app", password);
+            format!("GET /eureka/apps HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n")
+                .into_bytes()
+        };
+        Some(SampleLogin {
+            settings: &["eureka.user=app"],
+            ..SampleLogin::of_file("eureka.password_file", "", request)
+        })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -87,14 +87,7 @@ impl Settings {
 pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, OWN_KEYS, BODY_KEYS, lists::KEYS];
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("eureka", listener, {
-    connections: "",
-    connections_per_address: "",
     max_request_bytes(4 * KIB, MIB): "Only a registration has a body.",
-    tls_certificate: "",
-    tls_key: "",
-    tls_client_authorities: "",
-    tls_client_optional: "",
-    tls_mode: "",
 });
 
 const BODY_KEYS: &[SettingKey<Settings>] = settings::keys! {

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    Action, BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Listing, Query,
-    Row, Scan, readable_state,
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Listing, Login,
+    Query, Row, Scan, readable_state,
 };
 use frontend::view::{ResourceKind, Text};
-use node::{Handle, StreamId, View};
+use node::{StreamId, View};
 
 use crate::command::Kind;
+use crate::serve::Shared;
 use crate::tables::{PROTOCOL, TOTALS, decode};
 
 const COUNTERS: Collection = Collection::new("counters", Text::new("Counters", "计数器"));
@@ -32,16 +33,11 @@ frontend::labels! {
     }
 }
 
-/// The browser of one member. The protocol has no login.
-pub(crate) struct CounterBrowser {
-    pub(crate) member: Handle,
-    pub(crate) demands_certificates: bool,
-}
-
-impl CounterBrowser {
+impl Shared {
     /// The state to read. Refuses what the port refuses, and an unknown collection.
     fn state(&self, caller: &Caller, collection: &str) -> BrowseResult<Arc<View>> {
-        caller.check_certificate(self.demands_certificates)?;
+        caller.check_certificate(self.settings.listener.demands_certificates())?;
+        self.password.admit(caller)?;
         if collection != COUNTERS.name {
             return Err(BrowseError::not_found("collection"));
         }
@@ -54,7 +50,15 @@ fn describe(row: Row, stored: &state::Row) -> Row {
     row.subject(subject).field("total", decode(stored.value()))
 }
 
-impl Browser for CounterBrowser {
+impl Browser for Shared {
+    fn has_login(&self) -> bool {
+        self.password.is_required()
+    }
+
+    fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        Box::pin(async move { self.password.login(user, password) })
+    }
+
     fn collections(&self) -> &'static [Collection] {
         &[COUNTERS]
     }

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Exposure, Setup};
+use frontend::credentials::Password;
 use frontend::{CLIENT_PORT, Description, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
 use settings::{Section, Values};
 
 use crate::prepare::Counter;
-use crate::serve::OpenPorts;
+use crate::serve::start;
 use crate::settings::{KEYS, Settings};
 
 /// The protocol, for the program's list.
@@ -24,6 +26,7 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |_| Arc::new(Counter),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules { exposure, setup: &[Setup::Password("password_file")] },
     example: |ensemble| format!("echo add visits 1 | nc -N {}", ensemble.first_address().replace(':', " ")),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client),
@@ -38,8 +41,14 @@ impl Values for Settings {
     }
 }
 
+fn exposure(section: &Section, _: Option<&state::State>) -> Vec<Exposure> {
+    let Settings { listener, password_file, .. } = section.values();
+    vec![listener.exposure(password_file.is_some(), "change all counters")]
+}
+
 async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, context.base, &[])?;
-    Ok(Box::new(OpenPorts { ports: context.ports, settings, options }))
+    let password = Password::open(FRONT_END.name, None, settings.password_file.as_deref(), context.base)?;
+    context.serve_with(options, |incoming, member, shutdown| start(settings, password, incoming, member, shutdown))
 }

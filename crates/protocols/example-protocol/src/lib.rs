@@ -4,6 +4,7 @@
 //!
 //! | line | answer |
 //! |---|---|
+//! | `auth USER PASSWORD` | `ok`. With `counter.password_file`, it must come first, on both ports |
 //! | `add NAME NUMBER` | the new total |
 //! | `expire NAME MILLISECONDS` | `ok`. The counter is deleted after this time without a `renew` |
 //! | `renew NAME` | `ok` |

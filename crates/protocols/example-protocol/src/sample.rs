@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
 
 /// A client. A counter has no value of free size, so its name has that size.
 pub(crate) struct Client;
@@ -12,6 +12,10 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["counter.receive_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        Some(SampleLogin::of_file("counter.password_file", "", |password| format!("auth default {password}\n").into()))
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -1,12 +1,14 @@
 //! The connections of clients: lines in, lines out. Decides nothing: changes go to the leader, wherever it is.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use frontend::audit::{self, Audit};
+use frontend::credentials::Password;
 use frontend::{
-    AcceptOptions, CLIENT_PORT, Closed, Connection, FramedConnection, Incoming, ListenError, OpenedFrontEnd, Port,
-    Serving, listen_on, serve_connections, wait_for_shutdown, wait_until_caught_up,
+    CLIENT_PORT, Closed, Connection, FramedConnection, Incoming, Serving, serve_connections, wait_for_shutdown,
+    wait_until_caught_up,
 };
 use node::{Charge, Delivery, Failure, Handle, Interest, Mailbox, StreamId, View};
 use tokio::sync::watch::Receiver;
@@ -22,30 +24,36 @@ const WATCH_BYTES: usize = 256;
 
 const USAGE: &str = "use add NAME NUMBER, expire NAME MILLISECONDS, renew NAME, get NAME, watch NAME or info";
 
-/// The ports, before clients are served.
-pub(crate) struct OpenPorts {
-    pub(crate) ports: Vec<Port>,
-    pub(crate) settings: Settings,
-    pub(crate) options: AcceptOptions,
-}
-
 /// The state that all connections and the view share.
 pub(crate) struct Shared {
+    /// The view hands it out as its browser.
+    pub(crate) this: Weak<Shared>,
     pub(crate) member: Handle,
     pub(crate) settings: Settings,
+    pub(crate) password: Password,
     pub(crate) requests: AtomicU64,
     shutdown: Receiver<bool>,
 }
 
-impl OpenedFrontEnd for OpenPorts {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
-        let OpenPorts { ports, settings, options } = *self;
-        let incoming = Incoming::new(listen_on(ports)?, options);
-        let shared = Arc::new(Shared { member, settings, requests: AtomicU64::new(0), shutdown: shutdown.clone() });
-        let view = Arc::clone(&shared);
-        let work = serve_connections(incoming, shutdown, move |connection| Arc::clone(&shared).serve(connection));
-        Ok(Serving::new(work, view))
-    }
+/// Serves the connections of the ports until the member stops.
+pub(crate) fn start(
+    settings: Settings,
+    password: Password,
+    incoming: Incoming,
+    member: Handle,
+    shutdown: Receiver<bool>,
+) -> Serving {
+    let shared = Arc::new_cyclic(|this| Shared {
+        this: this.clone(),
+        member,
+        settings,
+        password,
+        requests: AtomicU64::new(0),
+        shutdown: shutdown.clone(),
+    });
+    let view = Arc::clone(&shared);
+    let work = serve_connections(incoming, shutdown, move |connection| Arc::clone(&shared).serve(connection));
+    Serving::new(work, view)
 }
 
 impl Shared {
@@ -119,7 +127,14 @@ impl Client {
         let words: Vec<&str> = line.split_whitespace().take(4).collect();
         let invalid = |number: &str| Ok(format!("error: invalid number {number}: use a whole number of 64 bits"));
         let Connection { id, port, .. } = self.framed.connection;
+        let (password, meter) = (&self.shared.password, &self.framed.connection.meter);
         let answered = match words[..] {
+            ["auth", user, sent] if password.log_in(meter, user.as_bytes(), sent.as_bytes()).await => {
+                return Ok("ok".to_owned());
+            }
+            _ if password.is_required() && meter.user().is_none() => {
+                return Ok("error: use auth USER PASSWORD".to_owned());
+            }
             ["get", name] => self.member.barrier().await.map(|view| (counter(&view, name).0.to_string(), view)),
             ["watch", name] => return Ok(self.watch(name)),
             ["info"] => return Ok(format!("connection {id} on port {port}")),
@@ -152,9 +167,11 @@ impl Client {
 
     /// A client has one request under way, so there is no order to keep. If clients send ahead, use [`Handle::stream`].
     async fn submit(&mut self, kind: Kind, name: &str) -> Result<(String, Arc<View>), Failure> {
-        let pending = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name));
-        let reply = pending.named(node::Operation::new("write").on(name)).await?;
-        Ok((String::from_utf8_lossy(&reply.bytes).into_owned(), reply.view))
+        let operation = node::Operation::new("change").on(name);
+        let audit = Audit::of(audit::Kind::Write, &self.member).named(&operation);
+        let reply = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await;
+        audit.decided(&reply, |reply| !reply.bytes.starts_with(b"error:"));
+        reply.map(|reply| (String::from_utf8_lossy(&reply.bytes).into_owned(), reply.view))
     }
 
     /// The leader keeps the time of a lease in memory, so a renewal writes nothing to the log.

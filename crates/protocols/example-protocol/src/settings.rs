@@ -13,20 +13,15 @@ settings::section! {
     const OWN_KEYS: "counter" in Settings[] {
         /// Time for a client to send the rest of a line, or to read an answer.
         receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
+        /// File with the password of the user `default`.
+        password_file: Option<String> = None => OptionalText;
         /// Maximum number of watches of one connection.
         watches: usize = 1000 => Count(1, 1_000_000);
     }
 }
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("counter", listener, {
-    connections: "",
-    connections_per_address: "",
     max_request_bytes(64, 64 * KIB): "A request is one line.",
-    tls_certificate: "",
-    tls_key: "",
-    tls_client_authorities: "",
-    tls_client_optional: "",
-    tls_mode: "",
 });
 
 pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, OWN_KEYS];

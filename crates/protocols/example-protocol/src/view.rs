@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
-use crate::browser::{CONNECTION_LIMIT, CounterBrowser};
+use crate::browser::CONNECTION_LIMIT;
 use crate::serve::Shared;
 use crate::tables::{PROTOCOL, TOTALS};
 
@@ -25,8 +25,7 @@ impl ProtocolView for Shared {
     }
 
     fn browser(&self) -> Option<Arc<dyn Browser>> {
-        let demands_certificates = self.settings.listener.demands_certificates();
-        Some(Arc::new(CounterBrowser { member: self.member.clone(), demands_certificates }))
+        Some(self.this.upgrade()?)
     }
 
     fn clients(&self, page: &mut Page<Client>) {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult,
     ProtocolCommand,
@@ -37,6 +38,14 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(Kafka::new(settings.values::<Settings>().rules.clone())),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure,
+        setup: &[
+            Setup::Users("sasl_users", &["admin", "broker"]),
+            Setup::Value("authorization", "true"),
+            Setup::Value("super_users", "User:admin;User:broker"),
+        ],
+    },
     example,
     facts: |ensemble| vec![("cluster_id", ids::cluster_id(ensemble.settings.values(), ensemble.name))],
     sample_client: || Box::new(crate::sample::Client::default()),
@@ -77,6 +86,16 @@ impl Values for Settings {
     }
 }
 
+fn exposure(section: &Section, _: Option<&state::State>) -> Vec<Exposure> {
+    let settings: &Settings = section.values();
+    vec![match settings.listener.exposure(settings.has_sasl(), "act as a broker, and so change all topics and ACLs") {
+        open if open.protection == Protection::Open && settings.rules.authorization == Some(true) => {
+            Exposure::new(Protection::Partial, "do all that the ACLs allow User:ANONYMOUS")
+        }
+        other => other,
+    }]
+}
+
 fn commands() -> Vec<ProtocolCommand> {
     let mut commands = migration::commands();
     commands.push(balance::command());
@@ -99,12 +118,13 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
 fn example(ensemble: &Ensemble<'_>) -> String {
     let settings: &Settings = ensemble.settings.values();
     let (listener, addresses) = (&settings.listener_name, ensemble.addresses);
-    let (security, authentication) = match (settings.listener.tls.certificate.is_some(), settings.has_sasl()) {
-        (false, false) => ("PLAINTEXT", String::new()),
-        (true, false) => ("SSL", String::new()),
-        (false, true) => ("SASL_PLAINTEXT", authentication(settings)),
-        (true, true) => ("SASL_SSL", authentication(settings)),
-    };
+    let (security, authentication) =
+        match (settings.listener.tls_policy() != frontend::TlsPolicy::Off, settings.has_sasl()) {
+            (false, false) => ("PLAINTEXT", String::new()),
+            (true, false) => ("SSL", String::new()),
+            (false, true) => ("SASL_PLAINTEXT", authentication(settings)),
+            (true, true) => ("SASL_SSL", authentication(settings)),
+        };
     let id = ids::cluster_id(settings, ensemble.name);
     format!(
         "process.roles=broker\n\

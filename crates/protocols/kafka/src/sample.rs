@@ -5,13 +5,15 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut as _, Bytes};
-use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
+use frontend::sample::{
+    Sample, SampleAnswer, SampleClient, SampleLogin, put_with_length, sample_value, take_with_length,
+};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
     ApiKey, DescribeConfigsRequest, DescribeConfigsResponse, FetchRequest, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse, RequestHeader,
+    IncrementalAlterConfigsResponse, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, StrBytes};
 use uuid::Uuid;
@@ -55,6 +57,22 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["kafka.receive_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        let request = |password: &str| {
+            let (mut client, mut output) = (Client::default(), Vec::new());
+            client.put(
+                ApiKey::SaslHandshake,
+                1,
+                &SaslHandshakeRequest::default().with_mechanism("PLAIN".into()),
+                &mut output,
+            );
+            let token = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0app\0{password}").into());
+            client.put(ApiKey::SaslAuthenticate, 1, &token, &mut output);
+            output
+        };
+        Some(SampleLogin::of_file("kafka.sasl_users", "app:", request))
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

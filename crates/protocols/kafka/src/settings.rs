@@ -201,7 +201,6 @@ const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", list
     connections_per_address: "Kafka: `max.connections.per.ip`.",
     max_request_bytes(64 * KIB, 64 * MIB) or "request_bytes": "Beyond it the connection is closed. Kafka: `socket.request.max.bytes`.",
     tls_certificate: "Brokers then map the controller listener to `SSL`.",
-    tls_key: "",
     tls_client_authorities: "Kafka: `ssl.client.auth=required`.",
     tls_client_optional: "Kafka: `ssl.client.auth=requested`.",
 });

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult, ProtocolCommand,
 };
@@ -10,7 +11,7 @@ use settings::{MIB, MemoryKey, Section, Values};
 
 use crate::auth::Auth;
 use crate::prepare::Nacos;
-use crate::serve::{GRPC_PORT, OpenPorts};
+use crate::serve::{GRPC_PORT, PortAdvice, start};
 use crate::settings::{KEYS, Settings};
 
 pub(crate) const HOLDS: Holds =
@@ -31,6 +32,7 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |_| Arc::new(Nacos),
     shared: Some(&registry::SHARED),
     open: |context| Box::pin(open(context)),
+    access: AccessRules { exposure, setup: &[Setup::Password("admin_password_file")] },
     example,
     facts: |_| Vec::new(),
     sample_client: || Box::<crate::sample::Client>::default(),
@@ -69,7 +71,8 @@ async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, context.base, &["h2", "http/1.1"])?;
     let auth = Auth::open(&settings.auth, context.base)?;
-    Ok(Box::new(OpenPorts { ports: context.ports, settings, options, auth }))
+    let advice = PortAdvice::new(&context.ports);
+    context.serve_with(options, |incoming, member, shutdown| start(settings, auth, advice, incoming, member, shutdown))
 }
 
 fn example(ensemble: &Ensemble<'_>) -> String {
@@ -79,4 +82,24 @@ fn example(ensemble: &Ensemble<'_>) -> String {
         "curl {first}/nacos/v1/cs/configs -d 'dataId=hello&group=DEFAULT_GROUP&content=world'\n\
              spring.cloud.nacos.server-addr={all}"
     )
+}
+
+fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
+    let Settings { listener, auth, .. } = section.values();
+    let (has_file, has_administrator) =
+        (auth.admin_password_file.is_some(), state.map(crate::tables::accounts::has_administrator));
+    let rights = "read and change all configurations, services and users";
+    vec![match (auth.authentication, has_administrator) {
+        _ if listener.demands_certificates() => Exposure::CERTIFICATE,
+        (Some(false), _) => Exposure::open(rights),
+        _ if has_file || has_administrator == Some(true) => Exposure::PASSWORD,
+        (Some(true), None) => {
+            Exposure::new(Protection::Partial, "try passwords, or set that of the administrator if it has none")
+        }
+        (Some(true), Some(_)) => Exposure::open("set the password of the administrator"),
+        (None, None) => {
+            Exposure::new(Protection::Partial, "read and change everything, unless the data have an administrator")
+        }
+        (None, Some(_)) => Exposure::open(rights),
+    }]
 }

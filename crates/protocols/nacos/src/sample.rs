@@ -2,7 +2,7 @@
 //!
 //! A key with the registry's name as its prefix is a service, and its value the metadata of an ephemeral instance.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, sample_value};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
 use grpc::sample::{Calls, Received};
 use prost::Message as _;
 use serde::Deserialize;
@@ -44,6 +44,17 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["nacos.receive_timeout=1s", "nacos.keepalive_interval=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        let request = |password: &str| {
+            http_post(
+                "/nacos/v1/auth/login",
+                "application/x-www-form-urlencoded",
+                &format!("username=nacos&password={password}"),
+            )
+        };
+        Some(SampleLogin { is_reloaded: false, ..SampleLogin::of_file("nacos.admin_password_file", "", request) })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -74,12 +74,9 @@ pub(crate) const KEYS: Keys<Settings> = &[
 ];
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("nacos", listener, {
-    connections: "",
-    connections_per_address: "",
     max_request_bytes(64 * KIB, 64 * MIB): "Nacos: `nacos.remote.server.grpc.sdk.max-inbound-message-size`.",
     tls_certificate: "Nacos: `nacos.remote.server.rpc.tls.certChainFile`.",
     tls_key: "Nacos: `nacos.remote.server.rpc.tls.certPrivateKey`.",
     tls_client_authorities: "Nacos: `nacos.remote.server.rpc.tls.trustCollectionCertFile`.",
-    tls_client_optional: "",
     tls_mode: "It applies to both ports. Nacos: `-Dnacos.remote.server.rpc.tls.compatibility`.",
 });

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Setup};
 use frontend::{CLIENT_PORT, Description, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
-use resp::Password;
 use settings::{MIB, MemoryKey, Section, Values};
 
 use crate::prepare::Redis;
-use crate::serve::{NAME, OpenPorts};
+use crate::serve::{NAME, start};
 use crate::settings::{KEYS, Settings};
 
 /// The protocol, for the program's list.
@@ -26,6 +26,17 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(Redis { limits: settings.values::<Settings>().limits }),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure: |section, _| {
+            let settings = section.values::<Settings>();
+            vec![
+                settings
+                    .listener
+                    .exposure(settings.port.password_file.is_some(), "read and change all keys, and run scripts"),
+            ]
+        },
+        setup: &[Setup::Password("password_file")],
+    },
     example: |ensemble| format!("redis-cli -u redis://{} set my-lock owner-1 nx px 30000", ensemble.first_address()),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client::default()),
@@ -40,7 +51,7 @@ impl Values for Settings {
     }
 
     fn check_files(&self, base: &Path) -> Vec<String> {
-        Password::open(NAME, &self.port, base).err().into_iter().collect()
+        self.port.password(NAME, base).err().into_iter().collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -56,6 +67,6 @@ impl Values for Settings {
 async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(NAME, context.base, &[])?;
-    let password = Password::open(NAME, &settings.port, context.base)?;
-    Ok(Box::new(OpenPorts { ports: context.ports, settings, options, password }))
+    let password = settings.port.password(NAME, context.base)?;
+    context.serve_with(options, |incoming, member, shutdown| start(settings, password, incoming, &member, shutdown))
 }

@@ -1,6 +1,6 @@
 //! Sample commands, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, sample_value};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
 use resp::{Value, write_command};
 
 /// A client that stores strings.
@@ -16,6 +16,10 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["redis.receive_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        Some(SampleLogin::of_file("redis.password_file", "", resp::sample::login))
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -29,13 +29,11 @@ pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, PORT_KEYS, LIMIT_KEYS];
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("redis", listener, {
     connections: "Redis: `maxclients`.",
-    connections_per_address: "",
     max_request_bytes(16 * KIB, 16 * MIB): "Beyond it the connection is closed. A transaction with its watched keys has the same limit.",
     tls_certificate: "Redis: `tls-cert-file`.",
     tls_key: "Redis: `tls-key-file`.",
     tls_client_authorities: "Redis: `tls-ca-cert-file`.",
     tls_client_optional: "Redis: `tls-auth-clients optional`.",
-    tls_mode: "",
 });
 
 const PORT_KEYS: &[SettingKey<Settings>] = resp::port_keys!("redis", port);

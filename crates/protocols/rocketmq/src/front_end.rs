@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Setup};
 use frontend::{
     AcceptOptions, CLIENT_PORT, CommandError, Description, Ensemble, FrontEnd, ImportRules, ListenError, NamedPort,
     OpenContext, OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, listen_on,
@@ -30,6 +31,14 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(RocketMq { limits: settings.values::<RocketMqSettings>().limits }),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure: |section, _| {
+            vec![
+                section.values::<RocketMqSettings>().listener.exposure(false, "read and change all routes and masters"),
+            ]
+        },
+        setup: &[Setup::Certificates(&["broker"])],
+    },
     example,
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client::default()),

@@ -53,15 +53,13 @@ impl RocketMqSettings {
 }
 
 const LISTENER_KEYS: &[SettingKey<RocketMqSettings>] = frontend::listener_keys!("rocketmq", listener, {
-    connections: "",
-    connections_per_address: "",
     max_request_bytes(64 * KIB, 64 * MIB) or "frame_bytes": "Beyond it the connection is closed. RocketMQ: `com.rocketmq.remoting.frameMaxLength`.",
     tls_certificate: "RocketMQ: `tls.server.certPath`.",
     tls_key: "RocketMQ: `tls.server.keyPath`.",
     tls_client_authorities: "RocketMQ: `tls.server.trustCertPath`.",
     tls_client_optional: "RocketMQ: `tls.server.need.client.auth=optional`.",
     tls_mode: "With a certificate, the default is `optional`. RocketMQ: `tls.server.mode`.",
-    tls_required: "",
+    older: [tls_required],
 });
 
 /// All keys.

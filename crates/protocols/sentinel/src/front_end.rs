@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult, ProtocolCommand,
 };
-use resp::Password;
 use settings::{KIB, MemoryKey, Section, Values};
 
 use crate::driver::Dialer;
 use crate::prepare::load_rules::SentinelLoadRules;
 use crate::prepare::{Sentinel, check_name};
-use crate::serve::OpenPorts;
+use crate::serve::start;
 use crate::settings::{KEYS, PROTOCOL_NAME, Settings};
 
 /// The protocol, for the program's list.
@@ -30,6 +30,17 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(Sentinel { limits: settings.values::<Settings>().limits }),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure: |section, _| {
+            let settings = section.values::<Settings>();
+            vec![
+                settings
+                    .listener
+                    .exposure(settings.port.password_file.is_some(), "start failovers, and change all replica sets"),
+            ]
+        },
+        setup: &[Setup::Password("password_file")],
+    },
     example: |ensemble| format!("redis-cli -u redis://{} SENTINEL MASTERS", ensemble.first_address()),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client),
@@ -49,7 +60,7 @@ impl Values for Settings {
 
     fn check_files(&self, base: &Path) -> Vec<String> {
         let Settings { port, driver, .. } = self;
-        Password::open(PROTOCOL_NAME, port, base).err().into_iter().chain(Dialer::open(driver, base).err()).collect()
+        port.password(PROTOCOL_NAME, base).err().into_iter().chain(Dialer::open(driver, base).err()).collect()
     }
 
     fn memory_keys(&self) -> Vec<MemoryKey> {
@@ -66,7 +77,9 @@ fn commands() -> Vec<ProtocolCommand> {
 async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(PROTOCOL_NAME, context.base, &[])?;
-    let password = Password::open(PROTOCOL_NAME, &settings.port, context.base)?;
+    let password = settings.port.password(PROTOCOL_NAME, context.base)?;
     let dialer = Dialer::open(&settings.driver, context.base)?;
-    Ok(Box::new(OpenPorts { ports: context.ports, settings, options, password, dialer }))
+    context.serve_with(options, |incoming, member, shutdown| {
+        start(settings, password, dialer, incoming, &member, shutdown)
+    })
 }

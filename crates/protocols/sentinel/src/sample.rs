@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient};
+use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
 use resp::{Value, write_command};
 
 /// A client. A set has no value of free size, so its name has that size. Its master has port 0, to which no member connects.
@@ -13,6 +13,10 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["sentinel.receive_timeout=1s"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        Some(SampleLogin::of_file("sentinel.password_file", "", resp::sample::login))
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -67,13 +67,11 @@ impl Settings {
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("sentinel", listener, {
     connections: "Redis: `maxclients`.",
-    connections_per_address: "",
     max_request_bytes(4 * KIB, 512 * KIB): "Beyond it the connection is closed.",
     tls_certificate: "Redis: `tls-cert-file`.",
     tls_key: "Redis: `tls-key-file`.",
     tls_client_authorities: "Redis: `tls-ca-cert-file`.",
     tls_client_optional: "Redis: `tls-auth-clients optional`.",
-    tls_mode: "",
 });
 
 const PORT_KEYS: &[SettingKey<Settings>] = resp::port_keys!("sentinel", port);

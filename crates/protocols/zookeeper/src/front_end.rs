@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use frontend::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, Listen, ListenError, NamedPort, OpenContext,
     OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, TlsPolicy, bind_each, listen_on,
@@ -35,6 +36,10 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(ZooKeeper::new(settings.values::<ZooKeeperSettings>().rules.clone())),
     shared: None,
     open: |context| Box::pin(open(context)),
+    access: AccessRules {
+        exposure,
+        setup: &[Setup::Certificates(&["root", "app"]), Setup::Value("super_x509", "CN=root")],
+    },
     example: |ensemble| format!("zkCli.sh -server {}", ensemble.addresses),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client::default()),
@@ -73,7 +78,7 @@ impl Values for ZooKeeperSettings {
         let ZooKeeperSettings { sasl_users, digest_users, .. } = self;
         let sasl = sasl_users.as_ref().and_then(|file| users::passwords(&base.join(file)).err());
         let digest = digest_users.as_ref().and_then(|file| users::digests(&base.join(file)).err());
-        sasl.into_iter().chain(digest).map(|error| error.to_string()).collect()
+        sasl.into_iter().chain(digest).collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -93,6 +98,27 @@ impl Values for ZooKeeperSettings {
     fn awaits_import(&self) -> bool {
         self.awaits_import
     }
+}
+
+fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
+    let ZooKeeperSettings { options, digest_users, tls_listen, .. } = section.values();
+    let schemes = &options.required_schemes;
+    let is_root_open = state.is_some_and(|state| crate::tables::Tree(state).access_row("/").is_none());
+    let without_certificate = if schemes.is_empty() || (schemes.contains(DIGEST) && digest_users.is_none()) {
+        let protection = if is_root_open || options.skip_access_lists { Protection::Open } else { Protection::Partial };
+        Exposure::new(protection, "read and change each node without an ACL")
+    } else if schemes.iter().all(|scheme| scheme == crate::auth::X509) {
+        Exposure::CERTIFICATE
+    } else {
+        Exposure::PASSWORD
+    };
+    let of =
+        |demands_certificates| if demands_certificates { Exposure::CERTIFICATE } else { without_certificate.clone() };
+    let tls = &options.listener.tls;
+    let secure = |address: &String| {
+        of(tls.client_authorities.is_some() && !tls.client_optional).at("zookeeper.tls_listen", address.clone())
+    };
+    [of(options.listener.demands_certificates())].into_iter().chain(tls_listen.as_ref().map(secure)).collect()
 }
 
 fn commands() -> Vec<ProtocolCommand> {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::BufMut as _;
-use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
+use frontend::sample::{
+    Sample, SampleAnswer, SampleClient, SampleLogin, put_with_length, sample_value, take_with_length,
+};
 
 const CREATE: i32 = 1;
 const GET_DATA: i32 = 4;
@@ -36,6 +38,25 @@ impl SampleClient for Client {
 
     fn short_timeouts(&self) -> &'static [&'static str] {
         &["zookeeper.tick=50ms"]
+    }
+
+    fn login(&self) -> Option<SampleLogin> {
+        let request = |password: &str| {
+            let (mut output, mut record) = (Vec::new(), Vec::new());
+            Client::default().send(Sample::Opening, &mut output);
+            // The xid of `auth`, its number, and a type without meaning.
+            for number in [-4, 100, 0] {
+                record.put_i32(number);
+            }
+            put_with_length(b"digest", &mut record);
+            put_with_length(format!("app:{password}").as_bytes(), &mut record);
+            put_with_length(&record, &mut output);
+            output
+        };
+        Some(SampleLogin {
+            settings: &["zookeeper.required_schemes=digest"],
+            ..SampleLogin::of_file("zookeeper.digest_users", "app:", request)
+        })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

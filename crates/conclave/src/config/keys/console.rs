@@ -30,6 +30,14 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// IP addresses or networks (CIDR) of reverse proxies, separated by commas.
     /// The console takes passwords through them, and trusts their `X-Forwarded-For` and `X-Forwarded-Proto`.
     "console.trusted_proxies": console.trusted_proxies => OptionalText;
+    /// Header in which a trusted proxy names the user whom it has logged in, at `console.listen`. The proxy must replace it in each request.
+    "console.proxy_user_header": console.proxy_user_header => OptionalText;
+    /// Header with the groups of that user, separated by commas. The proxy must replace it in each request.
+    "console.proxy_groups_header": console.proxy_groups_header => OptionalText;
+    /// Groups whose users are operators, separated by commas.
+    "console.operator_groups": console.operator_groups => OptionalText;
+    /// Groups whose users are readers, separated by commas.
+    "console.reader_groups": console.reader_groups => OptionalText;
     /// Maximum number of logged-in browsers. Beyond it the least recently used session ends: the same user's first, an operator's last.
     "console.sessions": console.sessions => Count(1, 65_536);
     /// Time after which a login ends. A restart of the member ends it too.

@@ -56,6 +56,11 @@ impl Connection {
         Ok((connection.ask(Sample::Opening).await? == Some(SampleAnswer::Done)).then_some(connection))
     }
 
+    /// The client's own address.
+    pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {
+        self.socket.local_addr()
+    }
+
     pub(crate) fn largest_value(&self) -> usize {
         if self.shared.is_some() { SHARED_VALUE_BYTES } else { self.client.largest_value() }
     }

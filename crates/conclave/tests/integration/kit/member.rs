@@ -46,6 +46,19 @@ pub(crate) struct Member {
 impl Member {
     /// Starts a member with these further settings, and waits until each protocol takes writes.
     pub(crate) async fn start(settings: &[&str]) -> anyhow::Result<Member> {
+        let member = Member::launch(settings)?;
+        for &protocol in FRONT_ENDS {
+            let takes_writes = async || {
+                let Some(mut client) = Connection::open(&member, protocol, 0).await? else { return Ok(false) };
+                Ok(client.write(&member.new_key(), 1).await? == Some(SampleAnswer::Done))
+            };
+            wait_until(&format!("the first write of {}", protocol.name), takes_writes).await?;
+        }
+        Ok(member)
+    }
+
+    /// Starts a member whose protocols may demand passwords.
+    pub(crate) fn launch(settings: &[&str]) -> anyhow::Result<Member> {
         crate::allow_many_connections();
         let folder = tempfile::tempdir()?;
         let program = std::env::var_os("CONCLAVE_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_conclave").into());
@@ -57,15 +70,7 @@ impl Member {
         let settings: Vec<&str> = kept.chain(settings.iter().copied()).collect();
         let (dev, line) = MemberProcess::dev(&mut Command::new(program), &folder.path().join("ensemble"), 1, &settings);
         let described = serde_json::from_str::<Value>(&line)?["members"][0].take();
-        let member = Member { _dev: dev, described, keys: 0.into(), shared: None, _folder: folder };
-        for &protocol in FRONT_ENDS {
-            let takes_writes = async || {
-                let Some(mut client) = Connection::open(&member, protocol, 0).await? else { return Ok(false) };
-                Ok(client.write(&member.new_key(), 1).await? == Some(SampleAnswer::Done))
-            };
-            wait_until(&format!("the first write of {}", protocol.name), takes_writes).await?;
-        }
-        Ok(member)
+        Ok(Member { _dev: dev, described, keys: 0.into(), shared: None, _folder: folder })
     }
 
     /// The address of a protocol, or `admin`.

@@ -2,6 +2,7 @@
 //! protocols are served meanwhile. It knows a protocol only by its sample requests (`frontend::sample`).
 
 mod activity;
+mod audit;
 mod browser;
 mod connection;
 mod member;

@@ -1,6 +1,7 @@
 //! One member as a process, in surroundings that are not kind to it: few files, a log that nobody reads, a file that does not
 //! say who it is. It knows a configuration file, ports and exit codes, and nothing of any protocol.
 
+mod access;
 mod connections;
 #[cfg(debug_assertions)]
 mod panics;

@@ -75,6 +75,12 @@ impl Handle {
         meter.attach(protocol, &self.shared.activity);
     }
 
+    /// The meter of this handle's client.
+    #[must_use]
+    pub fn meter(&self) -> Option<&Arc<Meter>> {
+        self.meter.as_ref()
+    }
+
     /// [`Meter::count_refusal`] for this handle's client.
     pub fn count_refusal(&self) {
         if let Some(meter) = &self.meter {

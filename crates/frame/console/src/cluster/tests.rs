@@ -34,7 +34,7 @@ fn a_member_that_has_not_answered_a_new_leader_does_not_lack_the_whole_log() {
 fn an_older_view_does_not_keep_a_problem_that_has_ended() {
     let problems = admin::member_problems(&report(2, &[2]));
     assert!(!problems.is_empty());
-    let view = Some(ViewReport { member: "m2".to_owned(), problems, protocols: Vec::new() });
+    let view = Some(ViewReport { member: "m2".to_owned(), problems, protocols: Vec::new(), ports: Vec::new() });
     let members = [1, 2, 3].map(|id| MemberState { view: view.clone(), ..answering(report(id, &[1, 2, 3])) });
     assert!(snapshot(members.into(), Vec::new()).overview.unwrap().problems.is_empty());
 }

@@ -4,19 +4,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use admin::{Caller, Role};
 use axum::extract::State;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
+use frontend::audit::{Kind, Outcome};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::secret::{self, Digest};
-use super::{Session, lock, open};
+use super::{Session, Staff, lock, open};
 use crate::query::Link;
 use crate::words::login as words;
-use crate::{Answer, Console, Context, Refusal, redirect};
+use crate::{Answer, Console, Context, Refusal, html, redirect};
 
 /// The route that makes a link. It does not begin with `/console`, so a proxy that passes that prefix does not reach it.
 pub const LINK_PATH: &str = "/login-link";
@@ -45,25 +47,25 @@ pub struct LinkReport {
     pub is_encrypted: bool,
 }
 
-/// The unused links, the oldest first, each with its end.
+/// The unused links, the oldest first, each with its end and its user.
 #[derive(Default)]
-pub(super) struct Codes(VecDeque<(Digest, Instant)>);
+pub(super) struct Codes(VecDeque<(Digest, Instant, Staff)>);
 
 impl Codes {
-    fn issue(&mut self, ends: Instant) -> String {
+    fn issue(&mut self, ends: Instant, staff: Staff) -> String {
         if self.0.len() >= CODES_MAX {
             self.0.pop_front();
         }
         let code = secret::generate();
-        self.0.push_back((secret::digest(code.as_bytes()), ends));
+        self.0.push_back((secret::digest(code.as_bytes()), ends, staff));
         code
     }
 
-    /// Whether the code was valid. It is not any more.
-    fn redeem(&mut self, code: &[u8], now: Instant) -> bool {
+    /// The user of the code, if it was valid. It is not any more.
+    fn redeem(&mut self, code: &[u8], now: Instant) -> Option<Staff> {
         let digest = secret::digest(code);
-        let place = self.0.iter().position(|(issued, _)| *issued == digest);
-        place.and_then(|place| self.0.remove(place)).is_some_and(|(_, ends)| now < ends)
+        let place = self.0.iter().position(|(issued, ..)| *issued == digest);
+        self.0.remove(place?).filter(|(_, ends, _)| now < *ends).map(|(.., staff)| staff)
     }
 }
 
@@ -71,12 +73,18 @@ pub(crate) fn link_route(console: &Arc<Console>) -> Router {
     Router::new().route(LINK_PATH, post(issue)).with_state(Arc::clone(console))
 }
 
-async fn issue(State(console): State<Arc<Console>>, Json(LinkOrder { seconds }): Json<LinkOrder>) -> Response {
+async fn issue(
+    State(console): State<Arc<Console>>,
+    caller: Option<Extension<Caller>>,
+    Json(LinkOrder { seconds }): Json<LinkOrder>,
+) -> Response {
     if !(1..=LINK_SECONDS_MAX).contains(&seconds) {
         return (StatusCode::BAD_REQUEST, format!("invalid seconds {seconds}: use 1 to {LINK_SECONDS_MAX}\n"))
             .into_response();
     }
-    let code = lock(&console.logins.codes).issue(Instant::now() + Duration::from_secs(seconds));
+    let account = caller.and_then(|Extension(caller)| caller.account).filter(|account| account.role == Role::Operator);
+    let staff = account.map_or_else(Staff::operator, Staff::from);
+    let code = lock(&console.logins.codes).issue(Instant::now() + Duration::from_secs(seconds), staff);
     let path = format!("console/{}", Link::to(ENTER).with("code", code));
     let (listen, is_encrypted) = (console.settings.listen.first().cloned(), console.settings.tls.certificate.is_some());
     Json(LinkReport { path, listen, is_encrypted }).into_response()
@@ -85,17 +93,17 @@ async fn issue(State(console): State<Arc<Console>>, Json(LinkOrder { seconds }):
 pub(super) async fn enter(context: Context) -> Answer {
     let now = Instant::now();
     // A program that only checks the link must not use it up.
-    let is_valid = context.method == Method::GET
-        && lock(&context.console.logins.codes).redeem(context.query.required("code")?, now);
-    if !is_valid {
+    let code = (context.method == Method::GET).then(|| context.query.required("code")).transpose()?;
+    let Some(staff) = code.and_then(|code| lock(&context.console.logins.codes).redeem(code, now)) else {
         return match &context.session {
             // The user has opened the link again, in the same browser.
-            Some(session) if session.is_operator => Ok(redirect(&Link::default())),
+            Some(session) if session.role() == Role::Operator => Ok(redirect(&Link::default())),
             _ => Err(Refusal::LoginNeeded { protocol: None, detail: context.language.of(words::LINK_INVALID).into() }),
         };
-    }
-    let session = Session::of_operator(context.session.as_deref(), now, context.console.settings.session_timeout);
-    info!(user = "operator", client = %context.client.address.ip(), "console login");
+    };
+    info!(user = html::visible(&staff.name), client = %context.client.address.ip(), "console login");
+    context.audit(Kind::Login).user(&staff.name).operation("login by link").end(Outcome::Ok);
+    let session = Session::of_staff(context.session.as_deref(), staff, now + context.console.settings.session_timeout);
     open(&context, session, &Link::default())
 }
 
@@ -107,9 +115,9 @@ mod tests {
     fn a_code_works_once_until_its_end_and_only_the_newest_are_kept() {
         let (mut codes, now) = (Codes::default(), Instant::now());
         let ends = now + Duration::from_secs(60);
-        let issued: Vec<String> = (0..=CODES_MAX).map(|_| codes.issue(ends)).collect();
-        let mut redeem = |number: usize, at| codes.redeem(issued[number].as_bytes(), at);
+        let issued: Vec<String> = (0..=CODES_MAX).map(|_| codes.issue(ends, Staff::operator())).collect();
+        let mut redeem = |number: usize, at| codes.redeem(issued[number].as_bytes(), at).is_some();
         assert_eq!([redeem(0, now), redeem(1, now), redeem(1, now), redeem(2, ends)], [false, true, false, false]);
-        assert!(!codes.redeem(b"", now));
+        assert!(codes.redeem(b"", now).is_none());
     }
 }

@@ -4,13 +4,13 @@
 //! |---|---|
 //! | `sessions` | the open sessions and their rights |
 //! | `link` | the link of `conclave console`, which opens an operator's session |
-//! | `page` | the login of a protocol's user, and the logout |
-//! | `attempts` | the limit on failed logins |
+//! | `page` | the login with a password, and the logout |
+//! | `proxy` | the user that a trusted proxy names |
 //! | `secret` | random secrets and their digests |
 
-mod attempts;
 mod link;
 mod page;
+mod proxy;
 mod secret;
 mod sessions;
 
@@ -18,20 +18,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use admin::Admin;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
+use frontend::credentials::Attempts;
 
 pub(crate) use link::link_route;
 pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
-pub(crate) use sessions::Session;
+pub(crate) use proxy::check as check_proxy_login;
+pub(crate) use sessions::{Session, Staff};
 
-use self::attempts::Attempts;
 use self::link::Codes;
 use self::sessions::Sessions;
 use crate::query::Link;
 use crate::router::Client;
 use crate::words::login as words;
-use crate::{Answer, Context, Need, Refusal, Routes, Settings, redirect};
+use crate::{Answer, Console, Context, Need, Refusal, Routes, Settings, redirect};
 
 pub(crate) fn routes(routes: &mut Routes) {
     routes.page("login", Need::Nothing, page::show);
@@ -47,6 +49,8 @@ pub(crate) struct Logins {
     sessions: Mutex<Sessions>,
     codes: Mutex<Codes>,
     attempts: Mutex<Attempts>,
+    /// The form token of a user of a proxy follows from this secret.
+    proxy_secret: String,
 }
 
 impl Logins {
@@ -55,6 +59,7 @@ impl Logins {
             cookie: format!("conclave-{}", secret::short_name(&format!("{}\n{}", admin.ensemble(), admin.member()))),
             sessions: Mutex::new(Sessions::new(settings.sessions)),
             codes: Mutex::default(),
+            proxy_secret: secret::generate(),
             attempts: Mutex::new(Attempts::new(settings.login_attempts, settings.login_interval)),
         }
     }
@@ -64,8 +69,8 @@ impl Logins {
         format!("{}{}", if client.is_secure { "__Secure-" } else { "" }, self.cookie)
     }
 
-    /// The session of a request.
-    pub(crate) fn session(&self, client: &Client, headers: &HeaderMap, now: Instant) -> Option<Arc<Session>> {
+    /// The session of a request's cookie.
+    fn stored(&self, client: &Client, headers: &HeaderMap, now: Instant) -> Option<Arc<Session>> {
         let start = format!("{}=", self.cookie_name(client));
         let lines = headers.get_all(header::COOKIE).into_iter();
         let cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
@@ -79,6 +84,26 @@ impl Logins {
         let (name, secure) = (self.cookie_name(client), if client.is_secure { "; Secure" } else { "" });
         let cookie = format!("{name}={}; HttpOnly; SameSite=Strict{secure}", secret.unwrap_or("; Max-Age=0"));
         response.headers_mut().append(header::SET_COOKIE, HeaderValue::try_from(cookie).expect("it is all ASCII"));
+    }
+}
+
+impl Console {
+    /// The session of a request: that of its cookie, with the role that a proxy gives its user.
+    pub(crate) fn session(&self, client: &Client, head: &Parts) -> Option<Arc<Session>> {
+        let (logins, now) = (&self.logins, Instant::now());
+        let mut stored = logins.stored(client, &head.headers, now);
+        let is_revoked =
+            |staff: &Staff| staff.account.as_ref().is_some_and(|account| !self.admin.accounts().is_valid(account));
+        if let Some(revoked) = stored.take_if(|session| session.staff.as_ref().is_some_and(is_revoked)) {
+            lock(&logins.sessions).close(&revoked);
+        }
+        let named = proxy::user(&self.settings, &self.proxies, head);
+        let Some((name, role)) = named.filter(|(_, role)| stored.as_ref().is_none_or(|stored| stored.role() < *role))
+        else {
+            return stored;
+        };
+        let (form_token, ends) = (secret::derive(&logins.proxy_secret, &name), now + self.settings.session_timeout);
+        Some(Arc::new(Session::by_proxy(stored.as_deref(), Staff { name, role, account: None }, form_token, ends)))
     }
 }
 

@@ -1,9 +1,10 @@
-//! Login page, the login of a protocol's user, and the logout. The protocol checks the password.
+//! Login page, the login with a password, and the logout. A protocol checks the passwords of its users.
 
 use std::time::Instant;
 
+use admin::Account;
 use axum::http::StatusCode;
-use frontend::FrontEnd;
+use frontend::audit::{Kind, Outcome};
 use frontend::view::browser::{BrowseErrorKind, Login};
 use maud::{Markup, html};
 use tracing::{info, warn};
@@ -15,6 +16,9 @@ use crate::router::check_token;
 use crate::words::login as words;
 use crate::{Answer, Context, Refusal, redirect};
 
+/// The choice in the form for named operators and readers.
+const ACCOUNTS: &str = "conclave";
+
 /// The longest user name or password.
 const TEXT_BYTES_MAX: usize = 1024;
 
@@ -24,16 +28,22 @@ pub(super) async fn show(context: Context) -> Answer {
 
 pub(super) async fn log_in(context: Context) -> Answer {
     let protocol = context.form.text("protocol").unwrap_or_default();
-    let login = match check_password(&context, protocol).await {
-        Ok(login) => login,
+    let (before, ends) = (context.session.as_deref(), Instant::now() + context.console.settings.session_timeout);
+    let checked = match protocol {
+        ACCOUNTS => check_account(&context)
+            .map(|account| (account.name.clone(), Session::of_staff(before, account.into(), ends))),
+        _ => (check_password(&context, protocol).await)
+            .map(|login| (login.user.clone(), Session::with_login(before, protocol, login, ends))),
+    };
+    let (user, session) = match checked {
+        Ok(checked) => checked,
         Err(Refusal::Failed { status, sentence }) => {
             return context.show(page(&context, Some(&sentence)).await.status(status));
         }
         Err(other) => return Err(other),
     };
-    info!(user = html::visible(&login.user), client = %context.client.address.ip(), protocol, "console login");
-    let ends = Instant::now() + context.console.settings.session_timeout;
-    let session = Session::with_login(context.session.as_deref(), protocol, login, ends);
+    info!(user = html::visible(&user), client = %context.client.address.ip(), protocol, "console login");
+    context.audit(Kind::Login).user(&user).operation("login").subject(protocol).end(Outcome::Ok);
     open(&context, session, &next_page(&context.query))
 }
 
@@ -47,22 +57,53 @@ pub(super) async fn log_out(context: Context) -> Answer {
     Ok(response)
 }
 
-async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refusal> {
-    let (language, client) = (context.language, context.client.address.ip());
+/// The user and the password of the form.
+fn credentials(context: &Context) -> Result<(String, String), Refusal> {
     if !context.client.is_confidential {
-        return Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::NOT_ENCRYPTED)));
+        return Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::NOT_ENCRYPTED)));
     }
     let text = |name: &str| context.form.text(name).map(str::to_owned).ok_or_else(|| Refusal::Missing(name.to_owned()));
     let (user, password) = (text("user")?, text("password")?);
     if user.len().max(password.len()) > TEXT_BYTES_MAX {
-        return Err(Refusal::invalid(words::too_long(language, TEXT_BYTES_MAX)));
+        return Err(Refusal::invalid(words::too_long(context.language, TEXT_BYTES_MAX)));
     }
+    Ok((user, password))
+}
+
+fn take_attempt(context: &Context) -> Result<(), Refusal> {
+    lock(&context.console.logins.attempts).take(context.client.address.ip(), Instant::now()).map_err(|wait| {
+        Refusal::new(StatusCode::TOO_MANY_REQUESTS, words::too_many_attempts(context.language, wait.as_secs() + 1))
+    })
+}
+
+/// A protocol does not tell whether its user exists, so the line names only accounts.
+fn note_failure(context: &Context, protocol: &str, known_user: Option<&str>) {
+    context
+        .audit(Kind::Refusal)
+        .user(known_user.unwrap_or_default())
+        .operation("login")
+        .subject(protocol)
+        .end(Outcome::Denied);
+}
+
+fn check_account(context: &Context) -> Result<Account, Refusal> {
+    let ((user, password), accounts) = (credentials(context)?, context.admin().accounts());
+    take_attempt(context)?;
+    let Some(account) = accounts.find(&user, &password) else {
+        note_failure(context, ACCOUNTS, accounts.known(&user));
+        return Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::WRONG_ACCOUNT)));
+    };
+    lock(&context.console.logins.attempts).give_back(context.client.address.ip());
+    Ok(account)
+}
+
+async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refusal> {
+    let (language, client, attempts) =
+        (context.language, context.client.address.ip(), &context.console.logins.attempts);
+    let (user, password) = credentials(context)?;
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
-    let attempts = &context.console.logins.attempts;
-    lock(attempts).take(client, Instant::now()).map_err(|wait| {
-        Refusal::new(StatusCode::TOO_MANY_REQUESTS, words::too_many_attempts(language, wait.as_secs() + 1))
-    })?;
+    take_attempt(context)?;
     let (caller, shown) = (context.login_caller(protocol), html::visible(&user));
     match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
         Ok(login) if login.is_verified => {
@@ -73,6 +114,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
         Ok(login) if context.caller(protocol).is_ok() => Ok(login),
         Ok(_) => {
             warn!(user = shown, %client, protocol, error = "no such account", "console login failed");
+            note_failure(context, protocol, None);
             Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::UNVERIFIED)))
         }
         Err(error) => {
@@ -86,6 +128,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
                 lock(attempts).give_back(client);
             } else {
                 warn!(user = shown, %client, protocol, error = html::visible(&error.message), "console login failed");
+                note_failure(context, protocol, None);
             }
             Err(Refusal::new(status, error.message))
         }
@@ -101,14 +144,15 @@ fn next_page(query: &Query) -> Link {
     }
 }
 
-/// The protocols that take a login now.
-async fn protocols(context: &Context) -> Vec<&'static FrontEnd> {
+/// The names and titles of the accounts, and of the protocols that take a login now.
+async fn protocols(context: &Context) -> Vec<(&'static str, &'static str)> {
     let served: Vec<_> = context.admin().protocols().map(|protocol| protocol.front_end).collect();
-    let mut found = Vec::new();
+    let mut found =
+        Vec::from_iter(context.admin().accounts().exist().then(|| (ACCOUNTS, context.language.of(words::ACCOUNTS))));
     for front_end in served {
         let asked = context.admin().call(front_end.name, |view| view.browser().is_some_and(|one| one.has_login()));
         if asked.await == Ok(true) {
-            found.push(front_end);
+            found.push((front_end.name, front_end.title));
         }
     }
     found
@@ -150,15 +194,15 @@ fn logged_in(context: &Context) -> Markup {
     }
 }
 
-fn form(context: &Context, protocols: &[&'static FrontEnd]) -> Markup {
+fn form(context: &Context, protocols: &[(&str, &str)]) -> Markup {
     let language = context.language;
     let chosen = context.form.text("protocol").or_else(|| context.query.text("protocol"));
     let user =
         context.form.text("user").filter(|user| user.len() <= TEXT_BYTES_MAX && !user.contains(char::is_control));
     let protocol = html! {
         select #login-protocol name="protocol" {
-            @for protocol in protocols {
-                option value=(protocol.name) selected[chosen == Some(protocol.name)] { (protocol.title) }
+            @for (name, title) in protocols {
+                option value=(name) selected[chosen == Some(name)] { (title) }
             }
         }
     };

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::SHA256;
+use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// The SHA-256 of a secret.
@@ -22,4 +23,9 @@ pub(super) fn digest(secret: &[u8]) -> Digest {
 /// Twelve characters that stand for any text in the name of a cookie.
 pub(super) fn short_name(text: &str) -> String {
     URL_SAFE_NO_PAD.encode(&digest(text.as_bytes())[..9])
+}
+
+/// A secret for one name, which nobody can make without `key`.
+pub(super) fn derive(key: &str, name: &str) -> String {
+    URL_SAFE_NO_PAD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), name.as_bytes()))
 }

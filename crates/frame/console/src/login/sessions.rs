@@ -2,16 +2,41 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use admin::{Account, Role};
 use frontend::view::browser::Login;
 
 use super::secret::{self, Digest};
 
+/// An operator or a reader of the cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Staff {
+    pub(crate) name: String,
+    pub(crate) role: Role,
+    /// The session ends when this account is revoked.
+    pub(crate) account: Option<Account>,
+}
+
+impl Staff {
+    /// The user of a link that no account has asked for.
+    pub(crate) fn operator() -> Staff {
+        Staff { name: "operator".to_owned(), role: Role::Operator, account: None }
+    }
+}
+
+impl From<Account> for Staff {
+    fn from(account: Account) -> Staff {
+        Staff { name: account.name.clone(), role: account.role, account: Some(account) }
+    }
+}
+
 /// The logins of one browser. A further login makes a new session.
 pub(crate) struct Session {
-    /// The link of `conclave console` has opened it.
-    pub(crate) is_operator: bool,
+    /// By the link of `conclave console`, by the password of an account, or by a proxy.
+    pub(crate) staff: Option<Staff>,
+    /// A proxy has named that user, for this request alone.
+    is_by_proxy: bool,
     /// By the name of the protocol.
     pub(crate) logins: BTreeMap<String, Login>,
     /// Each form of a change sends it back.
@@ -20,28 +45,40 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// An operator's session, with the logins of the one before.
-    pub(crate) fn of_operator(before: Option<&Session>, now: Instant, lifetime: Duration) -> Session {
+    /// A session of an operator or a reader, with the logins of the one before.
+    pub(crate) fn of_staff(before: Option<&Session>, staff: Staff, ends: Instant) -> Session {
         let logins = before.map(|before| before.logins.clone()).unwrap_or_default();
-        Session { is_operator: true, logins, form_token: secret::generate(), ends: now + lifetime }
+        Session { staff: Some(staff), is_by_proxy: false, logins, form_token: secret::generate(), ends }
+    }
+
+    /// The session of one request through a proxy, with the logins of its cookie. Without one, its forms have `form_token`.
+    pub(super) fn by_proxy(stored: Option<&Session>, staff: Staff, form_token: String, ends: Instant) -> Session {
+        let (form_token, ends) = stored.map_or((form_token, ends), |stored| (stored.form_token.clone(), stored.ends));
+        Session { is_by_proxy: true, form_token, ..Session::of_staff(stored, staff, ends) }
     }
 
     /// The session before with one more login. It keeps its end, so that a login cannot prolong another one.
     pub(crate) fn with_login(before: Option<&Session>, protocol: &str, login: Login, ends: Instant) -> Session {
         let mut logins = before.map(|before| before.logins.clone()).unwrap_or_default();
         logins.insert(protocol.to_owned(), login);
-        let (is_operator, ends) = before.map_or((false, ends), |before| (before.is_operator, before.ends));
-        Session { is_operator, logins, form_token: secret::generate(), ends }
+        let staff = before.filter(|before| !before.is_by_proxy).and_then(|before| before.staff.clone());
+        let ends = before.map_or(ends, |before| before.ends);
+        Session { staff, is_by_proxy: false, logins, form_token: secret::generate(), ends }
+    }
+
+    /// Its role for the cluster.
+    pub(crate) fn role(&self) -> Role {
+        self.staff.as_ref().map_or(Role::Monitor, |staff| staff.role)
     }
 
     /// Whether its user has proven an identity.
     pub(crate) fn is_verified(&self) -> bool {
-        self.is_operator || self.logins.values().any(|login| login.is_verified)
+        self.staff.is_some() || self.logins.values().any(|login| login.is_verified)
     }
 
     /// Whether it gives access to the data of this protocol.
     pub(crate) fn is_for(&self, protocol: &str) -> bool {
-        self.is_operator || self.logins.get(protocol).is_some_and(|login| login.is_verified)
+        self.role() == Role::Operator || self.logins.get(protocol).is_some_and(|login| login.is_verified)
     }
 
     pub(crate) fn has_form_token(&self, token: &[u8]) -> bool {
@@ -51,12 +88,12 @@ impl Session {
     /// The names of its logins, for pages and the log.
     pub(crate) fn users(&self) -> Vec<String> {
         let users = self.logins.iter().map(|(protocol, login)| format!("{protocol}: {}", login.user));
-        self.is_operator.then(|| "operator".to_owned()).into_iter().chain(users).collect()
+        self.staff.iter().map(|staff| staff.name.clone()).chain(users).collect()
     }
 
     /// At the limit, a session ends no session of a higher rank.
-    fn rank(&self) -> (bool, bool) {
-        (self.is_operator, self.is_verified())
+    fn rank(&self) -> (Role, bool) {
+        (self.role(), self.is_verified())
     }
 }
 
@@ -99,12 +136,14 @@ impl Sessions {
     }
 
     pub(super) fn close(&mut self, session: &Arc<Session>) {
-        self.open.retain(|_, (open, _)| !Arc::ptr_eq(open, session));
+        self.open.retain(|_, (open, _)| open.form_token != session.form_token);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const HOUR: Duration = Duration::from_secs(3600);
@@ -116,7 +155,7 @@ mod tests {
     #[test]
     fn a_further_login_replaces_the_secret_and_keeps_the_end() {
         let (mut sessions, now) = (Sessions::new(8), Instant::now());
-        let first = sessions.open(Session::of_operator(None, now, HOUR), None, now).unwrap();
+        let first = sessions.open(Session::of_staff(None, Staff::operator(), now + HOUR), None, now).unwrap();
         let before = sessions.find(first.as_bytes(), now).unwrap();
         let further = Session::with_login(Some(&before), "one", login(false), now + 2 * HOUR);
         let second = sessions.open(further, Some(&before), now).unwrap();
@@ -125,6 +164,16 @@ mod tests {
         assert_eq!(after.users(), ["operator", "one: u"]);
         assert!(!after.has_form_token(before.form_token.as_bytes()));
         assert!(sessions.find(second.as_bytes(), now + HOUR).is_none());
+    }
+
+    #[test]
+    fn a_login_through_a_proxy_stores_no_role_of_the_proxy() {
+        let ends = Instant::now() + HOUR;
+        let by_proxy = Session::by_proxy(None, Staff::operator(), "token".to_owned(), ends);
+        let stored = Session::with_login(Some(&by_proxy), "one", login(true), ends);
+        assert_eq!((by_proxy.role(), stored.role()), (Role::Operator, Role::Monitor));
+        let both = Session::by_proxy(Some(&stored), Staff::operator(), "token".to_owned(), ends);
+        assert!(both.users() == ["operator", "one: u"] && both.has_form_token(stored.form_token.as_bytes()));
     }
 
     #[test]
@@ -144,7 +193,7 @@ mod tests {
         let (mut sessions, start) = (Sessions::new(3), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let user = |is_verified| Session::with_login(None, "one", login(is_verified), start + HOUR);
-        let operator = sessions.open(Session::of_operator(None, start, HOUR), None, at(0)).unwrap();
+        let operator = sessions.open(Session::of_staff(None, Staff::operator(), start + HOUR), None, at(0)).unwrap();
         let [busy, idle] = [1, 2].map(|seconds| sessions.open(user(true), None, at(seconds)).unwrap());
         assert!(sessions.find(busy.as_bytes(), at(3)).is_some());
         assert_eq!(sessions.open(user(false), None, at(4)), None);

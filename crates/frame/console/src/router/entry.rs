@@ -1,7 +1,6 @@
 //! Entry of every request: the page is the part of the path after the last `/console/`. So a proxy may add any prefix.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use admin::{Mount, Unavailable};
 use axum::Router;
@@ -63,8 +62,8 @@ impl Mount for Mounted {
 
     /// A client that may change nothing must not hold the memory that the protocols wait for.
     fn body_limit(&self, head: &Parts) -> usize {
-        let Console { settings, proxies, logins, .. } = &*self.console;
-        let session = || logins.session(&Client::of(head, proxies), &head.headers, Instant::now());
+        let Console { settings, proxies, .. } = &*self.console;
+        let session = || self.console.session(&Client::of(head, proxies), head);
         let may_change = head.method == Method::POST
             && settings.mode == Mode::Change
             && session().is_some_and(|session| session.is_verified());

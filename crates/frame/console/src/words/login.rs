@@ -5,8 +5,10 @@ super::words! {
     PROTOCOL: "Protocol", "协议";
     USER: "User", "用户名";
     PASSWORD: "Password", "密码";
-    AS_USER: "As a user of a protocol", "以协议用户的身份登录";
-    AS_USER_ABOUT: "You get that user's rights to the data of that protocol.", "登录后，你对该协议的数据拥有该用户的权限。";
+    AS_USER: "With a password", "使用密码登录";
+    AS_USER_ABOUT: "A user of a protocol gets that user's rights to its data.", "协议用户登录后，对该协议的数据拥有该用户的权限。";
+    ACCOUNTS: "Conclave (operators and readers)", "Conclave（运维人员和只读用户）";
+    WRONG_ACCOUNT: "The user name or the password is wrong.", "用户名或密码错误。";
     NO_LOGINS: "No protocol on this member has a login.", "此节点上没有启用登录的协议。";
     AS_OPERATOR: "As an operator", "以运维人员的身份登录";
     AS_OPERATOR_ABOUT: "Run this command on the member's machine, and open the link that it prints. The link works once.",

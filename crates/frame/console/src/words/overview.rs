@@ -120,12 +120,20 @@ super::words! {
         "A certificate of {member} expired on {date}: {key}.",
         "{member} 的证书已于 {date} 过期：{key}。";
     CERTIFICATE_ADVICE: "Replace the file with a renewed certificate.", "请用续期后的证书替换该文件。";
+    open_ports(ports): "These ports are open beside guarded ones: {ports}.", "其他端口已受保护，而这些端口仍然开放：{ports}。";
+    OPEN_PORTS_ADVICE: "Give each a login, or remove it. `conclave status` shows what a stranger can do there.",
+        "请为每个端口启用登录，或将其移除。`conclave status` 会显示陌生人在这些端口上能做什么。";
+    not_reloaded(keys): "These password files cannot be read: {keys}.", "无法读取这些密码文件：{keys}。";
+    NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then the old passwords stay in use.",
+        "请修正这些文件，原因见节点日志。在此之前，旧密码仍然有效。";
+    audit_failing(members): "The audit log of {members} cannot be written.", "无法写入 {members} 的审计日志。";
+    AUDIT_ADVICE: "Check the disk and the permissions of audit.file.", "请检查 audit.file 所在的磁盘及其权限。";
     open_admin(address):
         "Every client that reaches {address} is an operator, without authentication.",
         "任何能访问 {address} 的客户端无需认证即拥有 operator 角色。";
     OPEN_ADMIN_ADVICE:
-        "Set peers.tls_certificate, or lower admin.anonymous_role.",
-        "请设置 peers.tls_certificate，或降低 admin.anonymous_role。";
+        "Set peers.tls_certificate, or set admin.anonymous_role to local.",
+        "请设置 peers.tls_certificate，或将 admin.anonymous_role 设为 local。";
 
     MEMBER: "Member", "节点";
     ROLE: "Role", "角色";

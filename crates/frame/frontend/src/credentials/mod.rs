@@ -3,24 +3,40 @@
 //! | module | content |
 //! |---|---|
 //! | `hasher` | bcrypt on a bounded number of threads |
-//! | `password_file` | the passwords of a port, and their rotation |
+//! | `password`, `users` | the only user of a port, and files with several users |
+//! | `reloaded` | the rotation of these files |
+//! | `login`, `attempts` | the limit on failed logins, and their lines in the audit log |
 //! | `network` | networks in CIDR notation, and the client behind trusted proxies |
 
+mod attempts;
 mod hasher;
+mod login;
 mod network;
-mod password_file;
+mod password;
+mod reloaded;
+mod users;
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 use subtle::ConstantTimeEq as _;
 
+pub use self::attempts::Attempts;
 pub use self::hasher::{HashCounts, HashError, Hasher};
+pub use self::login::{Login, LoginLimit};
 pub use self::network::{Network, Proxies};
-pub use self::password_file::PasswordFile;
+pub use self::password::{DEFAULT_USER, Password};
+pub use self::reloaded::{NOT_RELOADED, Reloaded, reload_problem};
+pub use self::users::{Passwords, UserFile};
 
 /// Compares two secrets. The time depends only on their lengths.
 #[must_use]
 pub fn is_equal(one: &[u8], other: &[u8]) -> bool {
     one.ct_eq(other).into()
+}
+
+/// Whether a secret is one of these. All are compared, so the time does not tell which one fits.
+#[must_use]
+pub fn is_one_of(sent: &[u8], known: &[String]) -> bool {
+    known.iter().fold(false, |fits, password| fits | is_equal(sent, password.as_bytes()))
 }
 
 /// Random bytes of the operating system, for keys. `None`: it returns none.

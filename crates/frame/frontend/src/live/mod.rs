@@ -28,7 +28,7 @@ use state::{History, State, TableId, TableSpec};
 
 pub use decide::LiveImport;
 pub use meter::Meter;
-pub use request::{Batch, ImportStatus, Stage, lease_order};
+pub use request::{Batch, ImportStatus, Stage, audited, lease_order};
 pub use writer::{ImportWriter, WriteOutcome};
 
 use crate::BoxFuture;
@@ -105,4 +105,10 @@ async fn ask(target: &dyn Target, protocol: ProtocolId, task: Task<'_>) -> Resul
         Reply::Refused(why) => Err(why),
         _ => Err(request::UNREADABLE.to_owned()),
     }
+}
+
+/// Whether a reply of the leader is a [`refusal`].
+#[must_use]
+pub fn is_refusal(reply: &[u8]) -> bool {
+    reply.starts_with(&refusal("")[..1])
 }

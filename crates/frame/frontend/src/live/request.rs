@@ -240,6 +240,18 @@ impl ImportStatus {
     }
 }
 
+/// The protocol and the name of a request that the audit log shows. It leaves out questions, and all but the first rows of an import.
+#[must_use]
+pub fn audited(request: &[u8]) -> Option<(ProtocolId, &'static str)> {
+    super::load::audited(request).or_else(|| match Request::read(request)? {
+        Request { protocol, task: Task::Open { .. } } => Some((protocol, "open import")),
+        Request { protocol, task: Task::Write(batch) } if batch.expected == RequestId::default() => {
+            Some((protocol, "begin import"))
+        }
+        _ => None,
+    })
+}
+
 impl Request<'_> {
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = vec![FORMAT, self.protocol.0];

@@ -5,6 +5,7 @@
 
 use std::pin::pin;
 
+use frontend::audit::{self, Audit};
 use frontend::framed::poll_once;
 use frontend::{Connection, is_stopping, wait_for_shutdown};
 use node::Charge;
@@ -130,9 +131,17 @@ impl<S: Service> Link<'_, S> {
             ("reset", _) if arguments.is_empty() => self.reset().await?,
             _ if S::is_queueing(&self.session) => return self.execute(request).await,
             (_, Some(own)) if !own.takes(request.words.len()) => errors::wrong_arity(&name),
-            ("auth", _) if !is_restricted => self.auth(arguments),
-            ("hello", _) if !is_restricted => self.hello(arguments).unwrap_or_else(|refusal| refusal),
-            _ if !self.is_admitted() => Value::error("NOAUTH Authentication required."),
+            ("auth", _) if !is_restricted => Box::pin(self.auth(arguments)).await,
+            ("hello", _) if !is_restricted => Box::pin(self.hello(arguments)).await.unwrap_or_else(|refusal| refusal),
+            _ if !self.is_admitted() => {
+                // Probes send `PING`. Another word may be a password that was typed without `AUTH`.
+                if name != "ping" {
+                    Audit::of(audit::Kind::Refusal, &self.client.member)
+                        .operation("command")
+                        .end(audit::Outcome::Denied);
+                }
+                Value::error("NOAUTH Authentication required.")
+            }
             _ if outage.is_some() => return Ok(outage),
             ("subscribe", _) => return self.subscribe(Kind::Channel, arguments).await,
             ("psubscribe", _) => return self.subscribe(Kind::Pattern, arguments).await,

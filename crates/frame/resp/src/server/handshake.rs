@@ -1,11 +1,11 @@
 //! `AUTH`, `HELLO` and `CLIENT`: the commands about the connection itself. Knows no data.
 
 use bytes::Bytes;
+use frontend::credentials::DEFAULT_USER;
 
 use super::connection::Link;
 use super::info::REDIS_VERSION;
 use super::{ClientInfo, Mode, Service, count};
-use crate::password::DEFAULT_USER;
 use crate::request::lower_case;
 use crate::{Value, Version, errors, parse_integer, printable};
 
@@ -32,32 +32,30 @@ pub(super) struct Identity {
 }
 
 impl<S: Service> Link<'_, S> {
-    pub(super) fn auth(&mut self, arguments: &[Bytes]) -> Value {
+    pub(super) async fn auth(&mut self, arguments: &[Bytes]) -> Value {
         let result = match arguments {
             // Several libraries go on without a password after this text.
             [_] if !self.server.password().is_required() => Err(Value::error(
                 "ERR AUTH <password> called without any password configured for the default user. \
                  Are you sure your configuration is correct?",
             )),
-            [password] => self.log_in(DEFAULT_USER.as_bytes(), password),
-            [user, password] => self.log_in(user, password),
+            [password] => self.log_in(DEFAULT_USER.as_bytes(), password).await,
+            [user, password] => self.log_in(user, password).await,
             _ => Err(errors::syntax()),
         };
         result.err().unwrap_or_else(Value::ok)
     }
 
-    fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), Value> {
-        let expected = self.server.password();
-        if !expected.accepts(user, password) {
+    async fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), Value> {
+        if !self.server.password().log_in(&self.output.framed.connection.meter, user, password).await {
             count(&self.server.counters.failed_logins);
             return Err(Value::error("WRONGPASS invalid username-password pair or user is disabled."));
         }
         self.identity.is_authenticated = true;
-        self.output.framed.connection.meter.note_user(expected.user());
         Ok(())
     }
 
-    pub(super) fn hello(&mut self, arguments: &[Bytes]) -> Result<Value, Value> {
+    pub(super) async fn hello(&mut self, arguments: &[Bytes]) -> Result<Value, Value> {
         let version = match arguments.first().map(|number| parse_integer(number)) {
             None => self.client.version,
             Some(Some(2)) => Version::Resp2,
@@ -80,7 +78,7 @@ impl<S: Service> Link<'_, S> {
             };
         }
         if let Some((user, password)) = credentials {
-            self.log_in(user, password)?;
+            self.log_in(user, password).await?;
         }
         if !self.is_admitted() {
             return Err(Value::error(

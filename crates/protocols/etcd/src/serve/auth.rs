@@ -3,12 +3,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use frontend::credentials::Login;
 use node::View;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-use super::Shared;
-use super::shared::unix_seconds;
+use super::shared::{permit_root, unix_seconds};
+use super::{Shared, call};
 use crate::auth::accounts::{self, StoredUser};
 use crate::auth::{Caller, ROOT, passwords, permit};
 use crate::command::EnableAuth;
@@ -68,12 +69,19 @@ passed_on! {
             request: Request<pb::AuthenticateRequest>,
         ) -> Result<Response<pb::AuthenticateResponse>, Status> {
             let pb::AuthenticateRequest { name, password } = request.into_inner();
+            let client = call::client().ok();
             loop {
                 // Behind a barrier, so that a password changed a moment ago is the one that counts.
-                let view = self.view(false).await?;
-                let user = user_with_password(&view, &name)?;
+                let user = user_with_password(&*self.view(false).await?, &name);
+                let login = Login::begin(client.as_ref().map(|client| &*client.meter), None, &name).await;
+                if user == Err(Refusal::AuthFailed) {
+                    login.fail(None).await;
+                    return Err(Refusal::AuthFailed.into());
+                }
+                let user = user?;
                 let hash = user.password_hash.clone();
                 if !self.passwords.matches(password.clone(), hash).await.map_err(passwords::refusal)? {
+                    login.fail(Some(&name)).await;
                     return Err(Refusal::AuthFailed.into());
                 }
                 // The check took its time. If the user changed meanwhile, it said nothing about him as he is now.
@@ -85,6 +93,7 @@ passed_on! {
                 let salt = u64::from_le_bytes(passwords::secret()?[..8].try_into().expect("eight bytes of a secret"));
                 let token = self.tokens.make(&settings, &name, &user, unix_seconds(), salt);
                 let token = token.ok_or(Refusal::VerifyOnly)?;
+                login.succeed(&name);
                 return Ok(Response::new(pb::AuthenticateResponse { header: self.header_of(&now), token }));
             }
         }
@@ -97,7 +106,7 @@ passed_on! {
             let mut request = request.into_inner();
             let no_password = request.options.as_ref().is_some_and(|options| options.no_password);
             // Hashing is work: nobody gets it who would be refused anyway.
-            permit::root(&self.handle.view(), &caller)?;
+            permit_root::<pb::AuthUserAddRequest>(&self.handle.view(), &caller)?;
             if !no_password && (request.hashed_password.is_empty() || !request.password.is_empty()) {
                 request.hashed_password = self.hashed(std::mem::take(&mut request.password)).await?;
             }
@@ -111,7 +120,7 @@ passed_on! {
         ) -> Result<Response<pb::AuthUserChangePasswordResponse>, Status> {
             let caller = self.caller(&request)?;
             let mut request = request.into_inner();
-            permit::root(&self.handle.view(), &caller)?;
+            permit_root::<pb::AuthUserChangePasswordRequest>(&self.handle.view(), &caller)?;
             if !request.password.is_empty() {
                 request.hashed_password = self.hashed(std::mem::take(&mut request.password)).await?;
             }
@@ -128,7 +137,7 @@ passed_on! {
             let view = self.view(false).await?;
             permit::authenticated(&view, &caller)?;
             if name != caller.user {
-                permit::root(&view, &caller)?;
+                permit_root::<pb::AuthUserGetRequest>(&view, &caller)?;
             }
             let user = |view: &View| {
                 let user = accounts::user(view, &name).ok_or(Refusal::UserNotFound)?;
@@ -156,7 +165,7 @@ passed_on! {
             let view = self.view(false).await?;
             permit::authenticated(&view, &caller)?;
             if !accounts::user(&view, &caller.user).is_some_and(|user| user.has_role(&name)) {
-                permit::root(&view, &caller)?;
+                permit_root::<pb::AuthRoleGetRequest>(&view, &caller)?;
             }
             let role = |view: &View| {
                 let role = accounts::role(view, &name).ok_or(Refusal::RoleNotFound)?;
@@ -182,7 +191,7 @@ impl Shared {
     async fn administration<T>(&self, request: &Request<T>) -> Result<Arc<View>, Status> {
         let caller: Caller = self.caller(request)?;
         let view = self.view(false).await?;
-        permit::root(&view, &caller)?;
+        permit_root::<T>(&view, &caller)?;
         Ok(view)
     }
 

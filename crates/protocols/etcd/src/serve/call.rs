@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use frontend::ConnectionId;
+use frontend::audit::{self, Audit};
 use grpc::budget::{Account, Reserved, Resident, SMALL_BYTES, with_guard};
 use node::{Failure, Handle, Meter, Operation, Pending, Reply, StreamId, View};
 use tokio::sync::OnceCell;
@@ -109,6 +110,11 @@ pub(crate) fn submit(otherwise: &Handle, mut request: Bytes) -> Pending<Reply> {
         call.client.handle.submit(PROTOCOL, StreamId::NONE, request)
     });
     submitted.unwrap_or_else(|| otherwise.submit(PROTOCOL, StreamId::NONE, request))
+}
+
+/// A line of the audit log for the call's connection.
+pub(super) fn audit(kind: audit::Kind) -> Audit {
+    with(|call| Audit::of_meter(kind, &call.client.meter)).unwrap_or_default()
 }
 
 /// The call is one of this user.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::Uri;
+use frontend::audit::{Audit, Outcome};
 use node::{Changed, MemberAddress, MemberEntry, Members, MembershipChange, NodeId, Refused};
 use tonic::{Request, Response, Status};
 
@@ -20,16 +21,25 @@ use crate::wire::identity::member_id;
 /// The name under which a member's address for clients of this protocol is known.
 const CLIENT_ADDRESS: &str = "etcd";
 
+fn member_name(change: &MembershipChange, members: &Members) -> Option<String> {
+    match change {
+        MembershipChange::Add { member, .. } => Some(member.name.clone()),
+        MembershipChange::Remove { id } | MembershipChange::Promote { id } | MembershipChange::Update { id, .. } => {
+            members.get(*id).map(|entry| entry.address.name.clone())
+        }
+    }
+}
+
 #[tonic::async_trait]
 impl Cluster for Shared {
     /// The new member is known by its address until it starts and says its name. It gets its vote by itself, once it
     /// is caught up, unless it is to stay a learner.
     async fn member_add(&self, request: Request<MemberAddRequest>) -> Result<Response<MemberAddResponse>, Status> {
         let peer = peer_address(&request.get_ref().peer_ur_ls)?;
-        self.require_root(&request)?;
+        let audit = self.permit_change(&request)?;
         let learner = request.get_ref().is_learner;
         let member = MemberAddress { id: NodeId(0), name: peer.clone(), peer, client: BTreeMap::new(), priority: 0 };
-        let changed = self.change(MembershipChange::Add { member, learner }).await?;
+        let changed = self.change(audit, MembershipChange::Add { member, learner }).await?;
         let member = changed.members.get(changed.member).map(|entry| self.member(entry));
         let (header, members) = self.list(&changed.members);
         Ok(Response::new(MemberAddResponse { header, member, members }))
@@ -39,9 +49,9 @@ impl Cluster for Shared {
         &self,
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
-        self.require_root(&request)?;
+        let audit = self.permit_change(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
-        let changed = self.change(MembershipChange::Remove { id }).await?;
+        let changed = self.change(audit, MembershipChange::Remove { id }).await?;
         let (header, members) = self.list(&changed.members);
         Ok(Response::new(MemberRemoveResponse { header, members }))
     }
@@ -51,10 +61,11 @@ impl Cluster for Shared {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let peer = peer_address(&request.get_ref().peer_ur_ls)?;
-        self.require_root(&request)?;
+        let audit = self.permit_change(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
         let (peer, client) = (Some(peer), BTreeMap::new());
-        let changed = self.change(MembershipChange::Update { id, name: None, peer, client, priority: None }).await?;
+        let changed =
+            self.change(audit, MembershipChange::Update { id, name: None, peer, client, priority: None }).await?;
         let (header, members) = self.list(&changed.members);
         Ok(Response::new(MemberUpdateResponse { header, members }))
     }
@@ -70,9 +81,9 @@ impl Cluster for Shared {
         &self,
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
-        self.require_root(&request)?;
+        let audit = self.permit_change(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
-        let changed = self.change(MembershipChange::Promote { id }).await;
+        let changed = self.change(audit, MembershipChange::Promote { id }).await;
         self.metrics.promotions.note(&changed);
         let changed = changed?;
         let (header, members) = self.list(&changed.members);
@@ -81,9 +92,24 @@ impl Cluster for Shared {
 }
 
 impl Shared {
-    async fn change(&self, change: MembershipChange) -> Result<Changed, Status> {
-        let outcome = self.handle.change_members(change).await.map_err(|failure| status_of(&failure))?;
-        outcome.map_err(|refused| status_of_refused(&refused))
+    /// In etcd the right to change members ends at etcd's data. Here it reaches all protocols.
+    fn permit_change<T>(&self, request: &Request<T>) -> Result<Audit, Status> {
+        let audit = self.administer(request)?;
+        if self.options.member_changes == Some(false) && self.caller(request)?.user.is_empty() {
+            audit.end(Outcome::Denied);
+            return Err(Status::permission_denied(
+                "etcdserver: permission denied: a change of members needs the user root after `etcdctl auth enable`, \
+                 or etcd.member_changes = true. Or use `conclave member`",
+            ));
+        }
+        Ok(audit)
+    }
+
+    async fn change(&self, audit: Audit, change: MembershipChange) -> Result<Changed, Status> {
+        let audit = audit.subjects(member_name(&change, &self.handle.view().members));
+        let outcome = self.handle.change_members(change).await;
+        audit.end(outcome.as_ref().map_or_else(Outcome::from, |changed| Outcome::of(changed.is_ok())));
+        outcome.map_err(|failure| status_of(&failure))?.map_err(|refused| status_of_refused(&refused))
     }
 
     /// The member that clients know by this number.

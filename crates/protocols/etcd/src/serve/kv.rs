@@ -8,6 +8,7 @@ use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
+use super::audit;
 use super::chunks::ChunkSender;
 use super::{Credentials, Shared, large};
 use crate::auth::Caller;
@@ -59,7 +60,7 @@ impl Kv for Shared {
         let request = request.into_inner();
         call::reserve_answer((PIECES_AHEAD + 2) * PIECE_BYTES).await?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
-        authorize::range(&view, &caller, &request)?;
+        audit::read(&caller, "Range", &request.key, authorize::range(&view, &caller, &request))?;
         let (pieces, taken) = self.pieces(PIECES_AHEAD, node::Reading::Response);
         let shared = self.clone();
         self.spawn_background(move || shared.send_pieces(&view, request, pieces)).await?;
@@ -183,7 +184,7 @@ impl Shared {
         request: RangeRequest,
     ) -> Result<Response<RangeResponse>, Status> {
         let read = |view: &Arc<View>| {
-            authorize::range(view, caller, &request)?;
+            audit::read(caller, "Range", &request.key, authorize::range(view, caller, &request))?;
             let cost = range::cost(view, &request);
             if cost <= self.options.range_inline_keys {
                 let (mut response, is_cut) = range::answer_up_to(view, &request, large::WHOLE_BYTES)?;
@@ -215,7 +216,12 @@ impl Shared {
             Ok::<_, Refusal>((response, view.term))
         };
         let read = |view: &Arc<View>| {
-            authorize::transaction(view, caller, &request)?;
+            audit::read(
+                caller,
+                "Txn",
+                crate::command::first_key(&request),
+                authorize::transaction(view, caller, &request),
+            )?;
             if Cost::of_transaction(view, &request).read > self.options.range_inline_keys {
                 return Ok((Read::Large(Arc::clone(view)), most));
             }

@@ -1,5 +1,6 @@
 //! The Maintenance service: how this member is doing. Knows nothing of other members' health.
 
+use frontend::audit::Outcome;
 use node::{MemberRole, View};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
@@ -108,10 +109,12 @@ impl Maintenance for Shared {
         crate::serve::call::reserve_answer(large::HELD_BYTES).await?;
         // etcdctl repeats the call without end after `Unavailable`, and a backup job would never fail.
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
-        self.require_root(&request)?;
+        let audit = self.administer(&request)?.revision(view.revision());
         let header = self.header_at(signed(view.revision()), view.term);
         let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD, node::Reading::Backup);
-        self.spawn_background(move || snapshot::send(&view, header, pieces)).await?;
+        let begun = self.spawn_background(move || snapshot::send(&view, header, pieces)).await;
+        audit.end(Outcome::of(begun.is_ok()));
+        begun?;
         Ok(Response::new(ReceiverStream::new(responses)))
     }
 
@@ -122,12 +125,14 @@ impl Maintenance for Shared {
         if standing.role != MemberRole::Leader {
             return Err(Refusal::NotLeader.into());
         }
-        let wanted = request.into_inner().target_id;
+        let wanted = request.get_ref().target_id;
         let voters = standing.members.iter().filter(|member| member.voter);
         let target = voters.map(|member| member.id).find(|id| member_id(&standing.ensemble, *id) == wanted);
         let target = target.ok_or(Refusal::BadTransferee)?;
         if target != standing.id {
+            let audit = self.administer(&request)?.subjects(standing.member(target).map(|member| &member.name));
             let outcome = self.handle.transfer_leadership(Some(target)).await;
+            audit.end(outcome.as_ref().map_or_else(Outcome::from, |leader| Outcome::of(leader.is_ok())));
             outcome.map_err(|failure| status_of(&failure))?.map_err(|refused| status_of_refused(&refused))?;
         }
         Ok(Response::new(MoveLeaderResponse { header: Some(self.header()) }))

@@ -1,6 +1,7 @@
 //! The services: they take requests off the wire, bring them to where they are decided, and complete the answers.
 //! Async and thin. Knows nothing of how requests are decided.
 
+mod audit;
 mod auth;
 pub(crate) mod background;
 pub(crate) mod call;

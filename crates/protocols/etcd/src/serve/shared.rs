@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use frontend::Connection;
+use frontend::audit::{Audit, Kind, Outcome};
 use frontend::credentials::Hasher;
 use grpc::budget::{Budget, SMALL_BYTES};
 use node::{Failure, Handle, Memory, Reason, View};
@@ -14,9 +15,9 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Request, Response, Status};
 
-use super::EtcdService;
 use super::call::{self, Client, CommonName};
 use super::registry::Registry;
+use super::{EtcdService, audit};
 use crate::auth::{Caller, Tokens, accounts, permit};
 use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing, encode_from};
 use crate::error::{Refusal, limited, status_of, status_of_read_failure};
@@ -151,7 +152,7 @@ impl Shared {
 
     /// How clients reach this ensemble: the same way at every member.
     pub(crate) fn scheme(&self) -> &'static str {
-        if self.options.listener.tls.certificate.is_some() { "https" } else { "http" }
+        if self.options.listener.tls_policy() == frontend::TlsPolicy::Off { "http" } else { "https" }
     }
 
     /// How members reach each other.
@@ -174,7 +175,7 @@ impl Shared {
     ) -> Result<Response<S::Response>, Status> {
         let encoded = encode(caller, request);
         self.refuse_large(encoded.len())?;
-        Ok(self.decide(request, encoded).await??)
+        Ok(self.decide(caller, request, encoded).await??)
     }
 
     /// The same for a small request whose decision is recorded with the address of the client.
@@ -187,7 +188,7 @@ impl Shared {
             Ok(client) => encode_from(caller, request, client.address),
             Err(_) => encode(caller, request),
         };
-        Ok(self.decide(request, encoded).await??)
+        Ok(self.decide(caller, request, encoded).await??)
     }
 
     /// The same for a client without a connection to the port.
@@ -197,7 +198,7 @@ impl Shared {
         request: &S,
         client: SocketAddr,
     ) -> Result<Response<S::Response>, Status> {
-        Ok(self.decide(request, encode_from(caller, request, client)).await??)
+        Ok(self.decide(caller, request, encode_from(caller, request, client)).await??)
     }
 
     /// The same for a request whose reply shows keys, about `estimate` bytes of them.
@@ -217,7 +218,7 @@ impl Shared {
             call::reserve_answer(allowed.min(most)).await?;
             let encoded =
                 if allowed < most { encode_allowing(caller, request, allowed) } else { encode(caller, request) };
-            match self.decide(request, encoded).await? {
+            match self.decide(caller, request, encoded).await? {
                 Err(Refusal::ReplyNotAllowed) if allowed < most => allowed *= REPLY_GROWTH,
                 decided => return Ok(decided?),
             }
@@ -227,10 +228,13 @@ impl Shared {
     /// The leader's decision, or why there is none.
     async fn decide<S: Command>(
         &self,
+        caller: &Caller,
         request: &S,
         encoded: Bytes,
     ) -> Result<Result<Response<S::Response>, Refusal>, Status> {
+        let line = audit::begin(caller, request);
         let reply = call::submit(&self.handle, encoded).named(request.operation()).await;
+        audit::end(line, caller, request, &reply);
         let reply = reply.map_err(|failure| status_of(&failure))?;
         call::note_answer(reply.bytes.len());
         Ok(decode_reply::<S>(reply.bytes).map(|mut response| {
@@ -356,6 +360,9 @@ impl Shared {
             let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
             let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
             let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
+            if read.is_none() {
+                audit::of(Kind::Refusal, "").operation("token").end(Outcome::Denied);
+            }
             return read.inspect(|caller| call::note_user(&caller.user)).ok_or(Refusal::InvalidAuthToken);
         }
         call::note_user(credentials.certified.as_deref().unwrap_or_default());
@@ -369,8 +376,20 @@ impl Shared {
 
     /// Refuses a client that may not administrate.
     pub(crate) fn require_root<T>(&self, request: &Request<T>) -> Result<(), Refusal> {
-        permit::root(&self.handle.view(), &self.caller(request)?)
+        permit_root::<T>(&self.handle.view(), &self.caller(request)?)
     }
+
+    /// The same for a request that gets a line in the audit log.
+    pub(super) fn administer<T>(&self, request: &Request<T>) -> Result<Audit, Refusal> {
+        let caller = self.caller(request)?;
+        permit_root::<T>(&self.handle.view(), &caller)?;
+        Ok(audit::of_message::<T>(Kind::Admin, &caller.user))
+    }
+}
+
+/// Refuses a caller of the message `T` that may not administrate.
+pub(super) fn permit_root<T>(view: &View, caller: &Caller) -> Result<(), Refusal> {
+    permit::root(view, caller).inspect_err(|_| audit::of_message::<T>(Kind::Refusal, &caller.user).end(Outcome::Denied))
 }
 
 /// The memory of etcd's connections. `limit` is the size of `memory`.

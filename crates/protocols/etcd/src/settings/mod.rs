@@ -9,11 +9,7 @@ use settings::{KIB, Keys, MIB, SettingKey};
 use crate::auth::TokenKind;
 
 const LISTENER_KEYS: &[SettingKey<EtcdOptions>] = frontend::listener_keys!("etcd", listener, {
-    connections: "",
-    connections_per_address: "",
     max_request_bytes(KIB, 64 * MIB): "Larger ones are refused (`--max-request-bytes`).",
-    tls_certificate: "",
-    tls_key: "",
     tls_client_authorities: "The common name of a client's certificate is its user (`--trusted-ca-file`).",
 });
 

@@ -62,6 +62,8 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     if arguments.live {
         document.await_import("etcd");
     }
+    // Tools such as kubeadm change members with a client certificate alone.
+    document.put("etcd.member_changes", "true");
     document.finish()
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::audit::{Audit, Kind, Outcome};
 use node::WatchCount;
 use state::Row;
 use tonic::Status;
@@ -45,7 +46,10 @@ impl Permissions {
         let caller = shared.identify(&self.credentials)?;
         self.watchers.client.meter.note_user(&caller.user);
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
-        permit::keys(&shared.handle.view(), &caller, &key, &request.range_end, Access::Read)?;
+        permit::keys(&shared.handle.view(), &caller, &key, &request.range_end, Access::Read).inspect_err(|_| {
+            let audit = Audit::of_meter(Kind::Refusal, &self.watchers.client.meter).user(&caller.user);
+            audit.operation("Watch").subject(&key).end(Outcome::Denied);
+        })?;
         // A signed token is of a revision. It was good when the watch was opened, and the permissions of its user are
         // what counts from then on.
         Ok(Caller { revision: 0, ..caller })

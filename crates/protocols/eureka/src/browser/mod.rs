@@ -19,7 +19,6 @@ use frontend::view::{Browser, ResourceKind, Text};
 use node::View;
 
 pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, PENDING_LIMIT};
-use crate::auth;
 use crate::error::Error;
 use crate::serve::Shared;
 
@@ -37,20 +36,11 @@ impl Browser for Shared {
     }
 
     fn has_login(&self) -> bool {
-        self.auth.is_enabled()
+        self.auth.is_required()
     }
 
     fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
-        let token = auth::encode(user, password).into_bytes();
-        // With a colon, the user could end with the start of the password. The console shows and logs the user.
-        let login = if !self.has_login() {
-            Err(BrowseError::unsupported("login"))
-        } else if self.auth.accepts(Some(&token)) && !user.contains(':') {
-            Ok(Login { user: user.to_owned(), token, is_verified: true })
-        } else {
-            Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "wrong user name or password"))
-        };
-        Box::pin(ready(login))
+        Box::pin(ready(self.auth.login(user, password)))
     }
 
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
@@ -94,9 +84,7 @@ impl Browser for Shared {
 
 /// The state to read, for a caller that the port would serve. Eureka's one user may read and change everything.
 fn admit(shared: &Shared, caller: &Caller, collection: &str) -> BrowseResult<Arc<View>> {
-    if !shared.auth.accepts(caller.login.as_ref().map(|login| login.token.as_slice())) {
-        return Err(BrowseError::new(BrowseErrorKind::LoginNeeded, "authentication is on: log in as eureka.user"));
-    }
+    shared.auth.admit(caller)?;
     caller.check_certificate(shared.settings.listener.demands_certificates())?;
     if collection == APPLICATIONS { readable_state(&shared.member) } else { Err(BrowseError::not_found("collection")) }
 }

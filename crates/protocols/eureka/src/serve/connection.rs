@@ -79,13 +79,11 @@ impl grpc::Handler for Handler {
 impl Caller {
     /// All calls but the renewal are boxed, so that the future of a renewal stays small.
     async fn answer(&self, route: Result<Route<'_>, Error>, head: &Parts, body: Body) -> Result<Response, Error> {
-        if !matches!(route, Ok(Route::Home)) && !self.shared.auth.allows(&head.headers) {
+        let meter = self.member.meter().expect("a connection's handle has its meter");
+        if !matches!(route, Ok(Route::Home)) && !crate::auth::allows(&self.shared.auth, meter, &head.headers).await {
             // To close a socket with unread bytes can discard the answer.
             drop(Box::pin(self.read(body)).await);
             return Err(Error::Unauthorized);
-        }
-        if !matches!(route, Ok(Route::Home)) {
-            self.member.note_user(self.shared.settings.user.as_deref());
         }
         let query = head.uri.query().unwrap_or_default();
         match route? {
@@ -114,7 +112,7 @@ impl Caller {
 
     /// The text at `/`. It needs no password, so it shows nothing of the registry.
     fn home(&self) -> String {
-        let credentials = if self.shared.auth.is_enabled() { " Clients need a user and a password." } else { "" };
+        let credentials = if self.shared.auth.is_required() { " Clients need a user and a password." } else { "" };
         format!("Conclave serves Eureka clients at /eureka. The path /eureka/apps lists all instances.{credentials}\n")
     }
 }

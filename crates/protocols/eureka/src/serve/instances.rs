@@ -6,6 +6,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use frontend::audit::{self, Audit};
 use node::{Handle, Reason, StreamId};
 use registry::eureka::{self, Cancel, MergeMetadata, Register, Renew, Renewal, SetStatus, Status};
 use registry::{Action, Clients, Metadata, Refusal};
@@ -220,7 +221,15 @@ async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
 pub(crate) async fn decide(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
     wait_for_leader(member, settings).await?;
     // Without a stream, one failure does not fail the later requests of the connection.
-    match registry::submit(member, StreamId::NONE, settings.limits(), action).await {
+    match registry::submit_audited(
+        member,
+        StreamId::NONE,
+        settings.limits(),
+        action,
+        Audit::of(audit::Kind::Write, member),
+    )
+    .await
+    {
         Ok(_) => {
             commit_wait(member).await;
             Ok(())

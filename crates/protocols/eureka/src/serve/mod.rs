@@ -9,7 +9,8 @@ mod routes;
 
 use std::sync::{Arc, Mutex, Weak};
 
-use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
+use frontend::credentials::Password;
+use frontend::{Connection, Incoming, Serving};
 use grpc::Traffic;
 use grpc::budget::Budget;
 use node::Handle;
@@ -22,7 +23,6 @@ pub(crate) use self::connection::Caller;
 use self::connection::Handler;
 pub(crate) use self::instances::decide;
 pub(crate) use self::routes::Operation;
-use crate::auth::Auth;
 use crate::front_end::PROTOCOL;
 use crate::metrics::Counters;
 use crate::settings::Settings;
@@ -33,14 +33,6 @@ const HTTP2_WAITING_BYTES: usize = 2 << 20;
 
 pub(crate) type Response = axum::http::Response<axum::body::Body>;
 
-/// The ports, before clients are served.
-pub(crate) struct OpenPorts {
-    pub(crate) ports: Vec<Port>,
-    pub(crate) settings: Settings,
-    pub(crate) options: AcceptOptions,
-    pub(crate) auth: Auth,
-}
-
 /// The state that all connections and the view share.
 pub(crate) struct Shared {
     /// The view hands it out as its browser.
@@ -49,7 +41,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     /// The namespace and the group of the settings.
     pub(crate) scope: Scope,
-    pub(crate) auth: Auth,
+    pub(crate) auth: Password,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) counters: Counters,
     pub(crate) lists: lists::Lists,
@@ -57,25 +49,28 @@ pub(crate) struct Shared {
     has_pending: Notify,
 }
 
-impl OpenedFrontEnd for OpenPorts {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
-        let OpenPorts { ports, settings, options, auth } = *self;
-        let incoming = Incoming::new(listen_on(ports)?, options);
-        let shared = Arc::new_cyclic(|this| Shared {
-            this: Weak::clone(this),
-            member,
-            scope: Scope::new(&settings.namespace, &settings.group),
-            settings,
-            auth,
-            traffic: Arc::default(),
-            counters: Counters::default(),
-            lists: lists::Lists::default(),
-            pending: Mutex::default(),
-            has_pending: Notify::new(),
-        });
-        let pages = crate::front_end::HOLDS.pages(shared.member.clone());
-        Ok(Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared) })
-    }
+/// Serves the connections of the ports until the member stops.
+pub(crate) fn start(
+    settings: Settings,
+    auth: Password,
+    incoming: Incoming,
+    member: Handle,
+    shutdown: Receiver<bool>,
+) -> Serving {
+    let shared = Arc::new_cyclic(|this| Shared {
+        this: Weak::clone(this),
+        member,
+        scope: Scope::new(&settings.namespace, &settings.group),
+        settings,
+        auth,
+        traffic: Arc::default(),
+        counters: Counters::default(),
+        lists: lists::Lists::default(),
+        pending: Mutex::default(),
+        has_pending: Notify::new(),
+    });
+    let pages = crate::front_end::HOLDS.pages(shared.member.clone());
+    Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared) }
 }
 
 /// `eureka.kept_connections`, but at most half of `eureka.connections`. The other half serves all further clients in turn.

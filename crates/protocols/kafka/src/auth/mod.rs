@@ -1,4 +1,4 @@
-//! Authentication: the users and principal rules of the configuration, read once at the start. Knows no connection.
+//! Authentication: the users and principal rules of the configuration. Knows no connection.
 
 pub(crate) mod principal;
 pub(crate) mod sasl;
@@ -9,6 +9,9 @@ use crate::auth::principal::PrincipalRules;
 use crate::auth::sasl::Users;
 use crate::records::UserScramCredentialRecord;
 use crate::settings::Settings;
+use frontend::credentials::Reloaded;
+
+const USERS_KEY: &str = "kafka.sasl_users";
 
 /// The most users of `kafka.first_scram_users`. Each start derives their credentials.
 const FIRST_USERS: usize = 100;
@@ -16,7 +19,7 @@ const FIRST_USERS: usize = 100;
 /// The users that the configuration names.
 pub(crate) struct AuthConfig {
     /// The users of `kafka.sasl_users`, if clients must authenticate by SASL. Those of the cluster count beside them.
-    pub(crate) users: Option<Users>,
+    pub(crate) users: Option<Reloaded<Users>>,
     pub(crate) principals: PrincipalRules,
     /// The credentials that a new cluster begins with.
     pub(crate) first_users: Vec<UserScramCredentialRecord>,
@@ -28,11 +31,14 @@ impl AuthConfig {
     /// # Errors
     /// A sentence that names the key.
     pub(crate) fn read(settings: &Settings, base: &Path) -> Result<AuthConfig, String> {
-        let read = |key: &str, file: Option<&String>| {
-            file.map(|file| Users::read(key, &base.join(file))).transpose().map_err(|error| error.to_string())
+        let reader = |key: &'static str, file: &String| {
+            let file = base.join(file);
+            move || Users::read(key, &file).map_err(|error| error.to_string())
         };
-        let users = read("kafka.sasl_users", settings.sasl_users.as_ref())?;
-        let first = read("kafka.first_scram_users", settings.first_scram_users.as_ref())?.unwrap_or_default();
+        let users =
+            settings.sasl_users.as_ref().map(|file| Reloaded::open(USERS_KEY, reader(USERS_KEY, file))).transpose()?;
+        let first = settings.first_scram_users.as_ref().map(|file| reader("kafka.first_scram_users", file)());
+        let first = first.transpose()?.unwrap_or_default();
         if first.len() > FIRST_USERS {
             return Err(format!(
                 "kafka.first_scram_users has {} users: the limit is {FIRST_USERS}. Create the others with `kafka-configs`",

@@ -131,8 +131,10 @@ impl Login {
     fn read(mechanism: &str, file: &Path) -> Result<Login, String> {
         const KEY: &str = "kafka.broker_sasl_user_file";
         let mut users = settings::users::passwords(KEY, file).map_err(|error| error.to_string())?;
-        let count = users.len();
-        let Some((user, password)) = users.pop_first().filter(|_| count == 1) else {
+        let count: usize = users.values().map(Vec::len).sum();
+        let Some((user, password)) =
+            users.pop_first().filter(|_| count == 1).map(|(user, passwords)| (user, passwords.concat()))
+        else {
             return Err(format!("{KEY} has {count} users: {} needs one line `user:password`", file.display()));
         };
         let mechanism = MECHANISMS.into_iter().find(|(name, _)| *name == mechanism);

@@ -1,7 +1,7 @@
 //! Login in the console with a user of SASL, and the principal of a caller.
 //!
 //! The token of a user of the cluster is the stored key of its SCRAM credential. So a new password or a deletion ends the login.
-//! The token of a user in `kafka.sasl_users` is empty, because the member reads that file only at its start.
+//! The token of a user in `kafka.sasl_users` is its password, which the file must still have.
 
 use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Caller, Login, readable_state};
 
@@ -14,8 +14,8 @@ use crate::tables::{SCRAM, Tables, read_row, scram_key};
 /// Checks a password. It takes milliseconds. As on the port, a user of the file hides a user of the cluster.
 pub(super) fn log_in(shared: &Shared, user: String, password: &str) -> BrowseResult<Login> {
     let users = shared.auth.users.as_ref().ok_or_else(|| BrowseError::unsupported("login"))?;
-    let token = match users.verify(&user, password) {
-        Some(is_right) => is_right.then(Vec::new),
+    let token = match users.get().verify(&user, password) {
+        Some(is_right) => is_right.then(|| password.into()),
         None => {
             let view = readable_state(&shared.member)?;
             let known = credentials(shared, Tables(&view), &user);
@@ -33,7 +33,12 @@ pub(super) fn rights<'s>(shared: &'s Shared, tables: Tables<'s>, caller: &Caller
     let user = if settings.has_sasl() {
         let is_valid = |login: &&Login| {
             let known = || credentials(shared, tables, &login.user);
-            login.token.is_empty() || known().iter().any(|(_, credential)| credential.stored_key == login.token)
+            let in_file = shared
+                .auth
+                .users
+                .as_ref()
+                .and_then(|users| users.get().verify(&login.user, &String::from_utf8_lossy(&login.token)));
+            in_file.unwrap_or_else(|| known().iter().any(|(_, credential)| credential.stored_key == login.token))
         };
         let login = caller.login.as_ref().filter(is_valid);
         login.ok_or_else(|| login_needed("the port requires SASL: log in as a user of Kafka"))?.user.as_str()

@@ -40,7 +40,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
             bootstrap_log(shared).await;
         }
         let user = tokio::select! {
-            user = log_in(shared, users, &mut transport) => user?,
+            user = log_in(shared, users, &mut transport, &meter) => user?,
             () = wait_for_shutdown(shutdown.clone()) => None,
         };
         let Some(user) = user else {

@@ -7,11 +7,14 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use frontend::audit::{Audit, Kind, Outcome};
+use frontend::credentials::{self, Reloaded};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use node::Meter;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -47,15 +50,23 @@ enum Next {
 /// The login of one client.
 struct Login<'f> {
     shared: &'f Shared,
-    users: &'f Users,
+    users: &'f Reloaded<Users>,
+    meter: &'f Meter,
+    /// The user of the last token, if it exists.
+    known_user: Option<String>,
     /// The mechanism and how far it is, once the client has chosen it.
     exchange: Option<(&'static str, Exchange)>,
 }
 
 /// The user at the other end. `None`: the connection closes.
-pub(super) async fn log_in(shared: &Shared, users: &Users, transport: &mut Transport) -> io::Result<Option<String>> {
+pub(super) async fn log_in(
+    shared: &Shared,
+    users: &Reloaded<Users>,
+    transport: &mut Transport,
+    meter: &Meter,
+) -> io::Result<Option<String>> {
     let client = transport.client;
-    let mut login = Login { shared, users, exchange: None };
+    let mut login = Login { shared, users, meter, known_user: None, exchange: None };
     let proven = timeout(LOGIN_TIMEOUT, login.run(transport)).await;
     proven.unwrap_or_else(|_| {
         info!(%client, "connection closed: authentication timed out after {LOGIN_TIMEOUT:?}");
@@ -68,6 +79,10 @@ impl Login<'_> {
         let client = transport.client;
         loop {
             let Some(mut request) = transport.receive(|_| LIMIT).await? else { return Ok(None) };
+            let login = match request.key {
+                Some(ApiKey::SaslAuthenticate) => Some(credentials::Login::begin(Some(self.meter), None, "").await),
+                _ => None,
+            };
             // The request is read as a broker's: a tool's request ends the connection here.
             request.held.acquire_permit(&self.shared.pools, None, request.bytes.len()).await;
             let next = match parse_request(self.shared, request.bytes, client).await {
@@ -79,11 +94,18 @@ impl Login<'_> {
             match next {
                 Some(Next::Answer(answer)) => transport.send(answer).await?,
                 Some(Next::Proven(user, answer)) => {
+                    login.expect("only SaslAuthenticate proves a user").succeed(&format!("User:{user}"));
                     transport.send(answer).await?;
                     return Ok(Some(user));
                 }
                 Some(Next::Refused(answer, cause)) => {
                     warn!(%client, "authentication failed: {cause}");
+                    match login {
+                        Some(login) => {
+                            login.fail(self.known_user.as_ref().map(|user| format!("User:{user}")).as_deref()).await;
+                        }
+                        None => Audit::of_meter(Kind::Refusal, self.meter).operation("request").end(Outcome::Denied),
+                    }
                     sleep(FAILURE_PAUSE).await;
                     if let Some(answer) = answer {
                         transport.send(answer).await?;
@@ -138,8 +160,10 @@ impl Login<'_> {
 
     fn advance(&mut self, frame: &Frame, mechanism: &'static str, exchange: Exchange) -> Option<Next> {
         let request: SaslAuthenticateRequest = body(frame);
+        let users = self.users.get();
+        self.known_user = exchange.known_user(&request.auth_bytes, &users);
         let recorded = |user: &str, hash| credential(self.shared, user, hash);
-        let step = nonce().and_then(|nonce| exchange.step(&request.auth_bytes, &nonce, self.users, recorded));
+        let step = nonce().and_then(|nonce| exchange.step(&request.auth_bytes, &nonce, &users, recorded));
         let response = SaslAuthenticateResponse::default();
         let answer = |response: SaslAuthenticateResponse| Some(frame.answer(&encode(&response, frame.version)?));
         Some(match step {

@@ -1,5 +1,6 @@
 //! Connections of brokers and tools, and the work of the active controller. Decides nothing: the leader decides.
 
+mod audit;
 mod connection;
 mod epoch;
 mod fast_fencing;

@@ -211,6 +211,7 @@ fn log_denial(shared: &Shared, principal: &str, host: &str, key: ApiKey, right: 
         Some(_) => "",
     };
     info!(principal, host, request = ?key, "request denied by ACLs: {right}{hint}");
+    super::audit::refuse(principal, host, key, right);
 }
 
 fn log_report(shared: &Shared, principal: &str, host: &str, key: ApiKey, report: &Report) {
@@ -337,7 +338,9 @@ pub(super) async fn decide(
         options: RequestOptions { wants_report: true, ..options },
     };
     let min_in_sync = cluster_min_in_sync(Tables(&shared.member.view()));
+    let line = super::audit::begin(member, principal, host, frame).await;
     let decided = submit(member, &command).await;
+    super::audit::end(line, member, frame, &decided);
     if let Err(SubmitError::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
         &decided
         && let Some(answer) =

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use frontend::credentials::is_equal;
+use frontend::credentials::{Login, is_equal};
 use prost::Message as _;
 
 use super::passwords::{PASSWORD_BYTES_MAX, secret};
@@ -49,7 +49,9 @@ pub(crate) async fn create_administrator(
                 .to_owned(),
         ));
     }
+    let login = Login::begin(caller.member.meter().map(AsRef::as_ref), caller.forwarded(), ADMINISTRATOR).await;
     if shared.auth.first_password.as_ref().is_some_and(|first| !is_equal(first.as_bytes(), password.as_bytes())) {
+        login.fail(Some(ADMINISTRATOR)).await;
         return Err(Error::Denied("wrong password: use the one in nacos.admin_password_file".to_owned()));
     }
     let password =

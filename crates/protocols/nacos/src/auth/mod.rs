@@ -12,7 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use frontend::FrontEndError;
-use frontend::credentials::is_equal;
+use frontend::audit::{self, Outcome};
+use frontend::credentials::{self, is_equal};
 use node::View;
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
@@ -23,6 +24,11 @@ use crate::error::Error;
 use crate::serve::config::newest_view;
 use crate::serve::{Caller, Shared, now_milliseconds};
 use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
+
+/// The answer to an unknown user while authentication is off. It is short-lived, so that clients have real tokens soon after their
+/// users are created.
+const TOKEN_WITHOUT_RIGHTS: &str = "authentication-is-off";
+const TOKEN_WITHOUT_RIGHTS_SECONDS: u64 = 60;
 
 /// A member's state for logins.
 pub(crate) struct Auth {
@@ -89,10 +95,12 @@ pub(crate) async fn authenticate(
     match (token.filter(|token| !token.is_empty()), credentials.username.zip(credentials.password)) {
         (None, None) => Ok(None),
         _ if !is_enabled(shared) => Ok(None),
-        (Some(token), _) => user_of_token(shared, token).await.map(Some),
+        (Some(token), _) => user_of_token(shared, token).await.map(Some).inspect_err(|_| {
+            crate::audit::of(caller, audit::Kind::Refusal).operation("token").end(Outcome::Denied);
+        }),
         (None, Some((name, password))) => {
             let view = with_administrator(shared, caller, shared.member.view(), name, password).await?;
-            check_password(shared, &view, name, password).await.map(|_| Some(name.to_owned()))
+            check_password(shared, caller, view, name, password).await.map(|_| Some(name.to_owned()))
         }
     }
 }
@@ -102,7 +110,13 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
     if !is_enabled(shared) {
         return Ok(());
     }
+    let note_refusal = || {
+        let audit =
+            crate::audit::of(caller, audit::Kind::Refusal).subjects(resource.parts().map(|parts| parts.join(":")));
+        audit.operation(if matches!(action, Action::Read) { "read" } else { "write" }).end(Outcome::Denied);
+    };
     let Some(user) = caller.user.as_deref() else {
+        note_refusal();
         return Err(denied("user not found! Log in with a user name and a password"));
     };
     let view = shared.member.view();
@@ -112,6 +126,7 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
             "authorization failed! The user {user} lacks the permission w on the service {other}, whose name differs only in case"
         )));
     }
+    note_refusal();
     let needed = match (resource.parts(), action) {
         (Some(parts), Action::Read) => format!("the permission r on {}", parts.join(":")),
         (Some(parts), Action::Write) => format!("the permission w on {}", parts.join(":")),
@@ -123,10 +138,19 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
 /// Checks a password and issues a token.
 pub(crate) async fn log_in(shared: &Shared, caller: &Caller, name: &str, password: &str) -> Result<Login, Error> {
     let view = with_administrator(shared, caller, newest_view(shared).await, name, password).await?;
-    let user = check_password(shared, &view, name, password).await?;
+    if !is_enabled(shared) && rows::user(&view, name).is_none() {
+        // Applications have a user in their files although authentication is off, and some fail without a token.
+        return Ok(Login {
+            token: TOKEN_WITHOUT_RIGHTS.to_owned(),
+            ttl_seconds: TOKEN_WITHOUT_RIGHTS_SECONDS,
+            is_administrator: false,
+        });
+    }
+    let revision = view.revision();
+    let user = check_password(shared, caller, view, name, password).await?;
     let ttl_seconds = shared.settings.auth.token_ttl.as_secs();
     let expiry_seconds = now_milliseconds().div_ceil(1000) + ttl_seconds;
-    let claims = Claims { user: name.to_owned(), expiry_seconds, revision: view.revision() };
+    let claims = Claims { user: name.to_owned(), expiry_seconds, revision };
     let token = tokens::issue(&claims, &user.secrets.token_key);
     Ok(Login { token, ttl_seconds, is_administrator: name == ADMINISTRATOR })
 }
@@ -151,12 +175,30 @@ async fn with_administrator(
     Ok(view)
 }
 
-async fn check_password(shared: &Shared, view: &View, name: &str, password: &str) -> Result<User, Error> {
-    let user = rows::user(view, name);
+async fn check_password(
+    shared: &Shared,
+    caller: &Caller,
+    view: Arc<View>,
+    name: &str,
+    password: &str,
+) -> Result<User, Error> {
+    let user = rows::user(&view, name);
+    // A login that waits must not keep an old state.
+    drop(view);
+    let login = credentials::Login::begin(caller.member.meter().map(Arc::as_ref), caller.forwarded(), name).await;
     let hash = user.as_ref().map(|user| user.secrets.password_hash.as_str());
     let is_correct = shared.auth.passwords.matches(password, hash).await?;
-    // Clients compare this text. It is the same for an unknown user and a wrong password.
-    user.filter(|_| is_correct).ok_or_else(|| denied("user not found!"))
+    match user {
+        Some(user) if is_correct => {
+            login.succeed(name);
+            Ok(user)
+        }
+        known => {
+            login.fail(known.map(|_| name)).await;
+            // Clients compare this text. It is the same for an unknown user and a wrong password.
+            Err(denied("user not found!"))
+        }
+    }
 }
 
 async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {

@@ -18,14 +18,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ::grpc::Traffic;
 use ::grpc::budget::Budget;
-use frontend::{AcceptOptions, Connection, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on};
+use frontend::{Connection, Incoming, Serving};
 use node::{Handle, Reply, StreamId};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 use tonic::Status;
 
 use self::grpc::{Session, Sessions, Transit};
-use self::ports::PortAdvice;
+pub(crate) use self::ports::PortAdvice;
 use self::transport::Handler;
 use crate::auth::Auth;
 use crate::command::Kind;
@@ -39,14 +39,6 @@ pub(crate) const GRPC_PORT: &str = "grpc";
 
 /// The labels of a gRPC connection, by name.
 pub(crate) type Labels = BTreeMap<String, String>;
-
-/// The ports, before clients are served.
-pub(crate) struct OpenPorts {
-    pub(crate) ports: Vec<Port>,
-    pub(crate) settings: Settings,
-    pub(crate) options: AcceptOptions,
-    pub(crate) auth: Auth,
-}
 
 /// The state that all connections and the view share.
 pub(crate) struct Shared {
@@ -98,38 +90,49 @@ impl Caller {
 
     /// Hands a command to the leader, and waits until this member has applied it.
     pub(crate) async fn submit(&self, command: Kind) -> Result<Reply, Error> {
+        let (audit, has_succeeded) = crate::audit::of_command(self, &command);
         let pending = {
             let operation = command.operation();
             self.member.submit(PROTOCOL, self.stream, command.request()).named(operation)
         };
-        Ok(pending.await?)
+        let decided = pending.await;
+        audit.decided(&decided, has_succeeded);
+        Ok(decided?)
+    }
+
+    /// The address of an HTTP client, which a trusted proxy may have named. A gRPC client can state any address.
+    pub(crate) fn forwarded(&self) -> Option<IpAddr> {
+        self.session.is_none().then_some(self.address)
     }
 }
 
-impl OpenedFrontEnd for OpenPorts {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
-        let OpenPorts { ports, settings, options, auth } = *self;
-        let advice = PortAdvice::new(&ports);
-        let incoming = Incoming::new(listen_on(ports)?, options);
-        let shared = Arc::new_cyclic(|this| Shared {
-            this: Weak::clone(this),
-            transit: Transit::new(member.memory(), member.limits().client_memory_bytes),
-            run: node::random(),
-            member,
-            settings,
-            shutdown,
-            sessions: Sessions::default(),
-            traffic: Arc::default(),
-            counters: Counters::default(),
-            configs: config::Configs::default(),
-            naming: naming::Naming::default(),
-            auth,
-            advice,
-            passes: http::blocking::Passes::default(),
-        });
-        let pages = crate::front_end::HOLDS.pages(shared.member.clone());
-        Ok(Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming), shared) })
-    }
+/// Serves the connections of the ports until the member stops.
+pub(crate) fn start(
+    settings: Settings,
+    auth: Auth,
+    advice: PortAdvice,
+    incoming: Incoming,
+    member: Handle,
+    shutdown: Receiver<bool>,
+) -> Serving {
+    let shared = Arc::new_cyclic(|this| Shared {
+        this: Weak::clone(this),
+        transit: Transit::new(member.memory(), member.limits().client_memory_bytes),
+        run: node::random(),
+        member,
+        settings,
+        shutdown,
+        sessions: Sessions::default(),
+        traffic: Arc::default(),
+        counters: Counters::default(),
+        configs: config::Configs::default(),
+        naming: naming::Naming::default(),
+        auth,
+        advice,
+        passes: http::blocking::Passes::default(),
+    });
+    let pages = crate::front_end::HOLDS.pages(shared.member.clone());
+    Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming), shared) }
 }
 
 /// Serves connections until the member stops.

@@ -20,7 +20,7 @@ const SHARED: &str = "this connection has had a stream already. \
     A proxy must forward the gRPC port as TCP (nginx: `stream`), with one connection for each client";
 
 /// The numbers of the ports, and a throttle for each log line.
-pub(super) struct PortAdvice {
+pub(crate) struct PortAdvice {
     pub(super) main: u16,
     grpc: u16,
     wrong_port_lines: LogThrottle,
@@ -30,7 +30,7 @@ pub(super) struct PortAdvice {
 }
 
 impl PortAdvice {
-    pub(super) fn new(ports: &[Port]) -> PortAdvice {
+    pub(crate) fn new(ports: &[Port]) -> PortAdvice {
         let number = |name: &str| {
             let port = ports.iter().find(|port| port.name() == name);
             port.and_then(|port| port.local_addr().ok()).map_or(0, |address| address.port())

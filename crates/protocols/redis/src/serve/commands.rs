@@ -1,8 +1,11 @@
 //! The way of each command: into a transaction, to the leader, or to this member's state. Knows no command's effect.
 
+use std::iter::StepBy;
+use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::audit::{self, Audit};
 use node::{Failure, Handle, Operation, Reason, StreamId, View};
 use resp::{Answer, Client, CommandInfo, Mode, Request, Service, Value, errors, select_sections};
 
@@ -94,7 +97,12 @@ impl Shared {
         let key = words.get(if known.name.starts_with("eval") { 3 } else { 1 });
         let operation = Operation::new(known.name).on(key.cloned().unwrap_or_default());
         match known.access {
-            Access::Leader => submit(member, command::single(words), operation).await,
+            Access::Leader => {
+                let audit = Audit::of(audit::Kind::Write, member)
+                    .operation(known.name)
+                    .subjects(named_keys(known.name, &words));
+                submit(member, command::single(words), operation, audit).await
+            }
             Access::Read => {
                 // `SELECT` is part of a handshake, and reads nothing.
                 let view = if known.name == "select" { member.view() } else { barrier(member, operation).await? };
@@ -127,7 +135,9 @@ impl Shared {
 
     async fn exec(&self, client: &Client, batch: Batch) -> Answer {
         let Batch { commands, watches, charges: _charges } = batch;
-        let outcome = submit(&client.member, command::exec(commands, watches), Operation::new("exec")).await;
+        let audit = Audit::of(audit::Kind::Write, &client.member).operation("exec");
+        let audit = audit.subjects(commands.iter().flat_map(|words| changed_keys(words)));
+        let outcome = submit(&client.member, command::exec(commands, watches), Operation::new("exec"), audit).await;
         self.answer(client, outcome).await
     }
 
@@ -156,9 +166,30 @@ impl Shared {
 }
 
 /// A connection has one request under way, so there is no order to keep.
-async fn submit(member: &Handle, request: Bytes, operation: Operation) -> Outcome {
-    let reply = member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await?;
+async fn submit(member: &Handle, request: Bytes, operation: Operation, audit: Audit) -> Outcome {
+    let reply = member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await;
+    audit.decided(&reply, |reply| !matches!(command::reply(&reply.bytes), Value::Error(_) | Value::Null));
+    let reply = reply?;
     Ok((command::reply(&reply.bytes), reply.view))
+}
+
+/// The keys of a command, or its channel. Never a value or an argument of a script.
+fn named_keys<'a>(name: &str, words: &'a [Bytes]) -> StepBy<slice::Iter<'a, Bytes>> {
+    let keys = match name {
+        "del" | "unlink" | "mset" | "msetnx" => words.get(1..),
+        _ if name.starts_with("eval") => {
+            let count = words.get(2).and_then(|count| usize::try_from(resp::parse_integer(count)?).ok());
+            words.get(3..).zip(count).and_then(|(rest, count)| rest.get(..count))
+        }
+        _ => words.get(1..2),
+    };
+    keys.unwrap_or_default().iter().step_by(if name.starts_with("mset") { 2 } else { 1 })
+}
+
+/// The same for a command of a transaction, if it writes.
+fn changed_keys(words: &[Bytes]) -> impl Iterator<Item = &Bytes> {
+    let known = prepare::classify(words).ok().filter(|known| matches!(known.access, Access::Leader));
+    known.into_iter().flat_map(|known| named_keys(known.name, words))
 }
 
 /// A read changes nothing, so its outcome is never unknown.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use frontend::audit::{self, Audit};
 use node::{Handle, Operation, StreamId, View};
 use prost::Message as _;
 use serde::Deserialize;
@@ -287,7 +288,12 @@ pub(super) async fn decide(member: &Handle, kind: Kind) -> (Response, Option<Arc
 
 /// The same for an encoded command.
 pub(super) async fn submit(member: &Handle, operation: Operation, request: Bytes) -> (Response, Option<Arc<View>>) {
-    match member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await {
+    let audit = Audit::of(audit::Kind::Write, member).named(&operation);
+    let reply = member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await;
+    audit.decided(&reply, |reply| {
+        Response::decode(reply.bytes.clone()).is_ok_and(|answer| answer.code == code::SUCCESS)
+    });
+    match reply {
         Ok(reply) => match Response::decode(reply.bytes) {
             Ok(answer) => (answer, Some(reply.view)),
             Err(_) => (Response::refused(code::SYSTEM_ERROR, "invalid reply of the leader"), None),

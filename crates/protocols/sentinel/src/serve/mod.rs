@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
-use frontend::{AcceptOptions, Incoming, ListenError, OpenedFrontEnd, Port, Serving, listen_on, serve_connections};
+use frontend::audit::{self, Audit};
+use frontend::{Incoming, Serving, serve_connections};
 use node::{Failure, Handle, Operation, StreamId};
 use resp::{Password, Server, ServerOptions, Value};
 use tokio::sync::watch::Receiver;
@@ -22,15 +23,6 @@ use crate::settings::{PROTOCOL_NAME, Settings};
 use crate::tables::PROTOCOL;
 use events::Feed;
 use members::Peer;
-
-/// The port, before clients are served.
-pub(crate) struct OpenPorts {
-    pub(crate) ports: Vec<Port>,
-    pub(crate) settings: Settings,
-    pub(crate) options: AcceptOptions,
-    pub(crate) password: Password,
-    pub(crate) dialer: Dialer,
-}
 
 /// The state that all connections, the driver and the view share.
 pub(crate) struct Shared {
@@ -48,33 +40,37 @@ pub(crate) struct Shared {
     lock_topology: Mutex<Option<Topology>>,
 }
 
-impl OpenedFrontEnd for OpenPorts {
-    fn serve(self: Box<Self>, member: Handle, shutdown: Receiver<bool>) -> Result<Serving, ListenError> {
-        let OpenPorts { ports, settings, options, password, dialer } = *self;
-        let incoming = Incoming::new(listen_on(ports)?, options);
-        let server = Server::new(ServerOptions {
-            name: PROTOCOL_NAME,
-            protocol: PROTOCOL,
-            settings: settings.port.clone(),
-            max_request_bytes: settings.listener.max_request_bytes,
-            password,
-            member: member.clone(),
-            shutdown: shutdown.clone(),
-        });
-        let shared = Arc::new(Shared {
-            // The requests of controllers take turns with those of connections.
-            member: member.connection(PROTOCOL),
-            settings,
-            server,
-            dialer,
-            observations: Observations::default(),
-            stale_reads: AtomicU64::new(0),
-            missed_failovers: Mutex::default(),
-            feed: Feed::new(member.mailbox()),
-            lock_topology: Mutex::default(),
-        });
-        Ok(Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared))
-    }
+/// Serves the connections of the ports until the member stops.
+pub(crate) fn start(
+    settings: Settings,
+    password: Password,
+    dialer: Dialer,
+    incoming: Incoming,
+    member: &Handle,
+    shutdown: Receiver<bool>,
+) -> Serving {
+    let server = Server::new(ServerOptions {
+        name: PROTOCOL_NAME,
+        protocol: PROTOCOL,
+        settings: settings.port.clone(),
+        max_request_bytes: settings.listener.max_request_bytes,
+        password,
+        member: member.clone(),
+        shutdown: shutdown.clone(),
+    });
+    let shared = Arc::new(Shared {
+        // The requests of controllers take turns with those of connections.
+        member: member.connection(PROTOCOL),
+        settings,
+        server,
+        dialer,
+        observations: Observations::default(),
+        stale_reads: AtomicU64::new(0),
+        missed_failovers: Mutex::default(),
+        feed: Feed::new(member.mailbox()),
+        lock_topology: Mutex::default(),
+    });
+    Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared)
 }
 
 async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) {
@@ -108,6 +104,9 @@ impl Shared {
 /// Has the leader decide a request about a set. A refusal is a [`Value::Error`].
 pub(crate) async fn submit(member: &Handle, name: &[u8], kind: Kind) -> Result<Value, Failure> {
     let operation = Operation::new(kind.operation()).on(name);
-    let reply = member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await?;
+    let audit = Audit::of(audit::Kind::Write, member).named(&operation);
+    let reply = member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await;
+    audit.decided(&reply, |reply| !matches!(Value::from_bytes(&reply.bytes), Ok(Value::Error(_))));
+    let reply = reply?;
     Ok(Value::from_bytes(&reply.bytes).unwrap_or_else(|error| Value::error(format!("ERR the leader's reply: {error}"))))
 }

@@ -115,6 +115,13 @@ pub(crate) fn masked(list: &[Access]) -> Vec<Access> {
     list.iter().map(mask).collect()
 }
 
+impl Identity {
+    /// Its name in lists of clients and in the audit log.
+    pub(crate) fn user(&self) -> String {
+        format!("{}:{}", self.scheme, shown_name(self))
+    }
+}
+
 /// The part of an identity that may be shown to its owner: of `user:hash` the user.
 pub(crate) fn shown_name(identity: &Identity) -> &str {
     match identity.id.split_once(':') {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use frontend::credentials::{Passwords, is_equal};
 use md5::{Digest as _, Md5};
 
 use crate::wire::Identity;
@@ -21,6 +22,8 @@ const ANSWER_BYTES_MAX: usize = 4096;
 pub(crate) struct Exchange {
     nonce: String,
     is_challenged: bool,
+    /// The user that the answer names, if it exists.
+    pub(crate) known_user: Option<String>,
 }
 
 /// What to tell the client.
@@ -37,11 +40,11 @@ pub(crate) enum Step {
 impl Exchange {
     /// A new exchange. The nonce must be one that nobody can foretell.
     pub(crate) fn new(nonce: String) -> Exchange {
-        Exchange { nonce, is_challenged: false }
+        Exchange { nonce, is_challenged: false, known_user: None }
     }
 
     /// What to say to a client's token. An empty one asks for the challenge.
-    pub(crate) fn step(&mut self, users: &BTreeMap<String, String>, token: &[u8]) -> Step {
+    pub(crate) fn step(&mut self, users: &Passwords, token: &[u8]) -> Step {
         if !self.is_challenged {
             self.is_challenged = true;
             let nonce = &self.nonce;
@@ -58,7 +61,7 @@ impl Exchange {
         self.verify(users, &answer)
     }
 
-    fn verify(&self, users: &BTreeMap<String, String>, answer: &BTreeMap<String, String>) -> Step {
+    fn verify(&mut self, users: &Passwords, answer: &BTreeMap<String, String>) -> Step {
         let part = |name: &str| answer.get(name).map_or("", String::as_str);
         if part("nonce") != self.nonce || part("nc") != "00000001" {
             return Step::Refused("the answer is to another challenge");
@@ -67,26 +70,25 @@ impl Exchange {
             return Step::Refused("the answer wants another realm or protection");
         }
         let user = part("username");
-        let Some(password) = users.get(user) else { return Step::Refused("there is no such user") };
-        let secret = md5(format!("{user}:{REALM}:{password}").as_bytes());
-        let mut first = secret.to_vec();
-        first.extend_from_slice(format!(":{}:{}", self.nonce, part("cnonce")).as_bytes());
-        if !part("authzid").is_empty() {
-            first.extend_from_slice(format!(":{}", part("authzid")).as_bytes());
-        }
-        let first = hex(md5(&first));
-        let expected = |method: &str| {
-            let second = hex(md5(format!("{method}:{}", part("digest-uri")).as_bytes()));
+        let Some(passwords) = users.get(user) else { return Step::Refused("there is no such user") };
+        self.known_user = Some(user.to_owned());
+        let expected = |password: &str, method: &str| {
+            let mut first = md5(format!("{user}:{REALM}:{password}").as_bytes()).to_vec();
+            first.extend_from_slice(format!(":{}:{}", self.nonce, part("cnonce")).as_bytes());
+            if !part("authzid").is_empty() {
+                first.extend_from_slice(format!(":{}", part("authzid")).as_bytes());
+            }
+            let (first, second) = (hex(md5(&first)), hex(md5(format!("{method}:{}", part("digest-uri")).as_bytes())));
             hex(md5(format!("{first}:{}:00000001:{}:auth:{second}", self.nonce, part("cnonce")).as_bytes()))
         };
-        if part("response") != expected("AUTHENTICATE") {
-            return Step::Refused("the password is wrong");
-        }
+        let fits =
+            |password: &&String| is_equal(part("response").as_bytes(), expected(password, "AUTHENTICATE").as_bytes());
+        let Some(password) = passwords.iter().find(fits) else { return Step::Refused("the password is wrong") };
         // Nobody may act in another's name.
         if !part("authzid").is_empty() && part("authzid") != user {
             return Step::Refused("the answer asks to act for another user");
         }
-        Step::Proven(Identity::new(SASL, user), format!("rspauth={}", expected("")).into_bytes())
+        Step::Proven(Identity::new(SASL, user), format!("rspauth={}", expected(password, "")).into_bytes())
     }
 }
 
@@ -137,8 +139,8 @@ fn unquote(text: &str) -> Option<(String, &str)> {
 mod tests {
     use super::*;
 
-    fn users() -> BTreeMap<String, String> {
-        BTreeMap::from([("bob".to_owned(), "secret".to_owned())])
+    fn users() -> Passwords {
+        BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])])
     }
 
     /// What a client answers who knows this password.

@@ -10,10 +10,8 @@ use crate::wire::{Identity, Reader, Writer};
 
 /// Adds the digest of the password. The password of a user in `zookeeper.sasl_users` also adds that user.
 pub(super) fn log_in(shared: &Shared, caller: &Caller, user: &str, password: &str) -> BrowseResult<Login> {
-    let digest_of = |password: &str| digest_identity(format!("{user}:{password}").as_bytes());
-    let mut added = vec![digest_of(password)];
-    // Comparing digests takes a time that tells nothing about the password.
-    if shared.options.sasl_users.get(user).is_some_and(|known| digest_of(known) == added[0]) {
+    let mut added = vec![digest_identity(format!("{user}:{password}").as_bytes())];
+    if shared.options.sasl_users.accepts(user, password) {
         added.push(Identity::new(SASL, user));
     }
     let mut proven = proven(caller);
@@ -80,6 +78,6 @@ fn is_accepted(shared: &Shared, caller: &Caller, identities: &[Identity]) -> boo
 /// Whether the configuration knows the password of an identity.
 fn has_account(shared: &Shared, Identity { scheme, id }: &Identity) -> bool {
     let options = &shared.options;
-    let is_listed = options.digest_users.as_ref().is_some_and(|users| users.contains(id));
+    let is_listed = options.digest_users.as_ref().is_some_and(|users| users.get().contains(id));
     scheme == SASL || (scheme == DIGEST && (is_listed || options.super_digest.as_ref() == Some(id)))
 }

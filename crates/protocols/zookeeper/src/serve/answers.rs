@@ -19,6 +19,10 @@ impl Client {
             return self.queue.push_front(waiting);
         }
         self.finish(&mut waiting);
+        if let (Stage::Decided { opcode, pending, audit, .. }, Answer::Decided(decided)) = (&mut waiting.state, &answer)
+        {
+            super::audit::end(std::mem::take(audit), &self.stream.handle, *opcode, pending.operation(), decided);
+        }
         let QueuedRequest { xid, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
@@ -119,6 +123,7 @@ impl Client {
         }
         if code != Code::Ok.number() && code != Code::NoNode.number() {
             self.client_info().meter.count_refusal();
+            self.was_denied = code == Code::NoAuth.number();
         }
         self.seen = self.seen.max(zxid);
         begin_reply(&mut self.out, ReplyHeader { xid, zxid, code }, bytes);

@@ -1,41 +1,105 @@
 //! Authentication on an established connection. ACL checks happen elsewhere.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use frontend::audit::{Audit, Kind, Outcome};
+use frontend::credentials::{Login, Reloaded};
+use tokio::time::Instant;
 use tracing::info;
 
-use super::client::Client;
+use super::client::{CLOSE_TIMEOUT, Client};
 use super::shared::Shared;
 use crate::auth::{self, Exchange, Step};
 use crate::error::Code;
-use crate::wire::{AuthRequest, Identity, Reader, Writer};
+use crate::wire::{AuthRequest, Identity, OpCode, Reader, Writer};
 
 /// The scheme by which a client says which ensemble it looks for.
 const ENSEMBLE: &str = "ensemble";
 
+/// The result of one request of a login.
+enum Verdict {
+    /// It had no password to check.
+    None,
+    Proven(Identity),
+    /// A digest that only ACLs can judge.
+    Unverified(Identity),
+    /// With the user, if it exists.
+    Wrong(Option<String>),
+}
+
 impl Client {
-    /// Answers at once: what follows on the connection is asked in the new identity's name already.
-    pub(super) fn authenticate(&mut self, xid: i32, body: &[u8]) {
-        let Ok(AuthRequest { scheme, credentials }) = AuthRequest::read(&mut Reader::new(body)) else {
-            return self.close("an authentication that is malformed");
-        };
-        let proven = match scheme.as_ref() {
-            auth::DIGEST => auth::digest_identity(credentials),
-            // The address is known anyway, and so is a certificate.
-            auth::IP => return self.answer(xid, 0, Code::Ok, &[]),
-            auth::X509 if self.identities.iter().any(|identity| identity.scheme == auth::X509) => {
-                return self.answer(xid, 0, Code::Ok, &[]);
+    /// Answers `auth` or a step of SASL. No further request is taken until then, because it is asked in the new identity's name.
+    pub(super) async fn log_in(&mut self, xid: i32, opcode: OpCode, body: Bytes) {
+        let meter = Arc::clone(&self.client_info().meter);
+        let login = self.keep_alive_during(Login::begin(Some(&meter), None, "")).await;
+        let verdict =
+            if opcode == OpCode::Sasl { self.authenticate_by_sasl(xid, &body) } else { self.authenticate(xid, &body) };
+        match verdict {
+            Verdict::None => {}
+            Verdict::Proven(identity) => {
+                login.succeed(&identity.user());
+                self.client_info().note_user(&identity);
             }
-            ENSEMBLE => return self.check_ensemble_name(xid, credentials),
-            _ => return self.refuse_identity(xid, "unknown authentication scheme"),
-        };
-        if self.adopt(&proven) {
-            self.answer(xid, 0, Code::Ok, &[]);
-        } else {
-            self.refuse_identity(xid, "too many identities on one connection");
+            Verdict::Unverified(identity) => {
+                if meter.user() != Some(&identity.user()) {
+                    Audit::of_meter(Kind::Login, &meter)
+                        .user(&identity.user())
+                        .operation("login")
+                        .end(Outcome::Unknown);
+                }
+                self.client_info().note_user(&identity);
+            }
+            Verdict::Wrong(known) => {
+                self.keep_alive_during(login.fail(known.as_deref())).await;
+                // The pause is not the client's time to read the answer.
+                self.closing = self.closing.map(|_| Instant::now() + CLOSE_TIMEOUT);
+            }
         }
+    }
+
+    fn authenticate(&mut self, xid: i32, body: &[u8]) -> Verdict {
+        let Some(digest) = self.read_digest(xid, body) else { return Verdict::None };
+        if !self.adopt(&digest) {
+            self.refuse_identity(xid, "too many identities on one connection");
+            return Verdict::None;
+        }
+        self.answer(xid, 0, Code::Ok, &[]);
+        // As in ZooKeeper, a wrong password is adopted too: it only matches no ACL.
+        let options = &self.shared.options;
+        let listed = options.digest_users.as_ref().map(Reloaded::get);
+        let mut known = listed.iter().flat_map(|users| users.iter()).chain(&options.super_digest);
+        let user = format!("{}:", auth::shown_name(&digest));
+        if known.clone().any(|known| *known == digest.id) {
+            Verdict::Proven(digest)
+        } else if known.any(|known| known.starts_with(&user)) {
+            Verdict::Wrong(Some(digest.user()))
+        } else if listed.is_some() && !self.is_admitted {
+            Verdict::Wrong(None)
+        } else {
+            Verdict::Unverified(digest)
+        }
+    }
+
+    /// The digest of the password in a request. Other requests are answered here.
+    fn read_digest(&mut self, xid: i32, body: &[u8]) -> Option<Identity> {
+        let Ok(AuthRequest { scheme, credentials }) = AuthRequest::read(&mut Reader::new(body)) else {
+            self.close("an authentication that is malformed");
+            return None;
+        };
+        match scheme.as_ref() {
+            auth::DIGEST => return Some(auth::digest_identity(credentials)),
+            // The address is known anyway, and so is a certificate.
+            auth::IP => self.answer(xid, 0, Code::Ok, &[]),
+            auth::X509 if self.identities.iter().any(|identity| identity.scheme == auth::X509) => {
+                self.answer(xid, 0, Code::Ok, &[]);
+            }
+            ENSEMBLE => self.check_ensemble_name(xid, credentials),
+            _ => self.refuse_identity(xid, "unknown authentication scheme"),
+        }
+        None
     }
 
     /// From now on the client is this one, too. Says whether there was room for it.
@@ -48,36 +112,39 @@ impl Client {
         }
         let fits = identities.iter().map(Identity::bytes).sum::<usize>() <= auth::IDENTITIES_BYTES_MAX;
         if fits {
-            self.client_info().note_user(proven);
+            self.is_admitted |= self.shared.accepts(&identities);
             self.identities = identities.into();
         }
         fits
     }
 
-    /// A step of SASL. Answered at once, as `auth` is.
-    pub(super) fn authenticate_by_sasl(&mut self, xid: i32, body: &[u8]) {
+    fn authenticate_by_sasl(&mut self, xid: i32, body: &[u8]) -> Verdict {
         let Ok(token) = Reader::new(body).buffer() else {
-            return self.close("an authentication that is malformed");
+            self.close("an authentication that is malformed");
+            return Verdict::None;
         };
-        let shared = self.shared.clone();
-        if shared.options.sasl_users.is_empty() {
-            return self.refuse_sasl(xid, "SASL is off: set zookeeper.sasl_users");
+        let users = self.shared.options.sasl_users.get();
+        if users.is_empty() {
+            self.refuse_sasl(xid, "SASL is off: set zookeeper.sasl_users");
+            return Verdict::None;
         }
-        let mut exchange = self.exchange.take().unwrap_or_else(|| Exchange::new(shared.random_nonce()));
-        let answer = match exchange.step(&shared.options.sasl_users, token.unwrap_or_default()) {
+        let mut exchange = self.exchange.take().unwrap_or_else(|| Exchange::new(self.shared.random_nonce()));
+        let (answer, verdict) = match exchange.step(&users, token.unwrap_or_default()) {
             Step::Challenge(challenge) => {
                 self.exchange = Some(exchange);
-                challenge
+                (Ok(challenge), Verdict::None)
             }
-            Step::Proven(identity, proof) => {
-                if !self.adopt(&identity) {
-                    return self.refuse_sasl(xid, "too many identities on one connection");
-                }
-                proof
+            Step::Proven(identity, proof) if self.adopt(&identity) => (Ok(proof), Verdict::Proven(identity)),
+            Step::Proven(..) => (Err("too many identities on one connection"), Verdict::None),
+            Step::Refused(reason) => {
+                (Err(reason), Verdict::Wrong(exchange.known_user.map(|user| Identity::new(auth::SASL, &user).user())))
             }
-            Step::Refused(reason) => return self.refuse_sasl(xid, reason),
         };
-        self.answer(xid, 0, Code::Ok, &sasl_record(Some(&answer)));
+        match answer {
+            Ok(token) => self.answer(xid, 0, Code::Ok, &sasl_record(Some(&token))),
+            Err(reason) => self.refuse_sasl(xid, reason),
+        }
+        verdict
     }
 
     /// Tells a client that it failed, in both of the ways in which clients hear it: some go by the code, the Java client by
@@ -111,7 +178,7 @@ impl Client {
 
     /// Whether the client has proven to be somebody, by one of the schemes that are asked for here.
     pub(super) fn has_required_identity(&self) -> bool {
-        self.shared.accepts(&self.identities)
+        self.is_admitted
     }
 }
 
@@ -130,7 +197,7 @@ impl Shared {
         let options = &self.options;
         // Every password gives a digest, so only a list of users tells a right one from an invented one.
         let is_listed = |digest: &String| {
-            options.digest_users.as_ref().is_none_or(|users| users.contains(digest))
+            options.digest_users.as_ref().is_none_or(|users| users.get().contains(digest))
                 || options.super_digest.as_ref() == Some(digest)
         };
         let counts = |Identity { scheme, id }: &Identity| {

@@ -14,10 +14,12 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use frontend::audit::Audit;
 use node::{Delivery, Failure, Mailbox, Pending, Reply, View};
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::audit;
 use super::counts::{Counts, LatencyKind};
 use super::delays::Delays;
 use super::handshake::{Established, Stream, watch_binding};
@@ -64,7 +66,7 @@ pub(super) enum Stage {
     /// The reads before it, which must not see what it does.
     Unsent { opcode: OpCode, body: Bytes, identities: Arc<[Identity]> },
     /// The leader's decision.
-    Decided { opcode: OpCode, namespace: Option<Box<str>>, pending: Pending<Reply> },
+    Decided { opcode: OpCode, namespace: Option<Box<str>>, pending: Pending<Reply>, audit: Audit },
     /// A state that holds everything that was committed when the client asked.
     Synced { path: String, pending: Pending<Arc<View>> },
     /// The same, and then it reads.
@@ -104,6 +106,12 @@ pub(super) struct Client {
     /// A delivery that is newer than the answers that left so far allow.
     pub(super) held: Option<Delivery>,
     pub(super) identities: Arc<[Identity]>,
+    /// It has satisfied `zookeeper.required_schemes`. That stays so if its password leaves the file.
+    pub(super) is_admitted: bool,
+    /// A request of a login, which waits for its check.
+    login: Option<(i32, OpCode, Bytes)>,
+    /// The last answer was "not authorized".
+    pub(super) was_denied: bool,
     /// A proof of identity that is under way.
     pub(super) exchange: Option<Exchange>,
     /// Keeper's, once the client has asked for what only clients of Keeper know.
@@ -176,6 +184,9 @@ impl Client {
             counts: Counts::default(),
             delays: Delays::default(),
             check_at: None,
+            is_admitted: shared.accepts(&identities),
+            login: None,
+            was_denied: false,
             watch_account: shared.watch_memory.account(registration.client_info.peer.ip()),
             shared,
             registration,
@@ -211,6 +222,7 @@ impl Client {
     pub(super) fn accepts(&self) -> bool {
         let options = &self.shared.options;
         self.closing.is_none()
+            && self.login.is_none()
             && !self.is_full()
             && self.queue.len() < options.outstanding_requests
             && self.queued_bytes < options.outstanding_bytes
@@ -270,6 +282,7 @@ impl Client {
         let weight = body.len();
         let opcode = OpCode::from_number(number);
         if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.has_required_identity() {
+            audit::refuse(&self.stream.handle, opcode.map(|opcode| operation::of(opcode, &body)).as_ref());
             return self.reply_with_code(xid, Code::SessionClosedRequireSaslAuth, true);
         }
         if self.silent_until.is_some()
@@ -279,10 +292,14 @@ impl Client {
         }
         match opcode {
             Some(OpCode::Ping) => self.answer(xid::PING, self.seen, Code::Ok, &[]),
-            Some(OpCode::Auth) => self.authenticate(xid, &body),
+            Some(opcode @ (OpCode::Auth | OpCode::Sasl)) => self.login = Some((xid, opcode, body)),
             Some(OpCode::Sync) => self.sync(xid, &body),
             Some(OpCode::Reconfig) if self.shared.options.reconfig => {
-                let pending = Box::pin(reconfigure(self.shared.clone(), self.identities.clone(), body));
+                let line = audit::begin(&self.stream.handle, OpCode::Reconfig, &body);
+                let pending = Box::pin(audit::reconfigured(
+                    line,
+                    reconfigure(self.shared.clone(), self.identities.clone(), body),
+                ));
                 self.queued_reads += 1;
                 self.enqueue(xid, weight, Stage::Reconfigured { pending });
             }
@@ -295,7 +312,6 @@ impl Client {
                 };
                 self.enqueue(xid, weight, stage);
             }
-            Some(OpCode::Sasl) => self.authenticate_by_sasl(xid, &body),
             // The real server answers these two so, and keeps the connection only for the first.
             Some(OpCode::DeleteContainer) => self.reply_with_code(xid, Code::Unimplemented, false),
             None => self.reply_with_code(xid, Code::Unimplemented, true),
@@ -325,7 +341,12 @@ impl Client {
     fn submit(&self, opcode: OpCode, body: &[u8], identities: &[Identity]) -> Stage {
         let request = Command::encode_operation(self.binding, opcode.number(), identities, body);
         let pending = self.stream.handle.submit(PROTOCOL, self.stream.id, request).named(operation::of(opcode, body));
-        Stage::Decided { opcode, namespace: quota::namespace(opcode, body), pending }
+        Stage::Decided {
+            opcode,
+            namespace: quota::namespace(opcode, body),
+            pending,
+            audit: audit::begin(&self.stream.handle, opcode, body),
+        }
     }
 
     /// Whether the client has asked for the end of its session.
@@ -405,13 +426,20 @@ impl Client {
 
     /// Does all that waits only for its turn.
     pub(super) async fn advance(&mut self) {
+        if let Some((xid, opcode, body)) = self.login.take() {
+            Box::pin(self.log_in(xid, opcode, body)).await;
+        }
         while self.closing.is_none() && self.may_advance() {
             let Some(mut waiting) = self.queue.pop_front() else { return };
             match &waiting.state {
                 Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => self.queued_reads -= 1,
                 Stage::Read(query) => {
                     let (before, began) = (self.out.len(), std::time::Instant::now());
+                    self.was_denied = false;
                     let read = self.read(waiting.xid, query).await;
+                    if self.was_denied {
+                        audit::refuse(&self.stream.handle, Some(&operation::of(query.opcode, &query.body)));
+                    }
                     self.client_info().meter.note_read(began, began, || operation::of(query.opcode, &query.body));
                     self.room = None;
                     self.output.read_bytes += self.out.len() - before;

@@ -4,6 +4,7 @@
 //! by the committed state, what an event is by the connection's watches.
 
 mod answers;
+mod audit;
 mod authentication;
 mod client;
 mod commands;

@@ -331,7 +331,7 @@ impl Shared {
 impl ClientInfo {
     /// Notes the first identity that the client proves.
     pub(super) fn note_user(&self, identity: &Identity) {
-        self.meter.note_user(self.user.get_or_init(|| format!("{}:{}", identity.scheme, auth::shown_name(identity))));
+        self.meter.note_user(self.user.get_or_init(|| identity.user()));
     }
 
     /// Its watches.

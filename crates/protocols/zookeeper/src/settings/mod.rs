@@ -35,10 +35,8 @@ const LISTENER_KEYS: &[SettingKey<ZooKeeperSettings>] = frontend::listener_keys!
     connections_per_address: "ZooKeeper: `maxClientCnxns`.",
     max_request_bytes(KIB, 64 * MIB) or "packet_limit": "Beyond it the connection is closed. ZooKeeper: `jute.maxbuffer`.",
     tls_certificate: "ZooKeeper: `ssl.keyStore.location`.",
-    tls_key: "",
     tls_client_authorities: "ZooKeeper: `ssl.trustStore.location`.",
     tls_client_optional: "ZooKeeper: `ssl.clientAuth=want`.",
     tls_mode: "The default is `off`. `optional` is `client.portUnification`, `required` is `secureClientPort` without `clientPort`.",
-    tls_required: "",
-    tls_on_plain_port: "",
+    older: [tls_required, tls_on_plain_port],
 });

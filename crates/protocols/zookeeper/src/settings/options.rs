@@ -1,9 +1,10 @@
 //! Options of the front end and rules of the leader. Every limit is a field here, with the name that errors and logs mention.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use frontend::credentials::{Reloaded, UserFile};
 use frontend::{ListenerSettings, TlsPolicy};
 use settings::{GIB, KIB, milliseconds, seconds};
 
@@ -39,9 +40,9 @@ settings::section! {
         encrypted_peers: bool = false;
         /// The digests, as `user:hash`, that satisfy `required_schemes` beside `super_digest`. By default every digest does, as in
         /// the real server.
-        digest_users: Option<BTreeSet<String>> = None;
+        digest_users: Option<Reloaded<BTreeSet<String>>> = None;
         /// The password of each user of SASL's DIGEST-MD5 (a `Server` section of JAAS). Without any, each SASL login fails.
-        sasl_users: BTreeMap<String, String> = BTreeMap::new();
+        sasl_users: UserFile = UserFile::default();
         /// The acceptor that the TLS files of `listener` give.
         tls: Option<Arc<tls::Acceptor>> = None;
         /// Where the member keeps its data, for reports only (`dataDir`).

@@ -156,5 +156,5 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("ssl.trustStore.password", No("certificates in PEM files have no password")),
     ("ssl.quorum.keyStore.password", No("the PEM file must contain the key without a password")),
     ("ssl.quorum.trustStore.password", No("certificates in PEM files have no password")),
-    ("audit.enable", No("audit logs are not supported")),
+    ("audit.enable", No("set audit.file, and audit.level = \"writes\"")),
 ];

@@ -17,7 +17,7 @@ const NO_TOKEN: [u8; 4] = (-1_i32).to_be_bytes();
 async fn a_wrong_answer_to_the_challenge_ends_the_connection() {
     let mut challenges = BTreeSet::new();
     for (required, code) in [(None, -115), (Some("digest"), -115), (Some("sasl"), -124)] {
-        let sasl_users = BTreeMap::from([("bob".to_owned(), "secret".to_owned())]);
+        let sasl_users = BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])]).into();
         let required_schemes = required.map(str::to_owned).into_iter().collect();
         let member =
             Member::start(ZooKeeperOptions { sasl_users, required_schemes, ..ZooKeeperOptions::default() }).await;

@@ -197,8 +197,8 @@ async fn an_acl_hides_data_and_children_from_an_operator_until_the_login() {
 async fn a_port_that_requires_authentication_takes_only_known_users() {
     let options = ZooKeeperOptions {
         required_schemes: BTreeSet::from(["digest".to_owned(), "sasl".to_owned()]),
-        digest_users: Some(BTreeSet::from(["user:smGaoVKd/cQkjm7b88GyorAUz20=".to_owned()])),
-        sasl_users: BTreeMap::from([("bob".to_owned(), "secret".to_owned())]),
+        digest_users: Some(BTreeSet::from(["user:smGaoVKd/cQkjm7b88GyorAUz20=".to_owned()]).into()),
+        sasl_users: BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])]).into(),
         super_digest: Some(SUPER_DIGEST.to_owned()),
         ..ZooKeeperOptions::default()
     };

@@ -15,6 +15,9 @@ const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:
 /// Kafka's request Fetch in version 16, for no topic. Its answer has the correlation ID `last`.
 const FETCH: &str = "\0\x01\0\x10last\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x01\x01\0";
 
+/// The first command after the setup.
+const INTO_CLIENTS: &str = "cd clients\n";
+
 /// The step of the page before which the operator starts Kafka's brokers.
 const NEEDS_A_BROKER: &str = "kafka-acls.sh";
 
@@ -28,15 +31,30 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     let commands: String = blocks(PAGE).into_iter().map(|block| block.commands).collect();
     // A busy machine takes longer than etcdctl waits. Later shells get the variables that the page exports.
     let patient = "export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s";
-    let (early, late) = commands.split_at(commands.find(NEEDS_A_BROKER).unwrap());
-    let mut printed = machines.succeeds(&format!("{patient}\n{early}export -p > exported"));
+    let (setup, commands) = commands.split_at(commands.find(INTO_CLIENTS).unwrap());
+    assert!(setup.lines().count() <= 5, "a secure cluster takes at most five commands:\n{setup}");
+    let mut printed = machines.succeeds(setup);
+    shows(&printed, &["1 voter may fail", "A STRANGER CAN", "No open problems."]);
+    // Later shells begin where the page goes on.
+    machines.succeeds("mv clients/* .; ln -s $HOME/authorities ../authorities");
+    let (early, late) =
+        commands[INTO_CLIENTS.len()..].split_at(commands.find(NEEDS_A_BROKER).unwrap() - INTO_CLIENTS.len());
+    printed += &machines.succeeds(&format!("{patient}\n{early}export -p > exported"));
     for host in HOSTS {
         kafka_answers_a_broker_only_after_its_login(&machines, host);
     }
     printed += &machines.succeeds(&format!(". ./exported\n{late}"));
     shows(
         &printed,
-        &["Authentication Enabled", "Created /app", "principal=User:app", "kv config to namespace success"],
+        &[
+            "Authentication Enabled",
+            "Created /app",
+            "principal=User:app",
+            "kv config to namespace success",
+            "accessToken",
+            "<applications>",
+            "PONG",
+        ],
     );
     assert!(!printed.contains("warning:"), "{printed}");
 
@@ -44,6 +62,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
         ports_with_certificates_refuse_other_authorities(&machines, host);
         ports_answer_no_request_without_tls(&machines, host);
         the_admin_address_tells_strangers_no_data(&machines, host);
+        ports_with_passwords_refuse_strangers(&machines, host);
     }
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
@@ -115,9 +134,27 @@ fn kafka_answers_a_broker_only_after_its_login(machines: &Machines, host: &str) 
 }
 
 fn ports_with_certificates_refuse_other_authorities(machines: &Machines, host: &str) {
-    for (port, stranger) in [(7271, "root"), (7281, "root"), (2379, "broker"), (2281, "broker"), (9876, "app")] {
+    for (port, stranger) in
+        [(7271, "etcd-root"), (2379, "zookeeper-root"), (2181, "rocketmq-broker"), (9876, "etcd-app")]
+    {
         fails(machines, &over_tls(host, port, None), "alert certificate required");
         fails(machines, &over_tls(host, port, Some(stranger)), "alert unknown ca");
+    }
+    fails(machines, &over_tls(host, 7281, Some("etcd-root")), "alert unknown ca");
+}
+
+fn ports_with_passwords_refuse_strangers(machines: &Machines, host: &str) {
+    for (port, path, code) in
+        [(7281, "snapshot", "403"), (8848, "nacos/v1/cs/configs?dataId=a&group=b", "403"), (8761, "eureka/apps", "401")]
+    {
+        fails(
+            machines,
+            &format!("curl --fail --silent --show-error --cacert members-ca.pem 'https://{host}:{port}/{path}'"),
+            code,
+        );
+    }
+    for port in [26379, 6379] {
+        is_answered(machines, &over_tls(host, port, None), "INFO\r\n", "NOAUTH");
     }
 }
 
@@ -125,16 +162,16 @@ fn ports_with_certificates_refuse_other_authorities(machines: &Machines, host: &
 fn ports_answer_no_request_without_tls(machines: &Machines, host: &str) {
     let greeting = framed(&framed(GET_GREETING));
     for (port, holder, request, answer) in [
-        (2379, "app", "GET /version HTTP/1.0\r\n\r\n", "200 OK"),
-        (2281, "app", "ruok", "imok"),
-        (9876, "broker", &greeting, "\"code\":"),
+        (2379, "etcd-app", "GET /version HTTP/1.0\r\n\r\n", "200 OK"),
+        (2181, "zookeeper-app", "ruok", "imok"),
+        (9876, "rocketmq-broker", &greeting, "\"code\":"),
     ] {
         is_answered(machines, &over_tls(host, port, Some(holder)), request, answer);
         let plain = machines.shell(&format!("curl --silent --show-error telnet://{host}:{port}"), request);
         assert!(!plain.output.contains(answer) && plain.code != Some(TIMED_OUT), "{host}:{port}: {plain:?}");
     }
-    shows(&machines.shell(&over_tls(host, 2281, Some("app")), "dump").output, &["not in the whitelist"]);
-    shows(&machines.shell(&over_tls(host, 2281, Some("app")), "stat").output, &["Clients:\n /10.0.0.100:"]);
+    shows(&machines.shell(&over_tls(host, 2181, Some("zookeeper-app")), "dump").output, &["not in the whitelist"]);
+    shows(&machines.shell(&over_tls(host, 2181, Some("zookeeper-app")), "stat").output, &["Clients:\n /10.0.0.100:"]);
 }
 
 fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
@@ -161,7 +198,9 @@ fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
         assert_eq!(code(&format!("http://{host}:7281{path}")), "200", "{path}");
     }
     assert_eq!(
-        code(&format!("--cacert members-ca.pem --cert m1.pem --key m1.key https://{host}:7281/commands/dump")),
+        code(&format!(
+            "--cacert members-ca.pem --cert m1/member.pem --key m1/member.key https://{host}:7281/commands/dump"
+        )),
         "200"
     );
     // No broker has made a topic, but the question gets through.
@@ -170,7 +209,7 @@ fn the_admin_address_tells_strangers_no_data(machines: &Machines, host: &str) {
 }
 
 fn etcd_applies_roles(machines: &Machines) {
-    let as_app = ". ./exported; etcdctl --cert app.pem --key app.key";
+    let as_app = ". ./exported; etcdctl --cert etcd-app.pem --key etcd-app.key";
     shows(&machines.succeeds(&format!("{as_app} get /app/greeting")), &["hello"]);
     fails(machines, &format!("{as_app} put /other value"), "permission denied");
     fails(machines, &format!("{as_app} auth disable"), "permission denied");
@@ -179,8 +218,8 @@ fn etcd_applies_roles(machines: &Machines) {
 }
 
 fn zookeeper_applies_access_lists(machines: &Machines) {
-    let as_app = ". ./exported; cat app.key app.pem > app-store.pem\n\
-                  CLIENT_JVMFLAGS=$(echo \"$CLIENT_JVMFLAGS\" | sed s/root-store/app-store/) zkCli.sh -server 10.0.0.2:2281";
+    let as_app = ". ./exported; cat zookeeper-app.key zookeeper-app.pem > app-store.pem\n\
+                  CLIENT_JVMFLAGS=$(echo \"$CLIENT_JVMFLAGS\" | sed s/root-store/app-store/) zkCli.sh -server 10.0.0.2:2181";
     let CommandOutput { output, errors, .. } =
         machines.shell(as_app, "sync /\ncreate /app/own\ncreate /other\ncreate /zookeeper/quota/app\n");
     let refused = ["Insufficient permission : /other", "Insufficient permission : /zookeeper/quota/app"];

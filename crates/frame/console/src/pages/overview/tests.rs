@@ -122,7 +122,7 @@ fn a_protocol_that_this_program_lacks_appears_as_text_and_without_subjects() {
     let summary = Summary::default().figure("things", hostile).problem(problem);
     let protocols =
         vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
-    let view = Some(ViewReport { member: "m2".to_owned(), problems: Vec::new(), protocols });
+    let view = Some(ViewReport { member: "m2".to_owned(), problems: Vec::new(), protocols, ports: Vec::new() });
     let leader = Report { version: hostile.to_owned(), role: hostile.to_owned(), ..report(2, &[1, 2]) };
     let absent = MemberState { name: hostile.to_owned(), silence: Some(hostile.to_owned()), ..MemberState::default() };
     let snapshot = snapshot(vec![absent, MemberState { view, ..answering(leader) }], entries());

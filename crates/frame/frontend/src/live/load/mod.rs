@@ -31,6 +31,7 @@ use state::{Formats, State, TableId, TableSpec, Transaction};
 pub use driver::{finish_in_backup, finish_loads};
 pub use guard::Guarded;
 pub use record::generation;
+pub(super) use request::audited;
 pub use request::begun_by;
 pub(super) use request::{is_essential, is_load};
 pub use send::{Loaded, Progress, Source, load, staged_bytes};

@@ -74,6 +74,16 @@ pub fn begun_by(request: &[u8]) -> Option<ProtocolId> {
     Request::read(request).and_then(|(protocol, request)| matches!(request, Request::Begin { .. }).then_some(protocol))
 }
 
+/// See [`crate::live::audited`].
+pub(in crate::live) fn audited(request: &[u8]) -> Option<(ProtocolId, &'static str)> {
+    match Request::read(request)? {
+        (protocol, Request::Begin { .. }) => Some((protocol, "begin load")),
+        (protocol, Request::Commit { .. }) => Some((protocol, "commit load")),
+        (protocol, Request::Discard { .. }) => Some((protocol, "discard load")),
+        _ => None,
+    }
+}
+
 impl<'a> Request<'a> {
     pub(super) fn encode(self, protocol: ProtocolId) -> Bytes {
         let with = |kind: u8, fields: &[&[u8]]| [&[FORMAT, protocol.0, TASK, kind], &fields.concat()[..]].concat();

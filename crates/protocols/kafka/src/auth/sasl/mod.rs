@@ -6,7 +6,7 @@ mod plain;
 mod scram;
 mod users;
 
-use ring::hmac;
+use frontend::credentials::is_equal;
 
 use crate::records::UserScramCredentialRecord;
 pub(crate) use scram::Hash;
@@ -51,6 +51,15 @@ pub(crate) enum Step {
 }
 
 impl Exchange {
+    /// The user whose password this token would prove, if it exists.
+    pub(crate) fn known_user(&self, token: &[u8], users: &Users) -> Option<String> {
+        let user = match self {
+            Exchange::Challenged(challenge) => return Some(challenge.user()),
+            Exchange::Begun(_) => str::from_utf8(token.split(|byte| *byte == 0).nth(1)?).ok()?,
+        };
+        users.verify(user, "").map(|_| user.to_owned())
+    }
+
     /// Takes a client's token. `recorded` finds the credentials of users that the configuration does not have. `nonce` is a text that
     /// nobody can foretell.
     ///
@@ -72,7 +81,10 @@ impl Exchange {
                 Ok(Step::Proven { user, proof: String::new() })
             }
             Exchange::Begun(Mechanism::Scram(hash)) => {
-                let find = |user: &str| users.credential(user, hash).or_else(|| recorded(user, hash));
+                let find = |user: &str| match users.credentials_of(user, hash) {
+                    none if none.is_empty() => recorded(user, hash).into_iter().collect(),
+                    of_file => of_file,
+                };
                 let (challenge, text) = scram::challenge(hash, token, nonce, find)?;
                 Ok(Step::Challenge(Exchange::Challenged(challenge), text))
             }
@@ -82,11 +94,4 @@ impl Exchange {
             }
         }
     }
-}
-
-/// Compares secrets. The time that it takes tells nothing of their contents.
-fn is_equal(one: &[u8], other: &[u8]) -> bool {
-    // ring compares tags in constant time, and offers that for nothing else.
-    let key = hmac::Key::new(hmac::HMAC_SHA256, b"comparison");
-    hmac::verify(&key, one, hmac::sign(&key, other).as_ref()).is_ok()
 }

@@ -1,6 +1,6 @@
 //! PLAIN (RFC 4616): the client sends user and password as they are.
 
-use super::{Users, is_equal};
+use super::Users;
 
 /// The user whose password is in `token`: `[user to act as] NUL user NUL password`.
 ///
@@ -12,9 +12,7 @@ pub(super) fn verify(token: &[u8], users: &Users) -> Result<String, String> {
     let [acting, user, password] = parts[..] else {
         return Err(format!("the message has {} parts instead of 3", parts.len()));
     };
-    // Users without a password do not exist, so an unknown user has none that fits.
-    let known = users.password(user).unwrap_or_default();
-    if password.is_empty() || !is_equal(password.as_bytes(), known.as_bytes()) {
+    if users.verify(user, password) != Some(true) {
         return Err(format!("unknown user or wrong password: {user:?}"));
     }
     if !acting.is_empty() && acting != user {
@@ -29,7 +27,8 @@ mod tests {
 
     #[test]
     fn the_right_password_is_accepted_and_nothing_else() {
-        let users = [("alice", "secret"), ("bob", "with:colon")].map(|(name, password)| (name.into(), password.into()));
+        let users =
+            [("alice", "secret"), ("bob", "with:colon")].map(|(name, password)| (name.into(), vec![password.into()]));
         let users = Users::new(users.into()).unwrap();
         assert_eq!(verify(b"\0alice\0secret", &users), Ok("alice".to_owned()));
         assert_eq!(verify(b"bob\0bob\0with:colon", &users), Ok("bob".to_owned()));

@@ -69,7 +69,8 @@ impl Hash {
 /// What a client must answer.
 pub(crate) struct Challenge {
     hash: Hash,
-    credential: UserScramCredentialRecord,
+    /// At least one, all with the same salt.
+    credentials: Vec<UserScramCredentialRecord>,
     /// How the client's first message begins. Its answer repeats that.
     header: String,
     /// The client's text, and ours behind it.
@@ -86,20 +87,21 @@ pub(super) fn challenge(
     hash: Hash,
     token: &[u8],
     nonce: &str,
-    find: impl FnOnce(&str) -> Option<UserScramCredentialRecord>,
+    find: impl FnOnce(&str) -> Vec<UserScramCredentialRecord>,
 ) -> Result<(Challenge, String), String> {
     let ClientFirstMessage { header, message, user, nonce: of_client } =
         ClientFirstMessage::read(token).ok_or("the first message is invalid")?;
-    let credential = find(&user).ok_or_else(|| format!("unknown user: {user:?}"))?;
+    let credentials = find(&user);
+    let credential = credentials.first().ok_or_else(|| format!("unknown user: {user:?}"))?;
     let nonce = format!("{of_client}{nonce}");
     let text = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
     let messages = format!("{message},{text}");
-    Ok((Challenge { hash, credential, header: header.to_owned(), nonce, messages }, text))
+    Ok((Challenge { hash, credentials, header: header.to_owned(), nonce, messages }, text))
 }
 
 impl Challenge {
     pub(super) fn user(&self) -> String {
-        self.credential.name.clone()
+        self.credentials[0].name.clone()
     }
 
     /// Checks the client's answer. Returns the server's own proof.
@@ -114,19 +116,22 @@ impl Challenge {
         if !answer.strip_prefix(&*expected).is_some_and(|rest| rest.is_empty() || rest.starts_with(',')) {
             return Err("the answer is to another challenge".to_owned());
         }
-        let UserScramCredentialRecord { name, stored_key, server_key, .. } = &self.credential;
         let messages = format!("{},{answer}", self.messages);
-        let signature = self.hash.sign(stored_key, messages.as_bytes());
-        let proof = STANDARD.decode(proof).map_err(|_| invalid)?;
-        if proof.len() != signature.as_ref().len() {
+        let (digest, proof) = (self.hash.algorithms().0, STANDARD.decode(proof).map_err(|_| invalid)?);
+        if proof.len() != digest.output_len() {
             return Err(invalid.to_owned());
         }
-        let client_key: Vec<u8> = proof.iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
-        let hashed = digest::digest(self.hash.algorithms().0, &client_key);
-        if !is_equal(hashed.as_ref(), stored_key) {
-            return Err(format!("wrong password of user {name:?}"));
-        }
-        Ok(format!("v={}", STANDARD.encode(self.hash.sign(server_key, messages.as_bytes()))))
+        let is_proven = |credential: &&UserScramCredentialRecord| {
+            let signature = self.hash.sign(&credential.stored_key, messages.as_bytes());
+            let client_key: Vec<u8> = proof.iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
+            is_equal(digest::digest(digest, &client_key).as_ref(), &credential.stored_key)
+        };
+        let proven = self
+            .credentials
+            .iter()
+            .find(is_proven)
+            .ok_or_else(|| format!("wrong password of user {:?}", self.user()))?;
+        Ok(format!("v={}", STANDARD.encode(self.hash.sign(&proven.server_key, messages.as_bytes()))))
     }
 }
 
@@ -179,9 +184,15 @@ mod tests {
     const LAST: &str =
         "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
 
-    fn find(password: &'static str) -> impl FnOnce(&str) -> Option<UserScramCredentialRecord> {
+    fn find(password: &'static str) -> impl FnOnce(&str) -> Vec<UserScramCredentialRecord> {
         let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
-        move |user| (user == "user").then(|| Hash::Sha256.credential(user, password, &salt))
+        move |user| {
+            (user == "user")
+                .then(|| ["former", password].map(|one| Hash::Sha256.credential(user, one, &salt)))
+                .into_iter()
+                .flatten()
+                .collect()
+        }
     }
 
     /// The exchange in section 3 of RFC 7677.

@@ -4,22 +4,30 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use frontend::credentials::{Passwords, is_one_of};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use settings::users::{UsersError, passwords};
 
-use super::{Hash, is_equal};
+use super::Hash;
 use crate::records::UserScramCredentialRecord;
 
 /// Users with their passwords. Deliberately without `Debug`: nothing prints them.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub(crate) struct Users(BTreeMap<String, User>);
 
 struct User {
-    password: String,
+    passwords: Vec<String>,
+    /// The same for all its passwords, because SCRAM tells it before the client proves one.
     salt: [u8; 16],
     /// Made at the first login by each mechanism, since they take milliseconds.
-    sha_256: OnceLock<UserScramCredentialRecord>,
-    sha_512: OnceLock<UserScramCredentialRecord>,
+    sha_256: OnceLock<Vec<UserScramCredentialRecord>>,
+    sha_512: OnceLock<Vec<UserScramCredentialRecord>>,
+}
+
+impl PartialEq for User {
+    fn eq(&self, other: &User) -> bool {
+        self.passwords == other.passwords
+    }
 }
 
 impl Users {
@@ -35,13 +43,13 @@ impl Users {
     ///
     /// # Errors
     /// There are none.
-    pub(super) fn new(passwords: BTreeMap<String, String>) -> Result<Users, String> {
+    pub(super) fn new(all: Passwords) -> Result<Users, String> {
         let random = SystemRandom::new();
         let mut users = BTreeMap::new();
-        for (name, password) in passwords {
+        for (name, passwords) in all {
             let mut salt = [0; 16];
             random.fill(&mut salt).map_err(|_| "the system has no random numbers".to_owned())?;
-            users.insert(name, User { password, salt, sha_256: OnceLock::new(), sha_512: OnceLock::new() });
+            users.insert(name, User { passwords, salt, sha_256: OnceLock::new(), sha_512: OnceLock::new() });
         }
         if users.is_empty() {
             // Removing the key alone would open the port.
@@ -56,29 +64,26 @@ impl Users {
         self.0.len()
     }
 
-    /// What both SCRAM mechanisms need to know of all users. Each user takes milliseconds.
+    /// What both SCRAM mechanisms need to know of all users, by the last password of each. Each user takes milliseconds.
     pub(crate) fn credentials(&self) -> Vec<UserScramCredentialRecord> {
-        let both = |name| [Hash::Sha256, Hash::Sha512].map(|hash| self.credential(name, hash));
+        let both = |name| [Hash::Sha256, Hash::Sha512].map(|hash| self.credentials_of(name, hash).pop());
         self.0.keys().flat_map(|name| both(name)).flatten().collect()
     }
 
-    /// Whether this is the user's password. `None` if the file does not have the user.
+    /// Whether this is a password of the user. `None` if the file does not have the user.
     pub(crate) fn verify(&self, name: &str, password: &str) -> Option<bool> {
-        self.password(name).map(|known| !password.is_empty() && is_equal(password.as_bytes(), known.as_bytes()))
+        self.0.get(name).map(|user| !password.is_empty() && is_one_of(password.as_bytes(), &user.passwords))
     }
 
-    pub(super) fn password(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|user| &*user.password)
-    }
-
-    /// What SCRAM needs to know of a user.
-    pub(super) fn credential(&self, name: &str, hash: Hash) -> Option<UserScramCredentialRecord> {
-        let user = self.0.get(name)?;
+    /// What SCRAM needs to know of each password of a user.
+    pub(super) fn credentials_of(&self, name: &str, hash: Hash) -> Vec<UserScramCredentialRecord> {
+        let Some(user) = self.0.get(name) else { return Vec::new() };
         let kept = match hash {
             Hash::Sha256 => &user.sha_256,
             Hash::Sha512 => &user.sha_512,
         };
-        Some(kept.get_or_init(|| hash.credential(name, &user.password, &user.salt)).clone())
+        kept.get_or_init(|| user.passwords.iter().map(|password| hash.credential(name, password, &user.salt)).collect())
+            .clone()
     }
 }
 

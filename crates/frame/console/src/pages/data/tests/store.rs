@@ -38,6 +38,7 @@ pub(super) fn named(name: &'static str) -> &'static FrontEnd {
             commands: Vec::new,
         },
         ports: &[],
+        access: frontend::access::AccessRules { exposure: |_, _| Vec::new(), setup: &[] },
         protocol: |_| unreachable!("the console starts no protocol"),
         shared: None,
         open: |_| unreachable!("the console starts no protocol"),

@@ -1,4 +1,4 @@
-//! Limit on the failed logins of each client address. The time is passed in. Knows no HTTP.
+//! Limit on the failed logins of each client address. The time is passed in. Knows no protocol.
 //!
 //! An attempt counts before the password is checked, so concurrent ones cannot pass the limit. No user is locked out by name:
 //! anybody could then lock out an administrator.
@@ -8,9 +8,11 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 /// The addresses that are counted at a time. Further ones wait.
-const ADDRESSES_MAX: usize = 4096;
+pub(super) const ADDRESSES_MAX: usize = 4096;
 
-pub(super) struct Attempts {
+/// The recent attempts of all addresses.
+#[derive(Debug)]
+pub struct Attempts {
     limit: usize,
     interval: Duration,
     /// The number of attempts, and the time until which they count.
@@ -18,14 +20,19 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    pub(super) fn new(limit: usize, interval: Duration) -> Attempts {
+    /// Each address has `limit` attempts in each `interval`.
+    #[must_use]
+    pub fn new(limit: usize, interval: Duration) -> Attempts {
         Attempts { limit, interval, counted: BTreeMap::new() }
     }
 
     /// Counts an attempt. The error is the time that the client must wait.
-    pub(super) fn take(&mut self, address: IpAddr, now: Instant) -> Result<(), Duration> {
-        self.counted.retain(|_, (count, until)| *count > 0 && now < *until);
+    pub fn take(&mut self, address: IpAddr, now: Instant) -> Result<(), Duration> {
         let network = network_of(address);
+        let is_current = |(count, until): &(usize, Instant)| *count > 0 && now < *until;
+        if !self.counted.get(&network).is_some_and(is_current) {
+            self.counted.retain(|_, counted| is_current(counted));
+        }
         if self.counted.len() >= ADDRESSES_MAX && !self.counted.contains_key(&network) {
             return Err(self.interval);
         }
@@ -38,7 +45,7 @@ impl Attempts {
     }
 
     /// The attempt was no wrong guess. Earlier ones still count.
-    pub(super) fn give_back(&mut self, address: IpAddr) {
+    pub fn give_back(&mut self, address: IpAddr) {
         if let Some((count, _)) = self.counted.get_mut(&network_of(address)) {
             *count = count.saturating_sub(1);
         }
@@ -46,7 +53,7 @@ impl Attempts {
 }
 
 /// One IPv6 host can use all addresses of its /64.
-fn network_of(address: IpAddr) -> IpAddr {
+pub(super) fn network_of(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),

@@ -1,0 +1,104 @@
+//! Who gets in: the role of a stranger on the admin address, and the list of all ports with a stranger's rights. Knows no protocol by name.
+
+use admin::{AccessOptions, PortAccess, Role};
+use anyhow::Context as _;
+use frontend::TlsFiles;
+use frontend::access::{Exposure, Protection};
+use node::View;
+use settings::translation::Address;
+
+use super::{ADMIN, Configuration, PEER, Port};
+use crate::protocols::FRONT_ENDS;
+use crate::terminal::{Style, table as text_table};
+
+impl Configuration {
+    /// The role of a client of the admin address on another machine, without credentials.
+    pub(crate) fn stranger_role(&self) -> Role {
+        let is_closed = self.trusts_machine || self.requires_peer_tls() || self.accounts.exist();
+        self.anonymous_role.unwrap_or(if is_closed { Role::Monitor } else { Role::Operator })
+    }
+
+    /// Reads the accounts, and the certificate for their clients.
+    pub(crate) fn access_options(&self) -> anyhow::Result<AccessOptions> {
+        let files = match self.peers_tls.certificate {
+            Some(_) => TlsFiles { client_optional: true, ..self.peers_tls.clone() },
+            None => TlsFiles { client_authorities: None, ..self.tls.clone() },
+        };
+        let acceptor = files.settings(&self.base).filter(|_| self.accounts.exist()).map(tls::Acceptor::new);
+        let own = self.clone();
+        Ok(AccessOptions {
+            accounts: self.accounts.open(&self.base).map_err(anyhow::Error::msg)?,
+            acceptor: acceptor.transpose().context("the certificate of the admin address")?,
+            login_attempts: self.clients.login_attempts,
+            trusts_machine: self.trusts_machine,
+            ports: Some(Box::new(move |view| own.port_access(Some(view)))),
+        })
+    }
+
+    /// All ports of this member. Without a view of its state, some logins are unknown.
+    pub(crate) fn port_access(&self, view: Option<&View>) -> Vec<PortAccess> {
+        let listened = |name| self.listen_on(name).map(|listen| listen.address.to_owned()).unwrap_or_default();
+        let peer = if self.requires_peer_tls() {
+            Exposure::CERTIFICATE
+        } else {
+            Exposure::open("act as a member, and so change all data")
+        };
+        let mut ports = vec![line(PEER, listened(PEER), peer)];
+        for front_end in FRONT_ENDS.iter().filter(|front_end| self.listen_on(front_end.name).is_some()) {
+            let addresses: Vec<String> =
+                self.bindings(Port::of(front_end)).into_iter().map(|binding| binding.address).collect();
+            let exposures = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));
+            ports.extend(exposures.into_iter().map(|exposure| line(front_end.name, addresses.join(","), exposure)));
+        }
+        ports.push(line(ADMIN, listened(ADMIN), self.admin_exposure()));
+        let console = match self.console.tls.client_authorities {
+            Some(_) => Exposure::CERTIFICATE,
+            None => Exposure::new(Protection::Partial, "read the status, and try passwords"),
+        };
+        ports.extend(
+            self.console.addresses().iter().map(|address| line("console.listen", address.clone(), console.clone())),
+        );
+        ports
+    }
+
+    fn admin_exposure(&self) -> Exposure {
+        let has_credentials = self.accounts.exist() || self.requires_peer_tls();
+        let protection = if has_credentials { Protection::Guarded } else { Protection::Partial };
+        match self.stranger_role() {
+            Role::Operator => Exposure::open("download all data, and change the members"),
+            Role::Reader => {
+                Exposure::new(Protection::Partial, "read the status, the names of all data, and the clients")
+            }
+            Role::Monitor if self.trusts_machine => {
+                Exposure::new(protection, "read status and metrics; on this machine, do everything")
+            }
+            Role::Monitor => Exposure::new(protection, "read status and metrics"),
+        }
+    }
+}
+
+fn line(name: &str, addresses: String, exposure: Exposure) -> PortAccess {
+    let (port, address) = exposure.port.unwrap_or((name, addresses));
+    let is_local = address.split(',').all(|one| Address::read(one).is_some_and(|one| one.is_loopback()));
+    PortAccess {
+        port: port.to_owned(),
+        address,
+        stranger_can: exposure.rights.to_owned(),
+        is_open: exposure.protection == Protection::Open && !is_local,
+        is_guarded: exposure.protection == Protection::Guarded,
+    }
+}
+
+/// The warning about open ports beside guarded ones.
+pub(crate) fn warning(configuration: &Configuration) -> Option<String> {
+    let ports = configuration.port_access(None);
+    let (problem, open) = (admin::open_beside_guarded(&ports), ports.iter().filter(|port| port.is_open));
+    let open: Vec<&str> = open.map(|port| port.port.as_str()).collect();
+    (problem.count > 0).then(|| format!("{}: {}. {}", problem.text, open.join(", "), problem.advice))
+}
+
+/// The ports as a table for people.
+pub(crate) fn table(ports: &[PortAccess], style: Style) -> String {
+    let row = |port: &PortAccess| [port.port.clone(), port.address.clone(), port.stranger_can.clone()];
+    text_table(["PORT", "ADDRESS", "A STRANGER CAN"], ports.iter().map(row), style)
+}

@@ -1,0 +1,33 @@
+//! The list of a member's ports with the rights of a stranger, and the problem of an open port. Knows no configuration.
+
+use frontend::view::Problem;
+use serde::{Deserialize, Serialize};
+
+/// The kind of that problem.
+pub(crate) const OPEN_PORTS: &str = "open_ports";
+
+/// One port of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortAccess {
+    /// Its name in `[[members]]`, or the key of its address.
+    pub port: String,
+    /// The addresses at which it listens, separated by commas.
+    pub address: String,
+    /// The end of the sentence "a stranger can".
+    pub stranger_can: String,
+    /// A stranger on another machine can change data there.
+    pub is_open: bool,
+    /// Its clients need credentials.
+    pub is_guarded: bool,
+}
+
+/// The open ports, if another port is guarded: its operator then takes the cluster for secure.
+#[must_use]
+pub fn open_beside_guarded(ports: &[PortAccess]) -> Problem {
+    let advice = "A stranger can fill the quota there, or reach the guarded data. Give each a login or remove it: see docs/security.md.";
+    let mut problem = Problem::warning(OPEN_PORTS, "open ports beside guarded ones", advice).local();
+    if ports.iter().any(|port| port.is_guarded) {
+        ports.iter().filter(|port| port.is_open).for_each(|port| problem.add(|| port.port.clone()));
+    }
+    problem
+}

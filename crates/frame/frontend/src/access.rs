@@ -1,0 +1,72 @@
+//! The rights of a stranger on a protocol's ports, and the credentials that close them in a new cluster. Knows no protocol.
+
+use settings::Section;
+use state::State;
+
+/// The part of a protocol's description that `conclave config init` and the list of open ports use.
+pub struct AccessRules {
+    /// Gives the rights of a stranger, for each port. The state is missing where no member runs.
+    pub exposure: fn(&Section, Option<&State>) -> Vec<Exposure>,
+    /// The settings of a secure cluster, beside the members' certificates.
+    pub setup: &'static [Setup],
+}
+
+/// One setting of a secure cluster. Keys have no section.
+#[derive(Clone, Copy, Debug)]
+pub enum Setup {
+    /// A key with this value.
+    Value(&'static str, &'static str),
+    /// A key that names a file with one password.
+    Password(&'static str),
+    /// A key that names a file with a line `user:password` for each of these users.
+    Users(&'static str, &'static [&'static str]),
+    /// A CA for the clients of this protocol alone, and a certificate for each of these common names.
+    Certificates(&'static [&'static str]),
+}
+
+/// Whether a port keeps strangers from users' data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protection {
+    /// A stranger can change data.
+    Open,
+    /// That depends on the data, or the port shows only a part.
+    Partial,
+    /// A client needs credentials.
+    Guarded,
+}
+
+/// The rights of a client without credentials on one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exposure {
+    /// The key and the addresses of a further port. `None` stands for the ports of `members.NAME`.
+    pub port: Option<(&'static str, String)>,
+    /// Their class.
+    pub protection: Protection,
+    /// The end of the sentence "a stranger can".
+    pub rights: &'static str,
+}
+
+impl Exposure {
+    /// A port that demands a client certificate.
+    pub const CERTIFICATE: Exposure = Exposure::new(Protection::Guarded, "do nothing without a certificate");
+    /// A port that demands a password.
+    pub const PASSWORD: Exposure = Exposure::new(Protection::Guarded, "try passwords");
+
+    /// The ports of `members.NAME`.
+    #[must_use]
+    pub const fn new(protection: Protection, rights: &'static str) -> Exposure {
+        Exposure { port: None, protection, rights }
+    }
+
+    /// A port on which a stranger has these rights.
+    #[must_use]
+    pub const fn open(rights: &'static str) -> Exposure {
+        Exposure::new(Protection::Open, rights)
+    }
+
+    /// The same for the addresses of a further key.
+    #[must_use]
+    pub fn at(self, key: &'static str, addresses: String) -> Exposure {
+        Exposure { port: Some((key, addresses)), ..self }
+    }
+}
