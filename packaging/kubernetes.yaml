@@ -60,6 +60,7 @@ data:
     admin = "conclave-2.conclave:7281"
 
     # Other pods read status and metrics. `kubectl exec` may also change the members and save backups.
+    # A service mesh can make all clients look local: then use "monitor" and admin.operators_file.
     [admin]
     anonymous_role = "local"
 

@@ -12,7 +12,8 @@ const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
-const SECTIONS: [&str; 17] = [
+const SECTIONS: [&str; 18] = [
+    "audit",
     "admin",
     "backup",
     "console",

@@ -1,5 +1,7 @@
 //! Keys whose defaults follow from other sections: the files of `[tls]`, and the right to change members. Knows keys by their endings.
 
+use frontend::access::Protection;
+
 use super::{Configuration, Keyed as _};
 use crate::protocols::FRONT_ENDS;
 
@@ -34,7 +36,10 @@ impl Configuration {
         }
         if self.stranger_role() < admin::Role::Operator {
             for front_end in FRONT_ENDS {
-                self.default_to(front_end.name, "member_changes", Some("false".to_owned()));
+                let ports = (front_end.access.exposure)(self.protocols.of(front_end), None);
+                if ports.first().is_some_and(|port| port.protection != Protection::Guarded) {
+                    self.default_to(front_end.name, "member_changes", Some("false".to_owned()));
+                }
             }
         }
     }

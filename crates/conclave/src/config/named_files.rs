@@ -25,7 +25,8 @@ pub(crate) fn unreadable_files(configuration: &Configuration) -> Vec<(&'static s
         let problem = try_to_read(&path).err()?;
         Some((key, format!("cannot read {} ({key}): {problem}. The member needs it to start", path.display())))
     };
-    named.into_iter().filter_map(unreadable).collect()
+    let audit = configuration.audit.check_file(&configuration.base).map(|problem| ("audit.file", problem));
+    named.into_iter().filter_map(unreadable).chain(audit).collect()
 }
 
 /// What is wrong with the content of the files that this member needs. A protocol with an `unreadable` file is skipped: the

@@ -499,7 +499,8 @@ fn listeners_inherit_the_files_of_tls_unless_they_choose_their_own() {
     assert_eq!(shown(own, zookeeper), ["x", "-", "optional"]);
     let peers = ["peers.tls_certificate", "peers.tls_authorities", "etcd.member_changes"];
     assert_eq!(shown("", peers), ["-", "-", "-"], "a client's certificate must not make a member");
-    assert_eq!(shown("[peers]\ntls_authorities = \"m\"", peers), ["c", "m", "false"]);
+    assert_eq!(shown("[peers]\ntls_authorities = \"m\"", peers), ["c", "m", "-"]);
+    assert_eq!(shown("[peers]\ntls_authorities = \"m\"\n[etcd]\ntls_mode = \"off\"", peers), ["c", "m", "false"]);
 }
 
 #[test]

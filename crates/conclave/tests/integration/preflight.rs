@@ -31,13 +31,15 @@ fn configure(folder: &Path, sections: &str) {
 }
 
 #[test]
-fn a_good_set_up_is_silent_and_stays_as_it_was() {
+fn a_good_set_up_has_no_finding_and_stays_as_it_was() {
     let folder = tempfile::tempdir().expect("a folder");
     configure(folder.path(), &member(1, &free_address(), &free_address(), &free_address()));
     let told = preflight(folder.path(), "true", &OF_THE_MACHINE, &[]);
+    let ports: Vec<_> =
+        str::from_utf8(&told.stderr).unwrap().lines().filter_map(|line| line.split(' ').next()).collect();
     assert_eq!(
-        (told.status.code(), told.stdout.as_slice(), told.stderr.as_slice()),
-        (Some(0), &[][..], &[][..]),
+        (told.status.code(), &told.stdout[..], &ports[..]),
+        (Some(0), &[][..], &["PORT", "peer", "etcd", "admin"][..]),
         "{told:?}"
     );
     let told = preflight(folder.path(), "true", &OF_THE_MACHINE, &["--json"]);

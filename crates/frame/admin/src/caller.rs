@@ -2,13 +2,14 @@
 //! Knows no route.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::http::header::{AUTHORIZATION, FORWARDED};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use frontend::audit::{Audit, Kind};
+use frontend::audit::{Audit, Kind, Outcome};
 
 use crate::{ADMIN, Account, Admin, Role};
 
@@ -40,6 +41,8 @@ pub(crate) struct Origin {
     pub(crate) is_encrypted: bool,
     /// It comes from this machine.
     pub(crate) is_local: bool,
+    /// Its login has a line in the audit log.
+    pub(crate) has_logged_in: AtomicBool,
 }
 
 /// Whether a client connects from the member's machine. A sidecar proxy connects from the loopback network to another address.
@@ -65,17 +68,26 @@ impl Admin {
         let (caller, accounts) = (self.caller(origin, headers), &self.access.accounts);
         let Some((name, password)) = basic_credentials(headers).filter(|_| accounts.exist()) else { return Ok(caller) };
         if self.access.acceptor.is_some() && !origin.is_encrypted && !origin.is_local {
+            caller
+                .audit(Kind::Refusal)
+                .user(accounts.known(&name).unwrap_or_default())
+                .operation("login without TLS")
+                .end(Outcome::Denied);
             let why = "password sent without TLS: use --admin-ca FILE, or HTTPS. Change that password\n";
             return Err((StatusCode::FORBIDDEN, why).into_response());
         }
-        self.logins.turn(origin.address.ip()).await;
+        let sent = Some((name.as_bytes(), password.as_bytes()));
+        self.logins.turn(origin.address.ip(), sent).await;
         let Some(account) = accounts.find(&name, &password) else {
             let audit = caller.audit(Kind::Refusal).user(accounts.known(&name).unwrap_or_default());
-            self.logins.fail(origin.address.ip(), audit).await;
+            self.logins.fail(origin.address.ip(), sent, audit).await;
             // No challenge: a browser would keep the password, and send it with the forms of other sites.
             let why = "wrong user or password: see admin.operators_file and admin.readers_file of this member\n";
             return Err((StatusCode::UNAUTHORIZED, why).into_response());
         };
+        if !origin.has_logged_in.swap(true, Ordering::Relaxed) {
+            caller.audit(Kind::Login).user(&name).operation("login").end(Outcome::Ok);
+        }
         Ok(Caller { role: caller.role.max(account.role), name, account: Some(account), ..caller })
     }
 }

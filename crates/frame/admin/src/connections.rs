@@ -11,6 +11,7 @@ use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::http::request::Parts;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use frontend::audit::{Audit, Kind, Outcome};
 use frontend::wait_for_shutdown;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -72,6 +73,11 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
             let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take(client.ip()).await));
             connections.spawn(async move {
                 if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, client, &slot)).await {
+                    if tls::certificate_refusal(&error).is_some() {
+                        Audit::new(Kind::Refusal, crate::ADMIN, &client)
+                            .operation("TLS handshake")
+                            .end(Outcome::Denied);
+                    }
                     debug!(%client, %error, "connection to the admin address failed");
                 }
             });
@@ -97,7 +103,7 @@ impl Server {
         // The handshake has checked the certificate. Only the acceptor for accounts takes a client without one.
         let name = wire.peer().map(|peer| peer.common_name.unwrap_or_default());
         let certificate = name.or_else(|| (is_encrypted && self.admin.access.acceptor.is_none()).then(String::new));
-        let origin = &Origin { address, certificate, is_encrypted, is_local };
+        let origin = &Origin { address, certificate, is_encrypted, is_local, has_logged_in: false.into() };
         let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
             slot.touch();
             let response = self.answer(request, origin).await;

@@ -49,7 +49,7 @@ pub struct Overview {
     pub members: Vec<MemberRow>,
     /// The protocols that a member serves.
     pub protocols: Vec<ProtocolRow>,
-    /// The ports of the most current member, with the rights of a stranger.
+    /// The ports of the most current member that tells them, with the rights of a stranger.
     pub ports: Vec<crate::PortAccess>,
     /// The most urgent first.
     pub problems: Vec<OpenProblem>,
@@ -169,9 +169,10 @@ impl Overview {
             failures_tolerated: voters().filter(makes_progress).count().saturating_sub(quorum),
             protocols: protocols(current, &ranked, front_ends),
             ports: ranked
-                .first()
-                .and_then(|(_, answer)| answer.view.as_ref().ok())
-                .map(|view| view.ports.clone())
+                .iter()
+                .find_map(|(_, answer)| {
+                    Some(answer.view.as_ref().ok()?.ports.clone()).filter(|ports| !ports.is_empty())
+                })
                 .unwrap_or_default(),
             problems: problems(current, &ranked, &members),
             members,

@@ -249,7 +249,8 @@ macro_rules! listener_keys {
     (@help tls_key) => { "Private key file (PEM)." };
     (@help tls_client_authorities) => { "CA file (PEM) for client certificates. Without it, clients present none." };
     (@help tls_client_optional) => { "Client certificates are optional." };
-    (@help tls_mode) => { "Encryption of connections. With `optional`, each client chooses. `auto` is `off` without a certificate, and `required` with that of `[tls]`." };
+    (@help tls_mode) => { "Encryption of connections. With `optional`, each client chooses. \
+        `auto` is `off` without a certificate, and `required` with that of `[tls]`." };
     (@help tls_required) => { "Older form of `tls_mode = \"required\"`." };
     (@help tls_on_plain_port) => { "Older form of `tls_mode = \"optional\"`." };
 }

@@ -32,7 +32,10 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     protocol: |settings| Arc::new(Etcd::new(settings.values())),
     shared: None,
     open: |context| Box::pin(open(context)),
-    access: AccessRules { exposure, setup: &[Setup::Certificates(&["root", "app"])] },
+    access: AccessRules {
+        exposure,
+        setup: &[Setup::Certificates(&["root", "app"]), Setup::Value("member_changes", "false")],
+    },
     example: |ensemble| format!("etcdctl --endpoints {} put greeting hello", ensemble.addresses),
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client::default()),
@@ -77,11 +80,7 @@ impl Values for EtcdOptions {
 
 fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     let options: &EtcdOptions = section.values();
-    let rights = if options.member_changes == Some(false) {
-        "read and change all keys"
-    } else {
-        "read and change all keys, and remove members"
-    };
+    let rights = "read and change all keys, make itself root, and then remove members";
     let main = match state.map(crate::auth::accounts::enabled) {
         None if !options.listener.demands_certificates() => {
             Exposure::new(Protection::Partial, "read and change all keys, until `etcdctl auth enable`")

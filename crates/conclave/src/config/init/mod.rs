@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write as _;
+use std::net::Ipv6Addr;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -14,7 +15,7 @@ use admin::shell_word;
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
 use frontend::access::Setup;
-use settings::translation::{Address, host_of, is_any};
+use settings::translation::{Address, host_of, is_any, is_loopback};
 
 use self::certificates::{Authority, Pair};
 use super::{ADMIN, PEER, ports, written};
@@ -133,14 +134,24 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Each host in one spelling, so that the check of the files finds those that stand twice.
 fn hosts(stated: &[String]) -> anyhow::Result<Vec<String>> {
     let host = |text: &String| {
-        let host = host_of(text.trim()).filter(|host| !is_any(host));
-        host.with_context(|| {
-            format!("invalid host {text:?} in --hosts: use a host name or an IP address, without a port")
-        })
+        let host = host_of(&text.to_lowercase()).filter(|host| host.is_ascii() && !is_any(host));
+        let host = host.with_context(|| {
+            format!("invalid host {text:?} in --hosts: use a host name in ASCII or an IP address, without a port")
+        })?;
+        Ok(host.trim_matches(['[', ']']).parse::<Ipv6Addr>().map_or(host, |address| format!("[{address}]")))
     };
-    stated.iter().filter(|text| !text.trim().is_empty()).map(host).collect()
+    let hosts: Vec<String> =
+        stated.iter().filter(|text| !text.trim().is_empty()).map(host).collect::<anyhow::Result<_>>()?;
+    if let Some(local) = hosts.iter().find(|host| is_loopback(host)) {
+        ensure!(
+            hosts.iter().all(|host| is_loopback(host)),
+            "other machines cannot reach {local}: give --hosts the address at which they do"
+        );
+    }
+    Ok(hosts)
 }
 
 /// In the order of the program's list.

@@ -41,7 +41,7 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     "admin.operators_file": accounts.operators => OptionalText;
     /// The same for users with the role `reader`.
     "admin.readers_file": accounts.readers => OptionalText;
-    /// File for the audit log's lines of JSON, or `-` for standard output. Without it, the lines go into the member's log.
+    /// Path of the audit log, with lines of JSON, or `-` for standard output. Without it, the lines go into the member's log.
     "audit.file": audit.file => OptionalText;
     /// Size at which that file replaces the one with the ending `.1`.
     "audit.file_bytes": audit.file_bytes => Bytes(MIB, 1024 * GIB);

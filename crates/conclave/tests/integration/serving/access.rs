@@ -1,10 +1,12 @@
-//! Who gets in: named operators and readers, strangers, and the files of `conclave config init`.
+//! Named operators and readers, strangers, and the files of `conclave config init`.
 
 use std::process::Output;
 
+use etcd_client::{Compare, CompareOp, Txn, TxnOp};
 use test_kit::{HttpAnswer, wait_until};
+use zookeeper_client::{Acls, CreateMode};
 
-use super::{ADMIN, ETCD, SingleMember};
+use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER};
 use crate::conclave;
 
 const ACCOUNTS: &str = "\n[admin]\noperators_file = \"operators\"\nreaders_file = \"readers\"\n";
@@ -101,6 +103,7 @@ async fn a_session_of_the_console_has_the_role_of_its_account_until_that_is_revo
         HttpAnswer::of(admin, "GET", "/console/clients", &[("cookie", cookie)], Vec::new()).await.status == 200
     };
     assert!(sees_clients(cookie).await && !sees_clients("a=b").await);
+    member.wait_for_audit(&["protocol=\"console\"", "GET clients", "outcome=\"denied\""]);
     member.write("readers", "bob:three");
     test_kit::eventually("the session ends", async || !sees_clients(cookie).await).await;
 }
@@ -120,7 +123,36 @@ async fn a_stranger_on_the_etcd_port_changes_no_member_where_the_admin_address_r
         async |headers| HttpAnswer::of(&member.addresses[ADMIN], "GET", "/snapshot", headers, Vec::new()).await.status;
     assert!(backup(&[]).await == 200 && backup(&[("x-forwarded-for", "192.0.2.1")]).await == 403);
     let status = printed(&member.tell(&["status"], false));
-    assert!(status.contains("A STRANGER CAN") && status.contains("read and change all keys\n"), "{status}");
+    assert!(status.contains("A STRANGER CAN") && status.contains("make itself root"), "{status}");
+}
+
+#[tokio::test]
+async fn lines_name_what_was_written_or_denied_and_no_secret() {
+    let mut member = SingleMember::new();
+    member.sections = "\n[audit]\nlevel = \"writes\"\nfile = \"audit.log\"\n".to_owned();
+    member.start("true");
+    let put = |key| [TxnOp::put(key, "secret", None)];
+    let transaction =
+        Txn::new().when([Compare::version("z", CompareOp::Equal, 1)]).and_then(put("never")).or_else(put("taken"));
+    etcd_client::Client::connect([&member.addresses[ETCD]], None).await.unwrap().txn(transaction).await.unwrap();
+
+    let connect = async || zookeeper_client::Client::connect(&member.addresses[ZOOKEEPER]).await.unwrap();
+    let client = connect().await;
+    client.auth("digest", b"secret").await.unwrap();
+    client.create("/p", b"", &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
+    client.create("/p/n", b"secret", &CreateMode::PersistentSequential.with_acls(Acls::creator_all())).await.unwrap();
+    assert!(connect().await.get_data("/p/n0000000000").await.is_err());
+
+    let expected = [
+        r#""operation":"Txn","subjects":["taken"],"outcome":"ok""#,
+        r#""subjects":["/p/n0000000000"],"outcome":"ok""#,
+        r#""operation":"GetData","subjects":["/p/n0000000000"],"outcome":"denied""#,
+    ];
+    let lines = wait_until("the lines of these requests", || {
+        let lines = std::fs::read_to_string(member.folder.path().join("audit.log")).unwrap();
+        if expected.iter().all(|part| lines.contains(part)) { Ok(lines) } else { Err(lines) }
+    });
+    assert!(!lines.contains("secret"), "{lines}");
 }
 
 #[test]
@@ -129,7 +161,8 @@ fn the_files_of_a_new_cluster_leave_no_port_open() {
     let run = |words: &str| conclave().args(words.split(' ')).current_dir(&folder).output().unwrap();
     let init = |rest: &str| run(&format!("config init --protocols All, --output new {rest}"));
     fails(&init("--hosts a.example:7271"), "without a port");
-    fails(&init("--hosts 10.0.0.1,10.0.0.1"), "duplicate address");
+    fails(&init("--hosts fd00::1,FD00:0::1"), "duplicate address");
+    fails(&init("--hosts localhost,10.0.0.2"), "cannot reach localhost");
     fails(&run("config init --protocols etdc --hosts a"), "unknown protocol etdc");
     assert!(!folder.path().join("new").exists());
 

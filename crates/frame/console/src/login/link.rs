@@ -98,7 +98,10 @@ pub(super) async fn enter(context: Context) -> Answer {
         return match &context.session {
             // The user has opened the link again, in the same browser.
             Some(session) if session.role() == Role::Operator => Ok(redirect(&Link::default())),
-            _ => Err(Refusal::LoginNeeded { protocol: None, detail: context.language.of(words::LINK_INVALID).into() }),
+            _ => {
+                context.audit(Kind::Refusal).operation("login by link").end(Outcome::Denied);
+                Err(Refusal::LoginNeeded { protocol: None, detail: context.language.of(words::LINK_INVALID).into() })
+            }
         };
     };
     info!(user = html::visible(&staff.name), client = %context.client.address.ip(), "console login");

@@ -104,7 +104,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
     take_attempt(context)?;
-    let (caller, shown) = (context.login_caller(protocol), html::visible(&user));
+    let caller = context.login_caller(protocol);
     match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
         Ok(login) if login.is_verified => {
             lock(attempts).give_back(client);
@@ -113,7 +113,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
         // The attempt stays counted: the data that it opens tell whether the guess was right.
         Ok(login) if context.caller(protocol).is_ok() => Ok(login),
         Ok(_) => {
-            warn!(user = shown, %client, protocol, error = "no such account", "console login failed");
+            warn!(%client, protocol, error = "no such account", "console login failed");
             note_failure(context, protocol, None);
             Err(Refusal::new(StatusCode::FORBIDDEN, language.of(words::UNVERIFIED)))
         }
@@ -127,7 +127,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
                 // The password was not judged. Retries during an outage must not lock the user out afterwards.
                 lock(attempts).give_back(client);
             } else {
-                warn!(user = shown, %client, protocol, error = html::visible(&error.message), "console login failed");
+                warn!(%client, protocol, error = html::visible(&error.message), "console login failed");
                 note_failure(context, protocol, None);
             }
             Err(Refusal::new(status, error.message))

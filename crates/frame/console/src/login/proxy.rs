@@ -17,11 +17,10 @@ pub(super) fn user(settings: &Settings, proxies: &Proxies, head: &Parts) -> Opti
     head.extensions.get::<OwnAddress>()?;
     head.extensions.get::<Connection>().filter(|connection| proxies.contain(connection.address.ip()))?;
     // With two such headers, the proxy has appended its own to that of the browser.
-    let mut names = head.headers.get_all(user_header).iter();
-    let name = names.next().filter(|name| names.next().is_none() && (1..=NAME_BYTES_MAX).contains(&name.len()))?;
-    let lines = head.headers.get_all(groups_header).iter();
+    let only = |name: &str| head.headers.get(name).filter(|_| head.headers.get_all(name).iter().count() == 1);
+    let name = only(user_header).filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))?;
     let groups: Vec<&[u8]> =
-        lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii).collect();
+        only(groups_header)?.as_bytes().split(|byte| *byte == b',').map(<[u8]>::trim_ascii).collect();
     let has = |wanted: &Option<String>| {
         let mut wanted = wanted.iter().flat_map(|list| list.split(',')).map(str::trim);
         wanted.any(|group| !group.is_empty() && groups.contains(&group.as_bytes()))

@@ -23,7 +23,7 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, on};
-use frontend::BoxFuture;
+use frontend::{BoxFuture, audit};
 
 pub(crate) use client::Client;
 pub(crate) use entry::mount;
@@ -136,6 +136,15 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
         Ok(form) => (route.handler)(Context { form, ..context.clone() }).await,
         Err(refusal) => Err(refusal),
     };
+    // A login has its own line.
+    let is_denied =
+        matches!(answer, Err(Refusal::LoginNeeded { .. } | Refusal::Failed { status: StatusCode::FORBIDDEN, .. }));
+    if is_denied && route.need != Need::Nothing {
+        context
+            .audit(audit::Kind::Refusal)
+            .operation(&format!("{} {}", context.method, route.name))
+            .end(audit::Outcome::Denied);
+    }
     answer.unwrap_or_else(|refusal| refusal.respond(&context))
 }
 

@@ -129,6 +129,11 @@ impl Audit {
         self.with(|record| names.into_iter().for_each(|name| record.add_subject(name.as_ref())))
     }
 
+    /// Forgets the names so far, because the answer has better ones.
+    pub fn without_subjects(self) -> Audit {
+        self.with(|record| (record.subjects, record.more_subjects) = Default::default())
+    }
+
     /// Sets the operation, and adds its subject.
     pub fn named(self, operation: &Operation) -> Audit {
         if self.is_on() { self.operation(&operation.name()).subject(operation.subject()) } else { self }

@@ -15,8 +15,8 @@ use super::queue::{COUNT_INTERVAL, Queue};
 use super::record::Record;
 use crate::view::Problem;
 
-/// The name of standard output in `audit.file`.
-const STANDARD_OUTPUT: &str = "-";
+/// The names of standard output in `audit.file`.
+const STANDARD_OUTPUT: [&str; 2] = ["-", "/dev/stdout"];
 
 /// The writer rests between two writes, so that a busy member wakes it rarely.
 const REST: Duration = Duration::from_millis(5);
@@ -50,6 +50,19 @@ impl Default for Settings {
     }
 }
 
+impl Settings {
+    /// The reason why the member could not open its file, if one shows without creating it.
+    #[must_use]
+    pub fn check_file(&self, base: &Path) -> Option<String> {
+        let file =
+            base.join(self.file.as_deref().filter(|file| self.level != Level::Off && !STANDARD_OUTPUT.contains(file))?);
+        let has_folder = file.parent().is_some_and(|folder| folder.join(".").is_dir());
+        let cause =
+            if has_folder { check_regular(&file).err()?.to_string() } else { "its folder is missing".to_owned() };
+        Some(format!("cannot open audit.file = {}: {cause}", file.display()))
+    }
+}
+
 pub(super) struct Log {
     pub(super) level: Level,
     /// The queue, and the start of the write under way.
@@ -75,7 +88,7 @@ pub fn start(settings: &Settings, base: &Path, member: &str) -> Result<Running, 
     let output = match settings.file.as_deref() {
         _ if settings.level == Level::Off => return Ok(Running(())),
         None => Output::MemberLog,
-        Some(STANDARD_OUTPUT) => Output::Standard,
+        Some(file) if STANDARD_OUTPUT.contains(&file) => Output::Standard,
         Some(file) => {
             let file = base.join(file);
             open(&file).map_err(|error| format!("cannot open audit.file = {}: {error}", file.display()))?;
@@ -185,13 +198,29 @@ fn append(path: &Path, limit: u64, lines: &[u8]) -> io::Result<()> {
     file.write_all(lines).inspect_err(|_| drop(file.set_len(length)))
 }
 
+/// A pipe would block its writer, and its reader would end when the file is closed after a write.
+fn check_regular(path: &Path) -> io::Result<()> {
+    let is_other = path.metadata().is_ok_and(|found| !found.is_file());
+    if is_other { Err(io::Error::other("it is no regular file: use \"-\" for a pipe")) } else { Ok(()) }
+}
+
 fn open(path: &Path) -> io::Result<File> {
+    check_regular(path)?;
     OpenOptions::new().append(true).create(true).mode(0o640).open(path)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_regular_file_in_a_folder_can_be_the_log() {
+        let problem =
+            |file: &str| Settings { file: Some(file.to_owned()), ..Settings::default() }.check_file(Path::new(""));
+        assert_eq!(["audit.log", "-", "/dev/stdout"].map(problem), [None, None, None]);
+        assert!(problem("missing/audit.log").unwrap().ends_with("its folder is missing"));
+        assert!(problem("/dev/null").unwrap().contains("no regular file") && open(Path::new("/dev/null")).is_err());
+    }
 
     #[test]
     fn a_full_file_replaces_the_one_before_it() {

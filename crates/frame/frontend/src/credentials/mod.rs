@@ -21,7 +21,7 @@ use subtle::ConstantTimeEq as _;
 
 pub use self::attempts::Attempts;
 pub use self::hasher::{HashCounts, HashError, Hasher};
-pub use self::login::{Login, LoginLimit};
+pub use self::login::{Login, LoginLimit, Sent};
 pub use self::network::{Network, Proxies};
 pub use self::password::{DEFAULT_USER, Password};
 pub use self::reloaded::{NOT_RELOADED, Reloaded, reload_problem};

@@ -53,7 +53,7 @@ impl Password {
 
     /// The same for the client of a connection, within the limit on failed logins, and with a line in the audit log.
     pub async fn log_in(&self, meter: &Meter, user: &[u8], password: &[u8]) -> bool {
-        let login = Login::begin(Some(meter), None, self.user()).await;
+        let login = Login::begin(Some(meter), None, Some((user, password))).await;
         let is_accepted = self.accepts(user, password);
         if is_accepted {
             login.succeed(self.user());

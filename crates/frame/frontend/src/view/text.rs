@@ -71,7 +71,7 @@ impl Labels {
 /// Declares a protocol's `LABELS`, and a [`ProblemLabel`] for each kind of problem. Each text stands in English, then in Chinese.
 ///
 /// ```
-/// frontend::labels! {
+/// conclave_frontend::labels! {
 ///     problems {
 ///         FULL = "full": "members that refuse connections", "拒绝连接的节点";
 ///             advice: "Raise counter.connections.", "请调大 counter.connections。";

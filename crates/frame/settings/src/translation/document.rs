@@ -217,8 +217,10 @@ impl<'a> Document<'a> {
     /// Ports that the original did not have are for this machine alone: some of them hand out data.
     fn keep_new_ports_closed(&mut self, addresses: &[BTreeMap<&'static str, Address>]) {
         let Some(own) = self.members.iter().position(|member| member.name == self.member) else { return };
-        // The admin address is often opened later, for metrics.
-        self.put("admin.anonymous_role", "local");
+        // The admin address is often opened later, for metrics. With TLS between members it is closed already.
+        if !self.has("peers.tls_certificate") {
+            self.put("admin.anonymous_role", "local");
+        }
         for port in self.ports() {
             let key = format!("listen.{}", port.name);
             if self.has(&key) {

@@ -15,7 +15,7 @@ use crate::wire::etcdserverpb::{RequestOp, TxnRequest};
 
 /// The line of the present call, with its own user: one connection can have several.
 pub(super) fn of(kind: Kind, user: &str) -> Audit {
-    call::audit(kind).user(user)
+    if user.is_empty() { call::audit(kind) } else { call::audit(kind).user(user) }
 }
 
 /// The same with the name of the call's message, as in `MemberRemove`.
@@ -58,11 +58,7 @@ pub(super) fn end<S: Command>(audit: Audit, caller: &Caller, request: &S, decide
     match decode_reply::<S>(reply.bytes.clone()) {
         Ok(mut response) => {
             let revision = response.header_mut().as_ref().and_then(|header| u64::try_from(header.revision).ok());
-            audit.revision(revision.unwrap_or(reply.view.revision())).end(Outcome::of(has_written(
-                caller,
-                request,
-                &reply.bytes,
-            )));
+            end_applied(audit.revision(revision.unwrap_or(reply.view.revision())), caller, request, &reply.bytes);
         }
         Err(Refusal::ReplyNotAllowed) => audit.discard(),
         Err(refusal) if !is_denial(refusal) => audit.end(Outcome::Failed),
@@ -71,11 +67,16 @@ pub(super) fn end<S: Command>(audit: Audit, caller: &Caller, request: &S, decide
     }
 }
 
-/// A transaction whose comparisons fail often only reads.
-fn has_written<S: Command>(caller: &Caller, request: &S, reply: &Bytes) -> bool {
-    let Ok((_, Request::Txn(transaction))) = Request::decode(&encode(caller, request)) else { return true };
+/// A transaction has the keys of the branch that ran. One that only read has failed.
+fn end_applied<S: Command>(audit: Audit, caller: &Caller, request: &S, reply: &Bytes) {
+    let Ok((_, Request::Txn(transaction))) = Request::decode(&encode(caller, request)) else {
+        return audit.end(Outcome::Ok);
+    };
     let has_succeeded = decode_reply::<TxnRequest>(reply.clone()).is_ok_and(|response| response.succeeded);
-    !written_keys(if has_succeeded { &transaction.success } else { &transaction.failure }).is_empty()
+    match written_keys(if has_succeeded { &transaction.success } else { &transaction.failure }) {
+        none if none.is_empty() => audit.end(Outcome::Failed),
+        keys => audit.without_subjects().subjects(keys).end(Outcome::Ok),
+    }
 }
 
 fn describe<S: Command>(audit: Audit, caller: &Caller, request: &S) -> Audit {

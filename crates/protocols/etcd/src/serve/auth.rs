@@ -73,7 +73,7 @@ passed_on! {
             loop {
                 // Behind a barrier, so that a password changed a moment ago is the one that counts.
                 let user = user_with_password(&*self.view(false).await?, &name);
-                let login = Login::begin(client.as_ref().map(|client| &*client.meter), None, &name).await;
+                let login = Login::begin(client.as_ref().map(|client| &*client.meter), None, Some((name.as_bytes(), password.as_bytes()))).await;
                 if user == Err(Refusal::AuthFailed) {
                     login.fail(None).await;
                     return Err(Refusal::AuthFailed.into());

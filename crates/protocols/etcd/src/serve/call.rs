@@ -112,9 +112,10 @@ pub(crate) fn submit(otherwise: &Handle, mut request: Bytes) -> Pending<Reply> {
     submitted.unwrap_or_else(|| otherwise.submit(PROTOCOL, StreamId::NONE, request))
 }
 
-/// A line of the audit log for the call's connection.
+/// A line of the audit log for the call's connection, by the name in its certificate.
 pub(super) fn audit(kind: audit::Kind) -> Audit {
-    with(|call| Audit::of_meter(kind, &call.client.meter)).unwrap_or_default()
+    with(|call| Audit::of_meter(kind, &call.client.meter).user(call.client.name.0.as_deref().unwrap_or_default()))
+        .unwrap_or_default()
 }
 
 /// The call is one of this user.

@@ -34,7 +34,26 @@ pub(super) async fn begin(member: &Handle, principal: &str, host: &str, frame: &
         audit = audit.address(&host);
     }
     let (audit, frame) = (audit.user(principal).operation(&format!("{:?}", frame.key)), frame.clone());
-    spawn_blocking(move || audit.subjects(subjects(&frame))).await.unwrap_or_default()
+    let describe = move || {
+        if is_dry_run(&frame) {
+            audit.discard();
+            return Audit::default();
+        }
+        audit.subjects(subjects(&frame))
+    };
+    spawn_blocking(describe).await.unwrap_or_default()
+}
+
+fn is_dry_run(frame: &Frame) -> bool {
+    match frame.key {
+        ApiKey::CreateTopics => body::<messages::CreateTopicsRequest>(frame).validate_only,
+        ApiKey::CreatePartitions => body::<messages::CreatePartitionsRequest>(frame).validate_only,
+        ApiKey::IncrementalAlterConfigs => body::<messages::IncrementalAlterConfigsRequest>(frame).validate_only,
+        ApiKey::AlterConfigs => body::<messages::AlterConfigsRequest>(frame).validate_only,
+        ApiKey::AlterClientQuotas => body::<messages::AlterClientQuotasRequest>(frame).validate_only,
+        ApiKey::UpdateFeatures => body::<messages::UpdateFeaturesRequest>(frame).validate_only,
+        _ => false,
+    }
 }
 
 /// Writes that line.

@@ -80,7 +80,7 @@ impl Login<'_> {
         loop {
             let Some(mut request) = transport.receive(|_| LIMIT).await? else { return Ok(None) };
             let login = match request.key {
-                Some(ApiKey::SaslAuthenticate) => Some(credentials::Login::begin(Some(self.meter), None, "").await),
+                Some(ApiKey::SaslAuthenticate) => Some(credentials::Login::begin(Some(self.meter), None, None).await),
                 _ => None,
             };
             // The request is read as a broker's: a tool's request ends the connection here.

@@ -185,7 +185,12 @@ async fn check_password(
     let user = rows::user(&view, name);
     // A login that waits must not keep an old state.
     drop(view);
-    let login = credentials::Login::begin(caller.member.meter().map(Arc::as_ref), caller.forwarded(), name).await;
+    let login = credentials::Login::begin(
+        caller.member.meter().map(Arc::as_ref),
+        caller.forwarded(),
+        Some((name.as_bytes(), password.as_bytes())),
+    )
+    .await;
     let hash = user.as_ref().map(|user| user.secrets.password_hash.as_str());
     let is_correct = shared.auth.passwords.matches(password, hash).await?;
     match user {

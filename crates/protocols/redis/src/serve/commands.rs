@@ -168,9 +168,27 @@ impl Shared {
 /// A connection has one request under way, so there is no order to keep.
 async fn submit(member: &Handle, request: Bytes, operation: Operation, audit: Audit) -> Outcome {
     let reply = member.submit(PROTOCOL, StreamId::NONE, request).named(operation).await;
-    audit.decided(&reply, |reply| !matches!(command::reply(&reply.bytes), Value::Error(_) | Value::Null));
+    match &reply {
+        Ok(reply) if audit.is_on() => {
+            audit.revision(reply.view.revision()).end(outcome_of(&operation.name(), &command::reply(&reply.bytes)));
+        }
+        Ok(_) => {}
+        Err(failure) => audit.end(failure.into()),
+    }
     let reply = reply?;
     Ok((command::reply(&reply.bytes), reply.view))
+}
+
+fn outcome_of(command: &str, reply: &Value) -> audit::Outcome {
+    match reply {
+        // A script keeps the writes before its error.
+        Value::Error(_) if command.starts_with("eval") => audit::Outcome::Unknown,
+        Value::Error(_) => audit::Outcome::Failed,
+        // `SET` with `GET` has the same reply for a new key as `SET` with `NX` has for an old one.
+        Value::Null if command == "set" => audit::Outcome::Unknown,
+        Value::Null | Value::NullArray if command == "exec" => audit::Outcome::Failed,
+        _ => audit::Outcome::Ok,
+    }
 }
 
 /// The keys of a command, or its channel. Never a value or an argument of a script.

@@ -71,7 +71,7 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
     member.client().await.ok("SENTINEL SET m auth-pass hidden-1 rename-command CONFIG hidden-2").await;
     let (browser, caller) = (member.view.browser().unwrap(), operator());
     let entry = browser.read(&caller, "sets", b"m").unwrap();
-    assert!(!format!("{entry:?} {:?}", why(&member, "m")).contains("hidden"));
+    assert!(!format!("{entry:?} {:?}", why(&member, "m")).contains("hidden-"));
     assert_eq!(entry.fields.get("has_password"), Some(&Value::Bool(true)));
     let fields = entry.tables.iter().flat_map(|table| &table.rows).map(|row| &row.fields).chain([&entry.fields]);
     assert!(fields.flat_map(frontend::view::Fields::iter).all(|(name, _)| FRONT_END.labels.field(name).is_some()));

@@ -21,7 +21,7 @@ impl Client {
         self.finish(&mut waiting);
         if let (Stage::Decided { opcode, pending, audit, .. }, Answer::Decided(decided)) = (&mut waiting.state, &answer)
         {
-            super::audit::end(std::mem::take(audit), &self.stream.handle, *opcode, pending.operation(), decided);
+            super::audit::end(std::mem::take(audit), self, *opcode, pending.operation(), decided);
         }
         let QueuedRequest { xid, state, .. } = waiting;
         match (state, answer) {

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use frontend::audit::{Audit, Kind, Outcome};
-use node::{Failure, Handle, Reply};
+use node::{Failure, Reply};
 
+use super::client::Client;
 use super::operation;
 use super::reconfigure::ReconfigError;
 use crate::command::CommandReply;
@@ -13,10 +14,16 @@ use crate::wire::{OpCode, Operation, Operations, Reader};
 /// A failed operation in the answer to a transaction: its header, and its code.
 const FAILED_OPERATION_BYTES: usize = 13;
 
-/// The line of a request that the leader decides.
-pub(super) fn begin(member: &Handle, opcode: OpCode, body: &[u8]) -> Audit {
-    let audit =
-        Audit::of(if matches!(opcode, OpCode::SetAcl | OpCode::Reconfig) { Kind::Admin } else { Kind::Write }, member);
+fn of(client: &Client, kind: Kind) -> Audit {
+    Audit::of(kind, &client.stream.handle).user(&client.audited_user)
+}
+
+/// The line of a request that the leader decides. Sessions have none: the decision log has their ends.
+pub(super) fn begin(client: &Client, opcode: OpCode, body: &[u8]) -> Audit {
+    if opcode == OpCode::CloseSession {
+        return Audit::default();
+    }
+    let audit = of(client, if matches!(opcode, OpCode::SetAcl | OpCode::Reconfig) { Kind::Admin } else { Kind::Write });
     if !audit.is_on() {
         return audit;
     }
@@ -46,7 +53,7 @@ fn changed_path<'a>(operation: &'a Operation<'_>) -> Option<&'a str> {
 /// Writes that line. A denied write gets one at every level.
 pub(super) fn end(
     audit: Audit,
-    member: &Handle,
+    client: &Client,
     opcode: OpCode,
     operation: Option<&node::Operation>,
     decided: &Result<Reply, Failure>,
@@ -62,16 +69,20 @@ pub(super) fn end(
             .filter_map(|part| part.last_chunk().copied().map(i32::from_be_bytes));
         code = codes.find(|code| *code != Code::Ok.number()).unwrap_or(code);
     }
+    // The answer has the number of a sequential node.
+    let is_create = matches!(opcode, OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl);
+    let created = (is_create && audit.is_on()).then(|| Reader::new(body).buffer().ok()?).flatten();
+    let audit = if created.is_some() { audit.without_subjects().subjects(created) } else { audit };
     match code == Code::NoAuth.number() {
         true if audit.is_on() => audit.end(Outcome::Denied),
-        true => refuse(member, operation),
+        true => refuse(client, operation),
         false => audit.revision(zxid.cast_unsigned()).end(Outcome::of(code == Code::Ok.number())),
     }
 }
 
 /// Writes the line of a request for which the client lacks the right.
-pub(super) fn refuse(member: &Handle, operation: Option<&node::Operation>) {
-    operation.into_iter().fold(Audit::of(Kind::Refusal, member), Audit::named).end(Outcome::Denied);
+pub(super) fn refuse(client: &Client, operation: Option<&node::Operation>) {
+    operation.into_iter().fold(of(client, Kind::Refusal), Audit::named).end(Outcome::Denied);
 }
 
 /// Awaits a change of members, and writes its line.

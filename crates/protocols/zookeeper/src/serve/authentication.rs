@@ -34,7 +34,8 @@ impl Client {
     /// Answers `auth` or a step of SASL. No further request is taken until then, because it is asked in the new identity's name.
     pub(super) async fn log_in(&mut self, xid: i32, opcode: OpCode, body: Bytes) {
         let meter = Arc::clone(&self.client_info().meter);
-        let login = self.keep_alive_during(Login::begin(Some(&meter), None, "")).await;
+        let sent = (opcode == OpCode::Auth).then_some((&[][..], &body[..]));
+        let login = self.keep_alive_during(Login::begin(Some(&meter), None, sent)).await;
         let verdict =
             if opcode == OpCode::Sasl { self.authenticate_by_sasl(xid, &body) } else { self.authenticate(xid, &body) };
         match verdict {
@@ -42,15 +43,20 @@ impl Client {
             Verdict::Proven(identity) => {
                 login.succeed(&identity.user());
                 self.client_info().note_user(&identity);
+                self.audited_user = identity.user();
             }
             Verdict::Unverified(identity) => {
-                if meter.user() != Some(&identity.user()) {
-                    Audit::of_meter(Kind::Login, &meter)
-                        .user(&identity.user())
-                        .operation("login")
-                        .end(Outcome::Unknown);
+                // Without a colon, the name is the password.
+                let has_name =
+                    AuthRequest::read(&mut Reader::new(&body)).is_ok_and(|sent| sent.credentials.contains(&b':'));
+                let user = format!("{} (unverified)", if has_name { identity.user() } else { auth::DIGEST.to_owned() });
+                Audit::of_meter(Kind::Login, &meter).user(&user).operation("login").end(Outcome::Unknown);
+                if has_name {
+                    self.client_info().note_user(&identity);
                 }
-                self.client_info().note_user(&identity);
+                if self.audited_user.is_empty() {
+                    self.audited_user = user;
+                }
             }
             Verdict::Wrong(known) => {
                 self.keep_alive_during(login.fail(known.as_deref())).await;

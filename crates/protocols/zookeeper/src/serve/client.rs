@@ -108,6 +108,8 @@ pub(super) struct Client {
     pub(super) identities: Arc<[Identity]>,
     /// It has satisfied `zookeeper.required_schemes`. That stays so if its password leaves the file.
     pub(super) is_admitted: bool,
+    /// Its name in the audit log: the last identity that it has proven, or else the first that it has claimed.
+    pub(super) audited_user: String,
     /// A request of a login, which waits for its check.
     login: Option<(i32, OpCode, Bytes)>,
     /// The last answer was "not authorized".
@@ -185,6 +187,7 @@ impl Client {
             delays: Delays::default(),
             check_at: None,
             is_admitted: shared.accepts(&identities),
+            audited_user: peer.map(|peer| Identity::new(auth::X509, &peer.subject).user()).unwrap_or_default(),
             login: None,
             was_denied: false,
             watch_account: shared.watch_memory.account(registration.client_info.peer.ip()),
@@ -282,7 +285,7 @@ impl Client {
         let weight = body.len();
         let opcode = OpCode::from_number(number);
         if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.has_required_identity() {
-            audit::refuse(&self.stream.handle, opcode.map(|opcode| operation::of(opcode, &body)).as_ref());
+            audit::refuse(self, opcode.map(|opcode| operation::of(opcode, &body)).as_ref());
             return self.reply_with_code(xid, Code::SessionClosedRequireSaslAuth, true);
         }
         if self.silent_until.is_some()
@@ -295,7 +298,7 @@ impl Client {
             Some(opcode @ (OpCode::Auth | OpCode::Sasl)) => self.login = Some((xid, opcode, body)),
             Some(OpCode::Sync) => self.sync(xid, &body),
             Some(OpCode::Reconfig) if self.shared.options.reconfig => {
-                let line = audit::begin(&self.stream.handle, OpCode::Reconfig, &body);
+                let line = audit::begin(self, OpCode::Reconfig, &body);
                 let pending = Box::pin(audit::reconfigured(
                     line,
                     reconfigure(self.shared.clone(), self.identities.clone(), body),
@@ -345,7 +348,7 @@ impl Client {
             opcode,
             namespace: quota::namespace(opcode, body),
             pending,
-            audit: audit::begin(&self.stream.handle, opcode, body),
+            audit: audit::begin(self, opcode, body),
         }
     }
 
@@ -438,7 +441,7 @@ impl Client {
                     self.was_denied = false;
                     let read = self.read(waiting.xid, query).await;
                     if self.was_denied {
-                        audit::refuse(&self.stream.handle, Some(&operation::of(query.opcode, &query.body)));
+                        audit::refuse(self, Some(&operation::of(query.opcode, &query.body)));
                     }
                     self.client_info().meter.note_read(began, began, || operation::of(query.opcode, &query.body));
                     self.room = None;

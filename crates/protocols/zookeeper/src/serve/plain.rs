@@ -108,7 +108,13 @@ impl Client {
                 }
             }
             Ok(Contents { stat, .. }) => self.answer(xid, zxid, Code::Ok, &stat.encode()),
-            Err(code) => self.answer(xid, zxid, code, &[]),
+            Err(code) => {
+                if code == Code::NoAuth {
+                    let operation = node::Operation::new(if read.wants_data { "GetData" } else { "Exists" });
+                    super::audit::refuse(self, Some(&operation.on(&*read.path)));
+                }
+                self.answer(xid, zxid, code, &[]);
+            }
         }
         self.output.read_bytes += self.out.len() - before;
         true

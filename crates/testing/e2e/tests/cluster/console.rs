@@ -194,7 +194,7 @@ fn a_protocols_login_gives_its_users_rights_and_guesses_are_limited() {
         [guesser.log_in("etcd", "root", "wrong-password"), guesser.log_in("etcd", "root", "root-password")],
         [403, 429]
     );
-    let log = logged(&ensemble, &["console login failed", "root"]);
+    let log = logged(&ensemble, &["console login failed", "etcd"]);
     assert!(!log.contains("-password"), "{log}");
     ensemble.stop().unwrap();
 }

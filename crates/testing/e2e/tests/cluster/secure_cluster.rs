@@ -34,6 +34,8 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     let (setup, commands) = commands.split_at(commands.find(INTO_CLIENTS).unwrap());
     assert!(setup.lines().count() <= 5, "a secure cluster takes at most five commands:\n{setup}");
     let mut printed = machines.succeeds(setup);
+    // The last script waits only for a quorum.
+    printed += &machines.succeeds("until conclave status --admin 10.0.0.3:7281 > status && grep 'No open problems' status; do sleep 1; done; cat status");
     shows(&printed, &["1 voter may fail", "A STRANGER CAN", "No open problems."]);
     // Later shells begin where the page goes on.
     machines.succeeds("mv clients/* .; ln -s $HOME/authorities ../authorities");
