@@ -70,7 +70,7 @@ impl Kind {
         }
     }
 
-    /// Its name and subject for the list of slow requests.
+    /// Its name and subject for the audit log and the list of slow requests.
     pub(crate) fn operation(&self) -> node::Operation {
         let (name, subject) = match self {
             Kind::Register(Register { set, .. }) => ("RegisterBroker", set),
@@ -78,7 +78,9 @@ impl Kind {
             Kind::RegisterTopic(RegisterTopic { topic, .. }) => ("RegisterTopic", topic),
             Kind::DeleteTopic(DeleteTopic { topic, .. }) => ("DeleteTopic", topic),
             Kind::SetWritePermission(SetWritePermission { set, .. }) => ("SetWritePermission", set),
-            Kind::UpdateKvConfig(UpdateKvConfig { key, .. }) => ("UpdateKvConfig", key),
+            Kind::UpdateKvConfig(UpdateKvConfig { namespace, key, .. }) => {
+                return node::Operation::new("UpdateKvConfig").on(namespace).on("/").on(key);
+            }
             Kind::BrokerDown(BrokerDown { address, .. }) => ("BrokerDown", address),
             Kind::Suspect(Suspect { address, .. }) => ("Suspect", address),
             Kind::Refute(Refute { address }) => ("Refute", address),
