@@ -43,7 +43,8 @@ fn a_good_set_up_has_no_finding_and_stays_as_it_was() {
         "{told:?}"
     );
     let told = preflight(folder.path(), "true", &OF_THE_MACHINE, &["--json"]);
-    assert_eq!(String::from_utf8_lossy(&told.stdout), "{\"member\":\"m1\",\"findings\":[]}\n");
+    let json = String::from_utf8_lossy(&told.stdout);
+    assert!(json.starts_with(r#"{"member":"m1","findings":[],"ports":[{"port":"peer","#), "{json}");
     let told = preflight(folder.path(), "true", &OF_THE_MACHINE, &["--import", "m1.toml"]);
     let text = String::from_utf8_lossy(&told.stdout).into_owned();
     assert!(text.starts_with("error   import        invalid backup m1.toml: "), "{text}");
