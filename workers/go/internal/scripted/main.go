@@ -1,0 +1,46 @@
+// A stateful worker for the tests, like crates/testing/e2e/scripts/placement/scripted_worker.py. Files in its data folder make it fail.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	worker "github.com/conclave-server/conclave/workers/go"
+)
+
+func main() {
+	data := os.Args[4]
+	has := func(name string) bool {
+		_, err := os.Stat(filepath.Join(data, name))
+		return err == nil
+	}
+	say := func(event string) worker.Callback {
+		return func(_ context.Context, replica *worker.Replica) error {
+			_, err := fmt.Println(event, replica.Shard)
+			return err
+		}
+	}
+	w := worker.Worker{Endpoints: strings.Split(os.Args[1], ","), Group: os.Args[2], Name: os.Args[3], Data: data}
+	w.Interval, w.Timeout, w.Stop, w.Drop = 100*time.Millisecond, 3*time.Second, say("stop"), say("drop")
+	w.Primary = func(ctx context.Context, replica *worker.Replica) error {
+		switch {
+		case has("fail"):
+			return errors.New("the test asks for an error")
+		case has("hang"):
+			<-ctx.Done()
+			return nil
+		case has("block"):
+			select {}
+		}
+		return replica.SetInSync(replica.Replicas())
+	}
+	if err := w.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
