@@ -289,7 +289,8 @@ mod tests {
             BalanceCommand::Stop,
             BalanceCommand::Drain(1),
             BalanceCommand::Undrain(1),
-            BalanceCommand::Advance(Advance { version: 3, ends_run: true, filling: vec![4] }),
+            BalanceCommand::Advance(Advance { version: 3, ends_run: true, filling: vec![4], has_uneven_bytes: true }),
+            BalanceCommand::Full(vec![2, 1]),
             BalanceCommand::Steps(Steps { version: 3, steps: actions.map(step).into() }),
         ];
         for command in commands.into_iter().chain(of_balance.map(Command::Balance)) {

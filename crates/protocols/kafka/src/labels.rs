@@ -32,6 +32,12 @@ frontend::labels! {
                 "请用 `conclave kafka balance set throttle=RATE` 提高限速。";
         BROKERS_WITHOUT_SIZES = "brokers_without_sizes": "brokers that do not answer DescribeLogDirs", "未响应 DescribeLogDirs 的 Broker";
             advice: "`conclave kafka balance status` shows the errors.", "`conclave kafka balance status` 会显示错误原因。";
+        FULL_DISKS = "full_disks": "brokers with a disk above disk_high", "磁盘使用率超过 disk_high 的 Broker";
+            advice: "Free space, or move replicas with `conclave kafka balance run`.",
+                "请释放空间，或用 `conclave kafka balance run` 迁移副本。";
+        BROKERS_WITHOUT_RACK = "brokers_without_rack": "brokers without a rack, while others have one",
+            "未设置机架的 Broker（其他 Broker 已设置）";
+            advice: "Set broker.rack and restart them, or drain them.", "请设置 broker.rack 并重启它们，或排空它们。";
     }
     fields {
         adding_replicas: "Replicas being added", "正在添加的副本";

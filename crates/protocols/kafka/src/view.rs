@@ -9,12 +9,12 @@ use frontend::{MetricsPage, ProtocolView};
 use node::Meter;
 use tokio::sync::watch::Receiver;
 
-use crate::balance::{Explainer, Observed, moves_under_way};
+use crate::balance::{Explainer, Observed, brokers_without_rack, moves_under_way};
 use crate::explain::{broker_subject, find_partition};
 use crate::labels::{
-    BROKERS_BEHIND_METADATA, BROKERS_CHANGING_CONTROLLER, BROKERS_WITHOUT_SIZES, FAILED_LOG_DIRECTORIES,
-    FENCED_BROKERS, OFFLINE_PARTITIONS, STALLED_FOLLOWERS, STALLED_MOVES, UNDER_MIN_ISR_PARTITIONS,
-    UNDER_REPLICATED_PARTITIONS, UNRESPONSIVE_BROKERS,
+    BROKERS_BEHIND_METADATA, BROKERS_CHANGING_CONTROLLER, BROKERS_WITHOUT_RACK, BROKERS_WITHOUT_SIZES,
+    FAILED_LOG_DIRECTORIES, FENCED_BROKERS, FULL_DISKS, OFFLINE_PARTITIONS, STALLED_FOLLOWERS, STALLED_MOVES,
+    UNDER_MIN_ISR_PARTITIONS, UNDER_REPLICATED_PARTITIONS, UNRESPONSIVE_BROKERS,
 };
 use crate::metrics;
 use crate::prepare::{below_min_in_sync, has_replica_directory};
@@ -85,7 +85,7 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
     let mut fenced = FENCED_BROKERS.warning();
     let (mut under_min, is_below_min) = (UNDER_MIN_ISR_PARTITIONS.critical(), below_min_in_sync(tables, rules));
     let brokers: BTreeMap<_, _> = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
-    let mut without_directory = BTreeSet::new();
+    let (mut without_directory, mut missed) = (BTreeSet::new(), BTreeSet::new());
     for partition in tables.partitions_under(&[]) {
         let name =
             || format!("{}-{}", tables.topic_name(partition.topic_id).unwrap_or_default(), partition.partition_id);
@@ -100,12 +100,16 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
             continue;
         }
         let replicas = partition.replicas.iter().filter_map(|replica| brokers.get(replica));
+        missed.extend(replicas.clone().filter(|broker| broker.fenced).map(|broker| broker.broker_id));
         let lost = replicas.filter(|broker| !broker.fenced && !has_replica_directory(broker, &partition));
         without_directory.extend(lost.map(|broker| broker.broker_id));
     }
     for broker in brokers.values().filter(|broker| broker.fenced) {
         fenced.add(|| broker_subject(broker.broker_id));
     }
+    let balance = tables.balance();
+    let staying = brokers.values().filter(|broker| !broker.fenced || missed.contains(&broker.broker_id));
+    let without_rack = brokers_without_rack(staying.filter(|broker| !balance.is_draining(broker.broker_id)));
     Summary::default()
         .figure("brokers", tables.0.len(BROKERS))
         .figure("topics", tables.0.len(TOPICS))
@@ -115,6 +119,7 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
         .problem(under_replicated)
         .problem(fenced)
         .problem(of_brokers(FAILED_LOG_DIRECTORIES.warning(), without_directory))
+        .problem(of_brokers(BROKERS_WITHOUT_RACK.warning(), without_rack))
 }
 
 fn of_brokers(mut problem: Problem, brokers: impl IntoIterator<Item = i32>) -> Problem {
@@ -136,7 +141,7 @@ fn with_health(summary: Summary, tables: Tables<'_>, shared: &Shared) -> Summary
 }
 
 /// Adds the number of moves while there are any, and the problems that only the active controller sees.
-fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed) -> Summary {
+pub(crate) fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed) -> Summary {
     let (mut stalled, mut without_sizes) = (STALLED_MOVES.warning().local(), BROKERS_WITHOUT_SIZES.warning().local());
     let moves: Vec<_> = moves_under_way(tables).collect();
     for moving in moves.iter().filter(|one| observed.sizes.is_stalled(one.topic_id, one.partition, one.to)) {
@@ -148,7 +153,10 @@ fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed)
     if !moves.is_empty() {
         summary = summary.figure("moves", moves.len());
     }
-    summary.problem(stalled).problem(without_sizes)
+    let mark = tables.balance().settings.disk_high_percent;
+    let full =
+        tables.brokers().into_iter().map(|broker| broker.broker_id).filter(|&id| observed.sizes.is_above(id, mark));
+    summary.problem(stalled).problem(without_sizes).problem(of_brokers(FULL_DISKS.warning().local(), full))
 }
 
 /// As in Kafka, replicas that a reassignment adds are not missed.

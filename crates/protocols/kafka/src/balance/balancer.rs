@@ -22,6 +22,8 @@ const HOLD_MILLISECONDS: u64 = 10_000;
 /// A move is cancelled when its new broker is fenced for this long, or for `heal_delay` if that is shorter.
 const FENCED_TARGET_TIMEOUT: Duration = Duration::from_secs(300);
 
+const AWAITS_SIZES: &str = "The next DescribeLogDirs tells in which log directories the new replicas lie.";
+
 /// A topic, and the number of a partition.
 type PartitionKey = (Uuid, i32);
 
@@ -77,6 +79,7 @@ impl Balancer {
     /// Catches up with the tables, and returns the next command. The tables must have the effect of the last one, if it had any.
     pub(super) fn round(&mut self, tables: Tables<'_>, sizes: &Sizes, now: u64) -> (Option<BalanceCommand>, Outlook) {
         self.catch_up(tables, sizes, now);
+        self.model.put_nodes(sizes);
         let obstacle = self.model.balance_obstacle();
         self.model.put_rules(obstacle.is_some());
         let mut outlook = Outlook {
@@ -94,7 +97,10 @@ impl Balancer {
         let progress = self.model.planner.progress();
         (outlook.planned_moves, outlook.planned_leader_changes) =
             (progress.copies_planned, progress.hand_overs_planned);
+        let awaits_sizes = self.model.awaits_sizes(sizes);
+        outlook.notes.extend(awaits_sizes.then(|| AWAITS_SIZES.to_owned()));
         let is_waiting = !self.holds.is_empty()
+            || awaits_sizes
             || (outlook.is_paused && (self.model.balances() || self.is_draining()))
             || self.model.planner.next_deadline(now).is_some();
         let is_done =
@@ -122,7 +128,7 @@ impl Balancer {
             let absent_since = std::mem::take(&mut self.model.absent_since);
             self.model = Model::with_absences(absent_since);
         }
-        let has_new_brokers = self.model.put_brokers(tables.balance(), tables.brokers(), sizes, now);
+        let has_new_brokers = self.model.put_brokers(tables.balance(), tables.brokers(), now);
         let ended = self.holds.extract_if(.., |&(topic, number), hold| {
             let epoch = tables.partition(topic, number).map(|partition| partition.partition_epoch);
             hold.until_milliseconds <= now || epoch != Some(hold.partition_epoch)
@@ -175,16 +181,18 @@ impl Balancer {
 
     /// Records the brokers that are getting their share. `is_done` ends the run, and the filling of brokers that have replicas.
     fn advance(&self, is_done: bool) -> Option<BalanceCommand> {
+        let ends_run = is_done && self.model.balance.is_running();
+        let has_uneven_bytes = ends_run && self.model.planner.uneven_bytes().is_some();
         let Model { balance, brokers, .. } = &self.model;
         let fills = balance.settings.rebalance == RebalanceMode::NewBrokers && self.model.has_topics();
         let is_new = |id: i32| self.model.replicas_of(id) == 0 || (!is_done && balance.filling.contains(&id));
         let staying = brokers.iter().filter(|(id, broker)| broker.record.is_some() && !balance.is_draining(**id));
         let filling: Vec<i32> = staying.map(|(id, _)| *id).filter(|&id| fills && is_new(id)).collect();
-        let ends_run = is_done && balance.is_running();
         (ends_run || filling != balance.filling).then_some(BalanceCommand::Advance(Advance {
             version: balance.version,
             ends_run,
             filling,
+            has_uneven_bytes,
         }))
     }
 

@@ -47,7 +47,24 @@ pub(crate) async fn lead(shared: &Arc<Shared>) {
             sleep(IDLE_PAUSE).await;
         }
     };
-    tokio::join!(poll::ask_brokers(shared), balancing);
+    tokio::join!(poll::ask_brokers(shared), record_full_brokers(shared), balancing);
+}
+
+/// Keeps the stored list of full brokers up to date, also while balancing is off. Decisions read only the tables.
+async fn record_full_brokers(shared: &Shared) {
+    loop {
+        sleep(IDLE_PAUSE).await;
+        let command = {
+            let view = shared.member.view();
+            let full = shared.balance.observed().sizes.full_brokers(Tables(&view));
+            (full != Tables(&view).balance().full).then_some(BalanceCommand::Full(full))
+        };
+        if let Some(command) = command
+            && let Err(error) = submit(shared, command).await
+        {
+            debug!("cannot record Kafka's full brokers: {error}");
+        }
+    }
 }
 
 /// Returns when the balancer is no longer needed.

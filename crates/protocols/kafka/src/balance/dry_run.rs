@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use placement::{Action, DryRun, Load, Move, Step};
+use placement::{Action, DryRun, Load, Move, Node, Step};
 use uuid::Uuid;
 
 use super::Observed;
 use super::explainer::{Explainer, absences};
 use super::json::{BrokerChange, BrokerLoad, NewBroker, Plan, PlanRequest, PlannedMove, Waiting};
 use super::model::Model;
-use super::status::{WAITING_LISTED, notes_on_sizes};
+use super::sizes::{Sizes, room_below};
+use super::status::{WAITING_LISTED, note_on_bytes, note_on_racks, notes_on_sizes};
+use super::text::counted;
 use crate::records::RegisterBrokerRecord;
 use crate::tables::Tables;
 
@@ -34,20 +36,45 @@ pub(super) fn plan(tables: Tables<'_>, observed: &Observed, request: &PlanReques
     request.add.iter().for_each(|new| sizes.assume_empty(new.broker, now));
 
     let mut model = Model::with_absences(absences(tables, observed));
-    model.put_brokers(balance, brokers, &sizes, now);
+    model.put_brokers(balance, brokers, now);
     model.put_partitions(tables, &sizes, |_| false);
     if let Some(unknown) = request.remove.iter().find(|broker| !model.brokers.contains_key(broker)) {
         return Err(format!("cannot remove broker {unknown}: it is not registered, and has no replica"));
+    }
+    model.put_nodes(&sizes);
+    for (&id, broker) in &model.brokers {
+        let disk = sizes.joint_disk(id, model.balance.settings.disk_low_percent);
+        model.planner.put_node(Node { disk, ..model.planner.node(broker.node).clone() });
     }
     let obstacle = model.balance_obstacle();
     model.put_rules(obstacle.is_some());
     let run = model.planner.dry_run(now);
     let mut notes = notes_on_sizes(&observed.sizes);
+    let stranded = counted(run.stranded, "replica");
+    notes.extend(
+        (run.stranded > 0)
+            .then(|| format!("The plan leaves {stranded} on draining brokers. The lower bound omits them.")),
+    );
+    notes.extend(note_on_racks(&model.without_rack));
+    notes.extend(note_on_directories(&model, &run, &sizes));
+    notes.extend((run.uneven_bytes && obstacle.is_none()).then(|| note_on_bytes("The plan ends")));
     notes.extend(obstacle.map(|obstacle| format!("The plan has no moves for balance, because {obstacle}.")));
     let plan = describe(&model, &run, !observed.sizes.answers.is_empty());
     let moved = run.moves.iter().map(|one| model.partition_of(one.shard)).collect();
     let explainer = Explainer { model, sizes: Arc::new(sizes), now_milliseconds: now };
     Ok(Plan { notes, waiting: waiting(tables, explainer, &moved), ..plan })
+}
+
+/// The plan counts the room of all directories, but a replica lies in one.
+fn note_on_directories(model: &Model, run: &DryRun, sizes: &Sizes) -> Option<String> {
+    let mark = model.balance.settings.disk_low_percent;
+    run.moves.iter().find_map(|one| {
+        let broker = model.broker_of(one.to);
+        (i128::from(one.bytes?) > room_below(sizes.disk(broker, mark)?, mark)).then(|| {
+            let partition = model.partition_name(one.shard);
+            format!("{partition} cannot move to broker {broker}: it would take a log directory past disk_low.")
+        })
+    })
 }
 
 fn with_new_brokers(
@@ -80,7 +107,7 @@ fn describe(model: &Model, run: &DryRun, has_sizes: bool) -> Plan {
     };
     let brokers = run.nodes.iter().map(|change| BrokerChange {
         broker: model.broker_of(change.node),
-        rack: Some(model.planner.node(change.node).zone.clone()).filter(|rack| !rack.is_empty()),
+        rack: model.brokers[&model.broker_of(change.node)].record.as_ref().and_then(|record| record.rack.clone()),
         before: load(change.before),
         after: load(change.after),
     });

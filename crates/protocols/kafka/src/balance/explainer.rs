@@ -1,12 +1,13 @@
-//! The deciders' answers for single partitions, for `conclave why`, the status and the console. Makes no plan, and reads only the
-//! brokers and the moves under way.
+//! The deciders' answers for single partitions, for `conclave why`, the status and the console. Makes no plan. While balancing
+//! is on, it reads all partitions once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use placement::ShardExplanation;
+use placement::{Answer, Decider, ShardExplanation};
 
 use super::Observed;
+use super::balancer::is_needed;
 use super::json::Waiting;
 use super::model::{Model, is_reassigning};
 use super::sizes::Sizes;
@@ -25,13 +26,12 @@ impl Explainer {
     pub(crate) fn new(tables: Tables<'_>, observed: &Observed) -> Explainer {
         let Observed { sizes, outlook, now_milliseconds } = observed.clone();
         let mut model = Model::with_absences(absences(tables, observed));
-        model.put_brokers(tables.balance(), tables.brokers(), &sizes, now_milliseconds);
-        model.put_rules(outlook.is_some_and(|outlook| outlook.is_paused));
-        for moving in tables.moves() {
-            if let Some(partition) = tables.partition(moving.topic_id, moving.partition) {
-                model.put_partition(&moving.topic, &partition, &sizes, false);
-            }
+        model.put_brokers(tables.balance(), tables.brokers(), now_milliseconds);
+        if is_needed(tables) {
+            model.put_background(tables, &sizes);
         }
+        model.put_nodes(&sizes);
+        model.put_rules(outlook.is_some_and(|outlook| outlook.is_paused));
         Explainer { model, sizes, now_milliseconds }
     }
 
@@ -40,7 +40,7 @@ impl Explainer {
         if is_reassigning(partition) || !self.model.has_replica_to_replace(partition) {
             return None;
         }
-        self.obstacle(topic, partition).or_else(|| Some(self.ask_deciders(topic, partition)?.summary()))
+        self.obstacle(topic, partition).or_else(|| Some(summary(self.ask_deciders(topic, partition)?)))
     }
 
     /// The lines for `conclave why`. There are none for a partition that nothing would move.
@@ -79,6 +79,20 @@ impl Explainer {
         };
         Some(sentence.to_owned())
     }
+}
+
+/// The engine's line, and the reason of a broker that the racks allow and that refuses the replica.
+fn summary(mut explanation: ShardExplanation) -> String {
+    // The line names the first limit. That of the cluster also holds back the idle brokers.
+    explanation.groups.sort_by_key(|group| group.decider != Decider::ConcurrentRebalance.name());
+    for group in explanation.groups.iter_mut().filter(|group| group.decider == Decider::Throttling.name()) {
+        group.reason += " (moves_per_broker)";
+    }
+    let is_refused = explanation.needs_node && explanation.groups.iter().all(|group| group.answer == Answer::No);
+    let own = [Decider::NodeRefusal, Decider::DiskThreshold].map(Decider::name);
+    let group = explanation.groups.iter().find(|group| is_refused && own.contains(&group.decider));
+    let reason = group.map(|group| format!(" Broker {}: {}.", group.nodes[0], group.reason));
+    explanation.summary() + &reason.unwrap_or_default()
 }
 
 impl Waiting {

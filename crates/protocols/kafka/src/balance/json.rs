@@ -30,6 +30,11 @@ pub(super) struct Status {
     pub(super) notes: Vec<String>,
     pub(super) brokers: Vec<BrokerStatus>,
     pub(super) moves: Vec<MoveStatus>,
+    /// The number of partitions that clients reassign. `reassignments` has only the first ones of many.
+    #[serde(default)]
+    pub(super) reassignment_count: u64,
+    #[serde(default)]
+    pub(super) reassignments: Vec<Reassignment>,
     /// The first partitions with a replica that is lost or must leave, and is not being moved.
     pub(super) waiting: Vec<Waiting>,
 }
@@ -58,6 +63,14 @@ pub(super) struct MoveStatus {
     pub(super) cause: String,
     pub(super) lag_bytes: Option<u64>,
     pub(super) is_stalled: bool,
+}
+
+/// A client's reassignment under way.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Reassignment {
+    pub(super) partition: String,
+    pub(super) adding: Vec<i32>,
+    pub(super) removing: Vec<i32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

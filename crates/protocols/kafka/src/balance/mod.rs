@@ -2,7 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`model`] | brokers and partitions as the engine's nodes and shards |
+//! | [`model`], [`nodes`] | brokers and partitions as the engine's nodes and shards |
 //! | [`balancer`] | the next command, as a plain value |
 //! | [`sizes`], [`client`], [`poll`] | sizes and disks, from DescribeLogDirs |
 //! | [`driver`] | the work of the active controller |
@@ -17,6 +17,7 @@ mod dry_run;
 mod explainer;
 mod json;
 mod model;
+mod nodes;
 mod poll;
 mod routes;
 mod sizes;
@@ -37,6 +38,7 @@ pub(crate) use self::client::{BrokerClient, exchange};
 pub(crate) use self::driver::lead;
 pub(crate) use self::explainer::Explainer;
 pub(crate) use self::json::STATUS_PATH;
+pub(crate) use self::nodes::brokers_without_rack;
 pub(crate) use self::routes::{changing_routes, reading_routes};
 use self::sizes::Sizes;
 pub(crate) use self::status::moves_under_way;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use placement::{Node, NodeId, NodeState, Planner, Rebalance, Replica, Rules, SetId, Shard, ShardId};
+use placement::{NodeId, Planner, Replica, SetId, Shard, ShardId};
 use uuid::Uuid;
 
 use super::sizes::Sizes;
@@ -26,7 +26,19 @@ pub(super) struct Model {
     topics: BTreeMap<SetId, Uuid>,
     /// Whether `exclude_topics` names a topic. The list may be long, so it is searched once for each topic.
     exclusions: BTreeMap<Uuid, bool>,
-    now_milliseconds: u64,
+    /// The replicas that the last answer of their broker lacks, in whole or in part.
+    pub(super) uncounted: BTreeMap<ShardId, Vec<Uncounted>>,
+    /// The brokers that take no replica, because only others have a rack.
+    pub(super) without_rack: BTreeSet<i32>,
+    pub(super) now_milliseconds: u64,
+}
+
+/// Bytes of a replica that its broker's disk does not show yet.
+pub(super) struct Uncounted {
+    pub(super) broker: i32,
+    pub(super) bytes: u64,
+    /// The replica is in sync, so the next answer has it.
+    pub(super) is_finished: bool,
 }
 
 pub(super) struct Broker {
@@ -40,7 +52,7 @@ impl Broker {
         self.record.as_ref().is_none_or(|record| record.fenced)
     }
 
-    fn is_stopping(&self) -> bool {
+    pub(super) fn is_stopping(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.in_controlled_shutdown)
     }
 
@@ -66,7 +78,6 @@ impl Model {
         &mut self,
         balance: Balance,
         registered: Vec<RegisterBrokerRecord>,
-        sizes: &Sizes,
         now_milliseconds: u64,
     ) -> bool {
         let mut has_changed = balance.draining != self.balance.draining
@@ -82,7 +93,7 @@ impl Model {
             let known = self.brokers.get(&id).map(|known| known.record.as_ref().map(of_shards));
             has_changed |= known.is_some_and(|known| known != record.as_ref().map(of_shards));
             let is_registered = record.is_some();
-            let node = self.put_broker(id, record, sizes);
+            let node = self.put_broker(id, record);
             if !is_registered && self.planner.remove_node(node) {
                 self.brokers.remove(&id);
                 self.absent_since.remove(&id);
@@ -91,59 +102,23 @@ impl Model {
         has_changed
     }
 
-    fn put_broker(&mut self, id: i32, record: Option<RegisterBrokerRecord>, sizes: &Sizes) -> NodeId {
-        let rack = record.as_ref().and_then(|record| record.rack.as_deref()).unwrap_or_default();
-        let mut node = Node { disk: sizes.disk(id), ..Node::new(&id.to_string(), rack) };
+    /// A known broker keeps its node until [`Model::put_nodes`], so that the engine sees one change.
+    fn put_broker(&mut self, id: i32, record: Option<RegisterBrokerRecord>) -> NodeId {
         let mut broker = Broker { node: NodeId::default(), record };
         if broker.is_absent() {
-            let since_milliseconds = *self.absent_since.entry(id).or_insert(self.now_milliseconds);
-            node.state = NodeState::Absent { since_milliseconds };
+            self.absent_since.entry(id).or_insert(self.now_milliseconds);
         } else {
             self.absent_since.remove(&id);
-            if broker.is_stopping() {
-                node.refusal = Some("it is in controlled shutdown".to_owned());
-            } else if sizes.is_outdated(id, self.now_milliseconds) {
-                node.refusal = Some("it has not answered DescribeLogDirs in the last 2 minutes".to_owned());
-            }
         }
-        // The drain of a dead broker replaces its replicas at once, and without `heal`.
-        if self.balance.is_draining(id) {
-            node.state = NodeState::Draining;
-        }
-        broker.node = self.planner.put_node(node);
+        broker.node = if let Some(known) = self.brokers.get(&id) {
+            known.node
+        } else {
+            self.planner.put_node(self.plain_node(id, broker.record.as_ref()))
+        };
         self.brokers.entry(id).insert_entry(broker).get().node
     }
 
-    /// Gives the engine the rules that follow from orders and brokers. With `is_paused`, nothing moves for balance.
-    pub(super) fn put_rules(&mut self, is_paused: bool) {
-        let settings = &self.balance.settings;
-        let balances_all = self.balances_all();
-        let racks: BTreeSet<&str> =
-            self.registered().map(|record| record.rack.as_deref().unwrap_or_default()).collect();
-        let heals = settings.heal && self.healing_obstacle().is_none();
-        let filled = self.balance.filling.iter().map(i32::to_string);
-        let rules = Rules {
-            forced_zones: racks.into_iter().map(str::to_owned).collect(),
-            disk_low_percent: settings.disk_low_percent,
-            disk_high_percent: settings.disk_high_percent,
-            rebalance: if self.balances() && !is_paused { Rebalance::All } else { Rebalance::None },
-            recoveries_per_node: settings.moves_per_broker,
-            concurrent_moves: settings.concurrent_moves,
-            delay_milliseconds: heals.then(|| u64::try_from(settings.heal_delay.as_millis()).unwrap_or(u64::MAX)),
-            threshold_percent: settings.threshold_percent,
-            counts_all_moves: true,
-            balance_targets: (!balances_all).then(|| filled.collect()),
-            corrects_violations: balances_all,
-            node_word: "broker",
-            zone_word: "rack",
-            ..Rules::default()
-        };
-        if *self.planner.rules() != rules {
-            self.planner.set_rules(rules);
-        }
-    }
-
-    fn balances_all(&self) -> bool {
+    pub(super) fn balances_all(&self) -> bool {
         self.balance.is_running() || self.balance.settings.rebalance == RebalanceMode::Always
     }
 
@@ -151,29 +126,6 @@ impl Model {
     pub(super) fn balances(&self) -> bool {
         let fills = self.balance.settings.rebalance == RebalanceMode::NewBrokers && !self.balance.filling.is_empty();
         fills || self.balances_all()
-    }
-
-    /// Why healing must wait: the loss of many brokers is more likely a fault of the network, and the rest could not take their data.
-    pub(super) fn healing_obstacle(&self) -> Option<String> {
-        let staying = || self.registered().filter(|record| !self.balance.is_draining(record.broker_id));
-        let (fenced, all) = (staying().filter(|record| record.fenced).count(), staying().count());
-        (fenced * 3 > all).then(|| format!("{fenced} of {all} brokers are fenced, which is more than a third"))
-    }
-
-    /// Why moves for balance must wait. A plan without one of the brokers would be undone when it is back.
-    pub(super) fn balance_obstacle(&self) -> Option<String> {
-        let mut staying = self.brokers.iter().filter(|(id, _)| !self.balance.is_draining(**id));
-        staying.find_map(|(id, broker)| match &self.planner.node(broker.node).refusal {
-            Some(refusal) => Some(format!("broker {id} takes no replica: {refusal}")),
-            None if broker.is_absent() && self.replicas_of(*id) > 0 => {
-                Some(format!("broker {id} has replicas, and does not run"))
-            }
-            None => None,
-        })
-    }
-
-    fn registered(&self) -> impl Iterator<Item = &RegisterBrokerRecord> {
-        self.brokers.values().filter_map(|broker| broker.record.as_ref())
     }
 
     pub(super) fn replicas_of(&self, broker: i32) -> u32 {
@@ -206,6 +158,21 @@ impl Model {
         }
     }
 
+    /// Puts only the partitions on which the deciders' answers for other partitions depend.
+    pub(super) fn put_background(&mut self, tables: Tables<'_>, sizes: &Sizes) {
+        for (name, topic) in tables.topics_from(&[]) {
+            for partition in tables.partitions_from(topic, 0) {
+                // One replica tells an absent broker from a former one.
+                let seems_former =
+                    |id: &i32| self.brokers.get(id).is_none_or(Broker::is_absent) && self.replicas_of(*id) == 0;
+                let is_missed = |&id: &i32| sizes.lacks(id, &name, partition.partition_id);
+                if is_reassigning(&partition) || partition.replicas.iter().any(|id| seems_former(id) || is_missed(id)) {
+                    self.put_partition(&name, &partition, sizes, false);
+                }
+            }
+        }
+    }
+
     /// Puts a partition of the topic with this name. With `is_held`, it gets no step.
     pub(super) fn put_partition(
         &mut self,
@@ -218,7 +185,7 @@ impl Model {
         for &id in &partition.replicas {
             let node = match self.brokers.get(&id) {
                 Some(broker) => broker.node,
-                None => self.put_broker(id, None, sizes),
+                None => self.put_broker(id, None),
             };
             replicas.push(Replica {
                 node,
@@ -233,11 +200,12 @@ impl Model {
         let is_repair = !is_reassigning(partition) && self.has_replica_to_replace(partition);
         let primary = if is_first_behind && is_repair { leader } else { Some(0) };
         let wanted = u8::try_from(replicas.iter().filter(|replica| !replica.is_leaving).count()).ok();
+        let bytes = sizes.partition_bytes(name, partition);
         let shard = Shard {
             wanted: wanted.unwrap_or(u8::MAX),
             primary: primary.and_then(|place| replicas.get(place)).map(|replica| replica.node),
             replicas,
-            bytes: sizes.partition_bytes(name, partition),
+            bytes,
             has_started: true,
             // The controller ends a reassignment and elects leaders by itself.
             is_frozen: is_held
@@ -245,19 +213,45 @@ impl Model {
                 || is_reassigning(partition)
                 || partition.leader == NO_LEADER
                 || *self.exclusions.entry(partition.topic_id).or_insert_with(|| self.balance.settings.excludes(name)),
-            pin: Vec::new(),
+            ..Shard::default()
         };
         let set = *self.sets.entry(partition.topic_id).or_insert_with(|| self.planner.put_set(name));
         self.topics.insert(set, partition.topic_id);
         let id = ShardId { set, number: partition.partition_id.cast_unsigned() };
         self.planner.put_shard(id, shard);
+        let uncounted = self.uncounted_copies(name, partition, bytes.unwrap_or(0), sizes);
+        if uncounted.is_empty() {
+            self.uncounted.remove(&id);
+        } else {
+            self.uncounted.insert(id, uncounted);
+        }
         id
+    }
+
+    /// Invariant: each byte of a copy counts for its disk, as incoming, as uncounted, or in the broker's answer.
+    fn uncounted_copies(&self, name: &str, partition: &PartitionRecord, bytes: u64, sizes: &Sizes) -> Vec<Uncounted> {
+        let copies = partition.replicas.iter().filter_map(|&id| {
+            let (broker, is_finished) = (&self.brokers[&id], partition.isr.contains(&id));
+            // The engine counts the new replicas of a move.
+            let is_incoming = !is_finished && !partition.removing_replicas.is_empty();
+            if is_incoming
+                || broker.is_absent()
+                || !sizes.lacks(id, name, partition.partition_id)
+                || broker.has_lost(partition)
+            {
+                return None;
+            }
+            let bytes = bytes.saturating_sub(sizes.replica_bytes(id, name, partition.partition_id).unwrap_or(0));
+            (bytes > 0).then_some(Uncounted { broker: id, bytes, is_finished })
+        });
+        copies.collect()
     }
 
     pub(super) fn remove_topic(&mut self, topic: Uuid) {
         if let Some(set) = self.sets.remove(&topic) {
             self.topics.remove(&set);
             self.exclusions.remove(&topic);
+            self.uncounted.retain(|shard, _| shard.set != set);
             self.planner.remove_set(set);
         }
     }

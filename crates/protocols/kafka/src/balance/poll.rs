@@ -68,15 +68,17 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
         let (shared, client, permits) = (Arc::clone(shared), Arc::clone(&client), Arc::clone(&permits));
         requests.spawn(async move {
             let _permit = permits.acquire().await;
+            let (id, before) = (broker.broker_id, shared.member.view());
             let outcome = match timeout(ANSWER_TIMEOUT, client.describe_log_dirs(&broker)).await {
                 Ok(Ok(response)) => {
                     let now = shared.balance.now_milliseconds();
-                    spawn_blocking(move || LogDirs::new(&response, now)).await.map_err(|error| error.to_string())
+                    let read = move || LogDirs::new(&response, now).with_partial(id, Tables(&before));
+                    spawn_blocking(read).await.map_err(|error| error.to_string())
                 }
                 Ok(Err(error)) => Err(format!("{error:#}")),
                 Err(_) => Err(format!("DescribeLogDirs timed out after {ANSWER_TIMEOUT:?}")),
             };
-            (broker.broker_id, outcome)
+            (id, outcome)
         });
     }
     requests.join_all().await.into_iter().collect()

@@ -1,6 +1,6 @@
 //! Sizes of replicas and disks from the brokers' answers to DescribeLogDirs, and the lag of moves. Knows no connection and no clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
@@ -8,6 +8,7 @@ use placement::Disk;
 use uuid::Uuid;
 
 use crate::records::PartitionRecord;
+use crate::tables::Tables;
 
 /// A broker takes no replica if its last answer is older than this.
 const FRESH_MILLISECONDS: u64 = 120_000;
@@ -33,10 +34,12 @@ pub(crate) struct Sizes {
 #[derive(Debug, Default)]
 pub(super) struct LogDirs {
     pub(super) time_milliseconds: u64,
-    /// The volume of its fullest directory: the broker picks the directory of a new replica.
-    pub(super) disk: Option<Disk>,
+    /// The volume of each directory.
+    pub(super) volumes: Vec<Disk>,
     /// The bytes of each replica, by topic and partition.
     pub(super) replicas: BTreeMap<String, BTreeMap<i32, u64>>,
+    /// The partitions of each topic whose replica was not in sync before the request. It may have grown to full size since.
+    pub(super) partial: BTreeMap<String, BTreeSet<i32>>,
 }
 
 /// The bytes that a new replica lacks.
@@ -49,6 +52,11 @@ pub(super) struct Lag {
     lowest_milliseconds: u64,
 }
 
+/// The bytes that a volume can take up to a mark. They are negative above the mark.
+pub(super) fn room_below(disk: Disk, percent: u8) -> i128 {
+    i128::from(disk.total_bytes) * i128::from(percent) / 100 - i128::from(disk.total_bytes - disk.free_bytes)
+}
+
 impl LogDirs {
     /// Leaves out failed directories, copies between directories, and the negative numbers that mean "unknown".
     pub(super) fn new(response: &DescribeLogDirsResponse, time_milliseconds: u64) -> LogDirs {
@@ -57,14 +65,27 @@ impl LogDirs {
             let total_bytes = u64::try_from(directory.total_bytes).ok().filter(|total| *total > 0)?;
             Some(Disk { total_bytes, free_bytes: u64::try_from(directory.usable_bytes).ok()?.min(total_bytes) })
         });
-        let disk = disks.min_by_key(|disk| (u128::from(disk.free_bytes) << 32) / u128::from(disk.total_bytes));
         let mut replicas: BTreeMap<String, BTreeMap<i32, u64>> = BTreeMap::new();
         for topic in working().flat_map(|directory| &directory.topics) {
             let present = topic.partitions.iter().filter(|partition| !partition.is_future_key);
             let sizes = present.filter_map(|one| Some((one.partition_index, u64::try_from(one.partition_size).ok()?)));
             replicas.entry(topic.name.to_string()).or_default().extend(sizes);
         }
-        LogDirs { time_milliseconds, disk, replicas }
+        LogDirs { time_milliseconds, volumes: disks.collect(), replicas, partial: BTreeMap::new() }
+    }
+
+    /// Notes the replicas that were still being copied. `before` are the tables from before the request.
+    pub(super) fn with_partial(mut self, broker: i32, before: Tables<'_>) -> LogDirs {
+        for (name, sizes) in &self.replicas {
+            let topic = before.topic_id(name);
+            let is_whole =
+                |number| topic.and_then(|id| before.partition(id, number)).is_some_and(|one| one.isr.contains(&broker));
+            let partial: BTreeSet<i32> = sizes.keys().copied().filter(|&number| !is_whole(number)).collect();
+            if !partial.is_empty() {
+                self.partial.insert(name.clone(), partial);
+            }
+        }
+        self
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -94,13 +115,61 @@ impl Sizes {
         self.record(broker, Ok(LogDirs { time_milliseconds, ..LogDirs::default() }));
     }
 
-    pub(super) fn disk(&self, broker: i32) -> Option<Disk> {
-        self.answers.get(&broker)?.disk
+    fn volumes(&self, broker: i32) -> impl Iterator<Item = Disk> {
+        self.answers.get(&broker).into_iter().flat_map(|answer| answer.volumes.iter().copied())
+    }
+
+    fn fullest(&self, broker: i32) -> Option<Disk> {
+        self.volumes(broker).min_by_key(|disk| (u128::from(disk.free_bytes) << 32) / u128::from(disk.total_bytes))
+    }
+
+    /// Whether a volume of the broker is fuller than this.
+    pub(crate) fn is_above(&self, broker: i32, percent: u8) -> bool {
+        self.volumes(broker).any(|disk| room_below(disk, percent) < 0)
+    }
+
+    /// The volume that limits new replicas, because the broker picks their directories: the fullest one above the mark, or else the
+    /// one with the least room.
+    pub(super) fn disk(&self, broker: i32, low_percent: u8) -> Option<Disk> {
+        if self.is_above(broker, low_percent) {
+            return self.fullest(broker);
+        }
+        self.volumes(broker).min_by_key(|&disk| room_below(disk, low_percent))
+    }
+
+    /// The size of all volumes of a broker.
+    pub(super) fn capacity(&self, broker: i32) -> Option<u64> {
+        self.volumes(broker).map(|disk| disk.total_bytes).reduce(u64::saturating_add)
+    }
+
+    pub(super) fn has_several_volumes(&self, broker: i32) -> bool {
+        self.volumes(broker).nth(1).is_some()
+    }
+
+    /// All volumes as one, for a dry run. The broker fills its directories in turn, so each takes as much as the one that limits.
+    pub(super) fn joint_disk(&self, broker: i32, low_percent: u8) -> Option<Disk> {
+        let (disk, count) = (self.disk(broker, low_percent)?, self.volumes(broker).count() as u64);
+        Some(Disk {
+            total_bytes: disk.total_bytes.saturating_mul(count),
+            free_bytes: disk.free_bytes.saturating_mul(count),
+        })
+    }
+
+    /// The brokers that new partitions avoid, first those above `disk_high`. A broker without an answer stays as the tables have it.
+    pub(super) fn full_brokers(&self, tables: Tables<'_>) -> Vec<i32> {
+        let balance = tables.balance();
+        let is_full = |id: &i32| {
+            let is_unknown = self.is_enabled && !self.answers.contains_key(id);
+            self.is_above(*id, balance.settings.disk_low_percent) || is_unknown && balance.full.contains(id)
+        };
+        let mut full: Vec<i32> = tables.brokers().iter().map(|broker| broker.broker_id).filter(is_full).collect();
+        full.sort_by_key(|&id| (!self.is_above(id, balance.settings.disk_high_percent), id));
+        full
     }
 
     /// The used part of a broker's fullest volume, rounded down.
     pub(crate) fn disk_used_percent(&self, broker: i32) -> Option<u8> {
-        let Disk { total_bytes, free_bytes } = self.disk(broker)?;
+        let Disk { total_bytes, free_bytes } = self.fullest(broker)?;
         u8::try_from(u128::from(total_bytes - free_bytes) * 100 / u128::from(total_bytes)).ok()
     }
 
@@ -110,13 +179,24 @@ impl Sizes {
         self.is_enabled && age.is_none_or(|age| age > FRESH_MILLISECONDS)
     }
 
-    fn replica_bytes(&self, broker: i32, topic: &str, partition: i32) -> Option<u64> {
+    pub(super) fn replica_bytes(&self, broker: i32, topic: &str, partition: i32) -> Option<u64> {
         self.answers.get(&broker)?.replicas.get(topic)?.get(&partition).copied()
     }
 
-    /// The size of the largest replica in sync.
+    /// Whether the broker has answered, but without the whole replica.
+    pub(super) fn lacks(&self, broker: i32, topic: &str, partition: i32) -> bool {
+        self.answers.get(&broker).is_some_and(|answer| {
+            answer.partial.get(topic).is_some_and(|partial| partial.contains(&partition))
+                || self.replica_bytes(broker, topic, partition).is_none()
+        })
+    }
+
+    /// The size of the largest replica in sync. If all of those are newer than the answers, the brokers that had the partition tell it.
     pub(super) fn partition_bytes(&self, topic: &str, partition: &PartitionRecord) -> Option<u64> {
-        partition.isr.iter().filter_map(|&broker| self.replica_bytes(broker, topic, partition.partition_id)).max()
+        let number = partition.partition_id;
+        let bytes = |&broker: &i32| self.replica_bytes(broker, topic, number);
+        let whole = partition.isr.iter().filter(|&&broker| !self.lacks(broker, topic, number));
+        whole.filter_map(bytes).max().or_else(|| self.answers.keys().filter_map(bytes).max())
     }
 
     /// Measures the lag of these moves, and forgets all others. Each has its topic's name, its partition and its new broker.
@@ -181,6 +261,8 @@ mod tests {
         sizes.record(1, answer(directories, 1000));
         sizes.record(1, Err("timed out".to_owned()));
         assert_eq!((sizes.disk_used_percent(1), sizes.answers[&1].bytes()), (Some(90), 25));
+        let limiting = [85, 95].map(|mark| sizes.disk(1, mark).unwrap().total_bytes);
+        assert_eq!((limiting, sizes.capacity(1)), ([10_000, 1000], Some(11_000)));
         assert!(!sizes.is_outdated(1, 121_000) && sizes.is_outdated(1, 121_001));
     }
 

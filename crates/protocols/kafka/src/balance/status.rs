@@ -1,18 +1,24 @@
-//! The status of balancing, from the tables and from what this member has observed. Reads all partitions once.
+//! The status of balancing, from the tables and from what this member has observed. Reads all partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Observed;
 use super::balancer::{is_needed, position};
 use super::explainer::Explainer;
-use super::json::{BrokerStatus, MoveStatus, Status, Waiting};
+use super::json::{BrokerStatus, MoveStatus, Reassignment, Status, Waiting};
+use super::model::is_reassigning;
+use super::nodes::brokers_without_rack;
 use super::sizes::Sizes;
+use super::text::counted;
 use crate::explain::broker_state;
 use crate::tables::Tables;
 use crate::tables::balance::Move;
 
 /// The most partitions in [`Status::waiting`].
 pub(super) const WAITING_LISTED: usize = 5;
+
+/// The most partitions in [`Status::reassignments`].
+const REASSIGNMENTS_LISTED: usize = 500;
 
 /// The most brokers whose errors get a note. All errors stand in the list of brokers.
 const ERRORS_NOTED: usize = 3;
@@ -40,8 +46,19 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
     } else {
         notes.push("This member is not the active controller, so it knows neither sizes nor the plan.".to_owned());
     }
+    let scanned = scan(tables, observed);
+    let is_empty = |id| {
+        scanned.brokers.binary_search_by_key(&id, |one| one.broker).is_ok_and(|at| scanned.brokers[at].replicas == 0)
+    };
+    let mut staying = tables.brokers();
+    staying.retain(|one| !(balance.is_draining(one.broker_id) || one.fenced && is_empty(one.broker_id)));
+    notes.extend(note_on_racks(&brokers_without_rack(staying.iter())));
+    notes.extend(balance.has_uneven_bytes.then(|| note_on_bytes("The last run has ended")));
+    if scanned.reassignment_count > 0 && is_needed(tables) {
+        let partitions = counted(scanned.reassignment_count, "partition");
+        notes.push(format!("Clients reassign {partitions}. These count for moves_per_broker and concurrent_moves, and a run waits for them."));
+    }
     notes.extend(note_on_rates(tables));
-    let (brokers, waiting) = brokers_and_waiting(tables, observed);
     Status {
         settings: balance.settings.assignments().into_iter().map(|setting| (setting.key, setting.value)).collect(),
         is_active_controller,
@@ -51,9 +68,8 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
         planned_moves: outlook.planned_moves,
         planned_leader_changes: outlook.planned_leader_changes,
         notes,
-        brokers,
         moves: moves_under_way(tables).map(|moving| describe(moving, &observed.sizes)).collect(),
-        waiting,
+        ..scanned
     }
 }
 
@@ -76,7 +92,8 @@ fn describe(moving: Move, sizes: &Sizes) -> MoveStatus {
     }
 }
 
-fn brokers_and_waiting(tables: Tables<'_>, observed: &Observed) -> (Vec<BrokerStatus>, Vec<Waiting>) {
+/// The fields that need all partitions: brokers, reassignments and waiting partitions.
+fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
     let (balance, sizes) = (tables.balance(), &observed.sizes);
     let unregistered = |broker: i32| BrokerStatus {
         broker,
@@ -92,7 +109,7 @@ fn brokers_and_waiting(tables: Tables<'_>, observed: &Observed) -> (Vec<BrokerSt
         (id, BrokerStatus { state, rack: record.rack, ..unregistered(id) })
     });
     let mut brokers: BTreeMap<i32, BrokerStatus> = registered.collect();
-    let (mut explainer, mut waiting) = (Explainer::new(tables, observed), Vec::new());
+    let (mut explainer, mut status) = (Explainer::new(tables, observed), Status::default());
     for (name, topic) in tables.topics_from(&[]) {
         for partition in tables.partitions_from(topic, 0) {
             for (place, &id) in partition.replicas.iter().enumerate() {
@@ -100,12 +117,41 @@ fn brokers_and_waiting(tables: Tables<'_>, observed: &Observed) -> (Vec<BrokerSt
                 broker.replicas += 1;
                 broker.preferred_leaders += u64::from(place == 0);
             }
-            if waiting.len() < WAITING_LISTED {
-                waiting.extend(Waiting::of(&mut explainer, &name, &partition));
+            if status.waiting.len() < WAITING_LISTED {
+                status.waiting.extend(Waiting::of(&mut explainer, &name, &partition));
+            }
+            if is_reassigning(&partition) && tables.move_of(&partition).is_none() {
+                status.reassignment_count += 1;
+                if status.reassignments.len() < REASSIGNMENTS_LISTED {
+                    let (adding, removing) = (partition.adding_replicas, partition.removing_replicas);
+                    status.reassignments.push(Reassignment {
+                        partition: format!("{name}-{}", partition.partition_id),
+                        adding,
+                        removing,
+                    });
+                }
             }
         }
     }
-    (brokers.into_values().collect(), waiting)
+    Status { brokers: brokers.into_values().collect(), ..status }
+}
+
+pub(super) fn note_on_racks(without_rack: &BTreeSet<i32>) -> Option<String> {
+    let (first, count) = (without_rack.first()?, without_rack.len());
+    let others = if count > 1 {
+        format!(" So it is with {}.", counted(count as u64 - 1, "other broker"))
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "No replica moves to broker {first}, because it has no broker.rack and other brokers have one.{others}"
+    ))
+}
+
+pub(super) fn note_on_bytes(beginning: &str) -> String {
+    format!(
+        "{beginning} with the bytes of a broker beyond threshold. No swap of replicas helps: give large topics more partitions."
+    )
 }
 
 pub(super) fn notes_on_sizes(sizes: &Sizes) -> Vec<String> {

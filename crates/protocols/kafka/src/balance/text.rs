@@ -1,6 +1,6 @@
 //! The status and the plan as text for a terminal. Knows no connection.
 
-use super::json::{BrokerChange, BrokerStatus, MoveStatus, Plan, PlannedMove, Status, Waiting};
+use super::json::{BrokerChange, BrokerStatus, MoveStatus, Plan, PlannedMove, Reassignment, Status, Waiting};
 
 /// The moves that a text lists. `--json` has more.
 const MOVES_SHOWN: usize = 50;
@@ -18,12 +18,20 @@ pub(super) fn status(status: &Status) -> String {
             status.moves.iter().map(move_row),
             status.moves.len() as u64,
         ),
+        moves(
+            ["REASSIGNED BY A CLIENT", "FROM", "TO"],
+            status.reassignments.iter().map(reassignment_row),
+            status.reassignment_count,
+        ),
         waiting(&status.waiting),
     ])
 }
 
 /// One sentence on the moves under way and those that are planned.
 pub(super) fn progress(status: &Status) -> String {
+    if status.settled && status.reassignment_count > 0 {
+        return "No move of Conclave is under way or planned.".to_owned();
+    }
     if status.settled {
         return "No move is under way or planned.".to_owned();
     }
@@ -86,6 +94,12 @@ fn move_row(one: &MoveStatus) -> [String; 5] {
     [one.partition.clone(), one.from.to_string(), one.to.to_string(), lag, one.cause.clone()]
 }
 
+fn reassignment_row(one: &Reassignment) -> [String; 3] {
+    let list =
+        |brokers: &[i32]| or_dash(brokers.iter().map(i32::to_string).reduce(|all, next| format!("{all},{next}")));
+    [one.partition.clone(), list(&one.removing), list(&one.adding)]
+}
+
 fn planned_row(one: &PlannedMove) -> [String; 5] {
     [one.partition.clone(), one.from.to_string(), one.to.to_string(), or_dash(one.bytes.map(bytes)), one.cause.clone()]
 }
@@ -101,7 +115,11 @@ fn change_row(BrokerChange { broker, rack, before, after }: &BrokerChange) -> [S
     ]
 }
 
-fn moves(head: [&str; 5], rows: impl Iterator<Item = [String; 5]>, count: u64) -> Vec<String> {
+fn moves<const COLUMNS: usize>(
+    head: [&str; COLUMNS],
+    rows: impl Iterator<Item = [String; COLUMNS]>,
+    count: u64,
+) -> Vec<String> {
     let mut lines = table(head, rows.take(MOVES_SHOWN));
     if count > MOVES_SHOWN as u64 {
         lines.push(format!("and {} more: use --json", count - MOVES_SHOWN as u64));
@@ -169,6 +187,12 @@ mod tests {
             planned_moves: 11,
             brokers: vec![draining, broker(2, "\u{1b}b")],
             moves: vec![MoveStatus { partition, from: 1, to: 2, cause, lag_bytes: Some(900), is_stalled: true }],
+            reassignment_count: 1,
+            reassignments: vec![Reassignment {
+                partition: "logs-0".to_owned(),
+                adding: vec![3, 4],
+                removing: Vec::new(),
+            }],
             ..Status::default()
         };
         let expected = "\
@@ -181,6 +205,9 @@ BROKER  RACK  STATE             REPLICAS  PREFERRED LEADERS  SIZE     DISK
 
 PARTITION  FROM  TO  LAG             CAUSE
 orders-7   1     2   900 B, stalled  broker 1 is draining
+
+REASSIGNED BY A CLIENT  FROM  TO
+logs-0                  -     3,4
 ";
         assert_eq!(status(&shown), expected);
         assert_eq!([0, 1024, u64::MAX].map(bytes), ["0 B", "1.0 KiB", "16.0 EiB"]);

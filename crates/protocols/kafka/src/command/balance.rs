@@ -26,6 +26,8 @@ pub(crate) enum BalanceCommand {
     Advance(Advance),
     /// The reply is an `Answer` for [`outcomes`]. All steps are refused if the version has changed.
     Steps(Steps),
+    /// All brokers that new partitions avoid from now on. It also holds after a stop.
+    Full(Vec<i32>),
 }
 
 structure! {
@@ -36,6 +38,10 @@ structure! {
         ends_run: bool;
         /// All brokers that are getting their share from now on.
         filling: Vec<i32>;
+    }
+    tagged {
+        /// The run ends with the bytes of a broker beyond `threshold`.
+        0 has_uneven_bytes: bool = false;
     }
 }
 
@@ -110,6 +116,7 @@ impl Field for BalanceCommand {
             BalanceCommand::Undrain(broker) => write_kind(out, 4, broker),
             BalanceCommand::Advance(advance) => write_kind(out, 5, advance),
             BalanceCommand::Steps(steps) => write_kind(out, 6, steps),
+            BalanceCommand::Full(brokers) => write_kind(out, 7, brokers),
         }
     }
 
@@ -122,6 +129,7 @@ impl Field for BalanceCommand {
             4 => BalanceCommand::Undrain(Field::read(input, version)?),
             5 => BalanceCommand::Advance(Field::read(input, version)?),
             6 => BalanceCommand::Steps(Field::read(input, version)?),
+            7 => BalanceCommand::Full(Field::read(input, version)?),
             _ => return Err(Malformed),
         })
     }

@@ -95,6 +95,11 @@ impl<'s> Cluster<'s> {
         self.balance.get_or_init(|| self.tables.balance()).is_draining(broker)
     }
 
+    /// The brokers that new partitions avoid, the most urgent first.
+    pub(super) fn full_brokers(&self) -> &[i32] {
+        &self.balance.get_or_init(|| self.tables.balance()).full
+    }
+
     /// Whether a broker has the directory in which its replica of a partition lies.
     pub(super) fn has_directory_of(&self, broker: i32, partition: &PartitionRecord) -> bool {
         self.brokers().get(&broker).is_some_and(|broker| has_replica_directory(broker, partition))

@@ -5,7 +5,8 @@
 //! 1. The first replica is on an unfenced broker, so the partition has a leader at once.
 //! 2. The replicas of a partition are in as many racks as possible. Brokers without a rack count as one rack.
 //! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers that drain or shut down get none.
-//! 4. Leaders and followers rotate over racks and brokers.
+//! 4. Brokers with a full disk get none, if enough unfenced brokers remain and no rack gets more replicas of a partition for it.
+//! 5. Leaders and followers rotate over racks and brokers.
 //!
 //! The racks form a ring, and so do the brokers of each rack. A partition takes one broker from each rack in turn, and the next
 //! partition begins one place further in each ring. With racks A (1, 2), B (3, 4) and C (5, 6), and all rings at their first place:
@@ -110,6 +111,8 @@ pub(super) fn place(
         );
         return refused(cause);
     }
+    avoid_full(&mut racks, cluster.full_brokers(), replicas);
+    let unfenced = racks.iter().map(|rack| rack.unfenced.brokers.len()).sum::<usize>();
     for ring in racks.iter_mut().flat_map(|rack| [&mut rack.unfenced, &mut rack.fenced]) {
         ring.start = if ring.brokers.is_empty() { 0 } else { random.below(ring.brokers.len()) };
     }
@@ -125,6 +128,27 @@ pub(super) fn place(
         placed.push(place_one(&mut racks, first + partition, replicas));
     }
     Ok(placed)
+}
+
+/// Takes out those of the `full` brokers that the partitions can do without, in that order.
+fn avoid_full(racks: &mut Vec<Rack>, full: &[i32], replicas: usize) {
+    if full.is_empty() {
+        return;
+    }
+    let places = |limit: usize| racks.iter().map(|rack| rack.unfenced.brokers.len().min(limit)).sum::<usize>();
+    // The fewest replicas of a partition that the fullest rack can have.
+    let Some(limit) = (1..=replicas).find(|&limit| places(limit) >= replicas) else { return };
+    let mut spare = places(limit) - replicas;
+    for broker in full {
+        let Some(rack) = racks.iter_mut().find(|rack| rack.unfenced.brokers.contains(broker)) else { continue };
+        if let Some(left) = spare.checked_sub(usize::from(rack.unfenced.brokers.len() <= limit)) {
+            spare = left;
+            rack.unfenced.brokers.retain(|other| other != broker);
+            // A fenced broker must not get the turns of the full one.
+            rack.fenced.brokers.clear();
+        }
+    }
+    racks.retain(|rack| !rack.unfenced.brokers.is_empty() || !rack.fenced.brokers.is_empty());
 }
 
 /// The replicas of one partition; the rings then stand at the next one. There are enough brokers, and one of them is unfenced.
@@ -160,6 +184,19 @@ mod tests {
         let mut racks = [rack(&[1, 2], &[]), rack(&[3, 4], &[]), rack(&[5, 6], &[])];
         let placed: Vec<_> = (0..6).map(|partition| place_one(&mut racks, partition, 3)).collect();
         assert_eq!(placed, [[1, 3, 5], [4, 6, 2], [5, 1, 3], [2, 4, 6], [3, 5, 1], [6, 2, 4]]);
+    }
+
+    #[test]
+    fn full_brokers_are_avoided_unless_a_rack_or_the_replication_factor_needs_them() {
+        let left = |mut racks: Vec<Rack>, full: &[i32], replicas| {
+            avoid_full(&mut racks, full, replicas);
+            racks.into_iter().flat_map(|rack| [rack.unfenced.brokers, rack.fenced.brokers].concat()).collect::<Vec<_>>()
+        };
+        let three = || vec![rack(&[1, 2], &[]), rack(&[3, 4], &[]), rack(&[5], &[6])];
+        assert_eq!(left(three(), &[2, 1, 5], 3), [1, 3, 4, 5, 6]);
+        assert_eq!(left(three(), &[5, 9], 2), [1, 2, 3, 4]);
+        assert_eq!(left(vec![rack(&[1, 2, 3], &[])], &[3, 2, 1], 2), [1, 2]);
+        assert_eq!(left(vec![rack(&[1], &[2])], &[1], 2), [1, 2]);
     }
 
     #[test]

@@ -84,9 +84,14 @@ impl Decision<'_, '_> {
             let left: BTreeSet<i32> = all.iter().copied().filter(|broker| !others.contains(broker)).collect();
             left.into_iter().collect()
         };
-        let removing = without(&partition.replicas, &target);
-        let adding = without(&target, &partition.replicas);
         let mut change = Change::new(&self.cluster, partition);
+        // The client has not started a move of Conclave, so its reassignment begins at the replicas from before that move.
+        if let Some(moving) = self.cluster.tables.move_of(partition).filter(|moving| moving.can_be_cancelled(partition))
+        {
+            (change.replicas, change.adding, change.removing) = (moving.replicas, Vec::new(), Vec::new());
+        }
+        let removing = without(&change.replicas, &target);
+        let adding = without(&target, &change.replicas);
         change.replicas = target;
         change.replicas.extend_from_slice(&removing);
         // A list that would be empty stays as it was, as in Kafka: a reassignment under way goes on.

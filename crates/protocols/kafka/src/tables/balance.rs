@@ -34,6 +34,13 @@ structure! {
         /// The brokers that were empty and are getting their share, sorted. A new leader could not tell them from others.
         filling: Vec<i32>;
     }
+    // An older release skips these fields, and drops them when it writes the row.
+    tagged {
+        /// The brokers above `disk_low`, which new partitions avoid. Those above `disk_high` come first.
+        0 full: Vec<i32> = Vec::new();
+        /// The last run has ended with the bytes of a broker beyond `threshold`.
+        1 has_uneven_bytes: bool = false;
+    }
 }
 
 impl Balance {
@@ -79,6 +86,13 @@ impl Move {
             && partition.removing_replicas == [self.from]
             && partition.replicas.len() == self.replicas.len() + 1
             && self.replicas.iter().all(|broker| partition.replicas.contains(broker))
+    }
+
+    /// Whether the new replica has no record that the others lack. Only an unclean election by an older leader brings it into
+    /// these sets before the end of the move.
+    pub(crate) fn can_be_cancelled(&self, partition: &PartitionRecord) -> bool {
+        let eligible = [&partition.eligible_leader_replicas, &partition.last_known_elr].into_iter().flatten().flatten();
+        partition.isr.iter().chain(eligible).all(|&broker| broker != self.to)
     }
 
     pub(crate) fn write(&self, transaction: &mut Transaction<'_>) {

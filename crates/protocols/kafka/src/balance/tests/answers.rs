@@ -7,11 +7,11 @@ use crate::explain::explain;
 use crate::testing::requests::configure;
 
 impl Cluster {
-    fn status(&self) -> Status {
+    pub(super) fn status(&self) -> Status {
         status::status(self.tables(), &self.observed(), true)
     }
 
-    fn dry_run(&self, add: &[(i32, Option<&str>)], remove: &[i32]) -> Result<Plan, String> {
+    pub(super) fn dry_run(&self, add: &[(i32, Option<&str>)], remove: &[i32]) -> Result<Plan, String> {
         let add = add.iter().map(|&(broker, rack)| NewBroker { broker, rack: rack.map(str::to_owned) }).collect();
         dry_run::plan(self.tables(), &self.observed(), &PlanRequest { add, remove: remove.to_vec() })
     }
@@ -59,7 +59,7 @@ fn the_status_is_settled_only_for_the_state_that_the_balancer_has_seen() {
     let blocked = cluster.status();
     assert!(blocked.settled && blocked.brokers[0].is_draining && blocked.brokers[0].replicas == 1, "{blocked:?}");
     assert_eq!(blocked.waiting[0].partition, "orders-0");
-    assert!(cluster.deciders("orders").contains("rack a"), "{}", cluster.deciders("orders"));
+    assert!(cluster.deciders("orders").contains("Add a broker"), "{}", cluster.deciders("orders"));
 
     cluster.start(4, "a");
     assert!(!cluster.status().settled);

@@ -31,7 +31,9 @@ pub(super) struct Cluster {
     /// The steps so far.
     pub(super) moves: usize,
     pub(super) leader_changes: usize,
-    sizes: Sizes,
+    pub(super) sizes: Sizes,
+    /// The new replicas on these brokers do not come into sync.
+    pub(super) slow: Vec<i32>,
     outlook: Option<Outlook>,
     round_count: u32,
     /// The rounds after which a new balancer takes over.
@@ -48,6 +50,7 @@ impl Cluster {
             moves: 0,
             leader_changes: 0,
             sizes: Sizes::default(),
+            slow: Vec::new(),
             outlook: None,
             round_count: 0,
             balancer_rounds: u32::MAX,
@@ -150,8 +153,9 @@ impl Cluster {
                 (name, own.map(|one| (one.partition_id, 1 << 20)).collect())
             };
             let replicas = self.tables().topics().into_iter().map(of_topic).collect();
-            let disk = Some(Disk { total_bytes: 100 << 30, free_bytes: (100 - percent) << 30 });
-            self.sizes.record(broker, Ok(LogDirs { time_milliseconds: self.now, disk, replicas }));
+            let volumes = vec![Disk { total_bytes: 100 << 30, free_bytes: (100 - percent) << 30 }];
+            self.sizes
+                .record(broker, Ok(LogDirs { time_milliseconds: self.now, volumes, replicas, ..LogDirs::default() }));
         }
     }
 
@@ -184,25 +188,32 @@ impl Cluster {
         self.outlook.insert(outlook).clone()
     }
 
-    /// A fenced broker sends no data, so the limit does not hold for it.
+    /// A fenced broker sends no data, so the limit does not hold for it. Its repairs wait only for other repairs.
     fn check_limit(&self, started: PartitionAction) {
         let PartitionAction::Move { from, to } = started else { return };
         let (moves, limit) = (self.tables().moves(), self.tables().balance().settings.moves_per_broker as usize);
-        for broker in [from, to].into_iter().filter(|&id| self.tables().broker(id).is_some_and(|one| !one.fenced)) {
+        let runs = |id: i32| self.tables().broker(id).is_some_and(|one| !one.fenced);
+        let moves: Vec<_> = moves.into_iter().filter(|moving| runs(from) || !runs(moving.from)).collect();
+        for broker in [from, to].into_iter().filter(|&id| runs(id)) {
             let own = moves.iter().filter(|moving| moving.from == broker || moving.to == broker);
             assert!(own.count() <= limit, "broker {broker} in {moves:?}");
         }
     }
 
-    /// A round of the balancer. Then one new replica comes into sync, and a few old ones, so that others still lag.
+    /// A round of the balancer, and then [`Cluster::catch_up`].
     pub(super) fn round(&mut self) -> Outlook {
         let outlook = self.plan();
+        self.catch_up();
+        outlook
+    }
+
+    /// One new replica comes into sync, and a few old ones, so that others still lag.
+    pub(super) fn catch_up(&mut self) {
         let lagging = self.tables().partitions_under(&[]).filter_map(|one| Some((self.lagging_replica(&one)?, one)));
         let (new, old): (Vec<_>, Vec<_>) = lagging.partition(|(broker, one)| one.adding_replicas.contains(broker));
         for (broker, partition) in new.iter().take(1).chain(old.iter().take(5)) {
             self.join_in_sync_set(partition, *broker);
         }
-        outlook
     }
 
     pub(super) fn rounds(&mut self, count: usize) {
@@ -225,7 +236,8 @@ impl Cluster {
         };
         let replicas = partition.replicas.iter().zip(&partition.directories);
         let mut lagging = replicas.filter(|(id, _)| partition.leader != NO_LEADER && !partition.isr.contains(id));
-        lagging.find(runs).map(|(id, _)| *id)
+        let is_slow = |id: &i32| self.slow.contains(id) && partition.adding_replicas.contains(id);
+        lagging.find(|replica| runs(replica) && !is_slow(replica.0)).map(|(id, _)| *id)
     }
 
     fn join_in_sync_set(&mut self, partition: &PartitionRecord, broker: i32) {

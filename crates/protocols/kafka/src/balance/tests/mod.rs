@@ -1,8 +1,10 @@
 //! The balancer with the real decisions, and brokers that are pretended.
 
+mod aged;
 mod answers;
 mod broker_client;
 mod cluster;
+mod disks;
 
 use self::cluster::Cluster;
 use super::balancer::is_needed;

@@ -25,6 +25,8 @@ const LISTED_REPLICAS: usize = 1024;
 #[derive(Default)]
 struct Counts {
     all: u32,
+    /// The moves that replace no lost replica.
+    without_repairs: u32,
     /// By the broker that gets the replica.
     incoming: BTreeMap<i32, u32>,
     /// By the name of the topic.
@@ -32,20 +34,23 @@ struct Counts {
 }
 
 impl Counts {
-    fn add(&mut self, moving: &Move) {
+    fn add(&mut self, moving: &Move, is_repair: bool) {
         self.all += 1;
+        self.without_repairs += u32::from(!is_repair);
         *self.incoming.entry(moving.to).or_default() += 1;
         *self.listed_replicas.entry(moving.topic.clone()).or_default() += moving.replicas.len();
     }
 
     /// The planner keeps these limits. They hold here too, because it may not have seen the last moves.
-    fn check(&self, balance: &Balance, next: &Move) -> Result<(), String> {
+    fn check(&self, balance: &Balance, next: &Move, is_repair: bool) -> Result<(), String> {
         let incoming = self.incoming.get(&next.to).copied().unwrap_or(0);
         let listed = self.listed_replicas.get(&next.topic).copied().unwrap_or(0) + next.replicas.len();
-        if self.all >= balance.settings.concurrent_moves {
-            return Err(format!("{} moves are under way (concurrent_moves)", self.all));
+        // Repairs have the same limits once more.
+        let (count, limits) = if is_repair { (self.all, 2) } else { (self.without_repairs, 1) };
+        if count >= limits * balance.settings.concurrent_moves {
+            return Err(format!("{count} moves are under way (concurrent_moves)"));
         }
-        if incoming >= balance.settings.moves_per_broker {
+        if incoming >= limits * balance.settings.moves_per_broker {
             return Err(format!("{incoming} replicas are moving to broker {} (moves_per_broker)", next.to));
         }
         if listed > LISTED_REPLICAS {
@@ -68,8 +73,10 @@ impl<'t> Decision<'_, 't> {
         let tables = self.cluster.tables;
         let (balance, mut counts) = (tables.balance(), Counts::default());
         for moving in tables.moves() {
-            if tables.partition(moving.topic_id, moving.partition).is_some_and(|found| moving.is_under_way(&found)) {
-                counts.add(&moving);
+            if let Some(found) =
+                tables.partition(moving.topic_id, moving.partition).filter(|found| moving.is_under_way(found))
+            {
+                counts.add(&moving, self.is_lost(moving.from, &found));
             }
         }
         let refusals = steps.iter().map(|step| self.take_step(context, step, &balance, &mut counts).err());
@@ -121,12 +128,17 @@ impl<'t> Decision<'_, 't> {
                     started_unix_milliseconds: self.transaction().time_milliseconds(),
                 };
                 self.check_brokers(balance, &moving)?;
-                counts.check(balance, &moving)?;
-                counts.add(&moving);
+                let is_repair = self.is_lost(from, &partition);
+                counts.check(balance, &moving, is_repair)?;
+                counts.add(&moving, is_repair);
                 self.start_move(context, &partition, &moving);
                 Ok(())
             }
         }
+    }
+
+    fn is_lost(&self, broker: i32, partition: &PartitionRecord) -> bool {
+        !self.cluster.has_directory_of(broker, partition) || self.cluster.brokers()[&broker].fenced
     }
 
     fn check_brokers(&self, balance: &Balance, moving: &Move) -> Result<(), String> {
@@ -177,9 +189,7 @@ impl<'t> Decision<'_, 't> {
     /// Unlike a client's cancellation, this restores the order of the replicas, and works without a leader.
     fn cancel_move(&mut self, context: &Context, partition: &PartitionRecord, cause: &str) -> Result<(), String> {
         let moving = self.written().move_of(partition).ok_or("Conclave is not moving the partition")?;
-        // Only an unclean election by an older leader brings the new replica into these sets before the end of the move.
-        let eligible = [&partition.eligible_leader_replicas, &partition.last_known_elr].into_iter().flatten().flatten();
-        if partition.isr.iter().chain(eligible).any(|&broker| broker == moving.to) {
+        if !moving.can_be_cancelled(partition) {
             return Err(format!("broker {} may have records that no other replica has", moving.to));
         }
         let mut change = Change::new(&self.cluster, partition);

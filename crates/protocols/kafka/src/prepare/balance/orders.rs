@@ -60,6 +60,7 @@ fn apply(balance: &mut Balance, command: &BalanceCommand, now_milliseconds: u64)
         BalanceCommand::Set(assignments) => set(balance, assignments)?,
         BalanceCommand::Run => {
             (balance.run_since_unix_milliseconds, balance.is_stopped) = (now_milliseconds.max(1), false);
+            balance.has_uneven_bytes = false;
             Event::ordered("began a run")
         }
         BalanceCommand::Stop => {
@@ -72,6 +73,7 @@ fn apply(balance: &mut Balance, command: &BalanceCommand, now_milliseconds: u64)
             balance.draining.retain(|&draining| draining != broker);
             Event::of_broker(broker, "stopped draining")
         }
+        BalanceCommand::Full(brokers) => return Ok(set_full(balance, brokers)),
         BalanceCommand::Advance(progress) => return advance(balance, progress),
         BalanceCommand::Steps(steps) if steps.steps.len() > MOST_STEPS => {
             return Err(format!("the command has {} steps, the limit is {MOST_STEPS}", steps.steps.len()));
@@ -115,6 +117,15 @@ fn drain(balance: &mut Balance, broker: i32) -> Result<Event, String> {
     Ok(Event::of_broker(broker, "began to drain"))
 }
 
+fn set_full(balance: &mut Balance, brokers: &[i32]) -> Vec<Event> {
+    let before = std::mem::replace(&mut balance.full, brokers.iter().copied().take(MOST_BROKERS).collect());
+    let event = |action, cause| move |&broker: &i32| Event { cause, ..Event::of_broker(broker, action) };
+    let full = balance.full.iter().filter(|broker| !before.contains(broker));
+    let freed = before.iter().filter(|broker| !balance.full.contains(broker));
+    let full = full.map(event("is avoided by new partitions", "its disk is above disk_low"));
+    full.chain(freed.map(event("takes new partitions again", "its disk is not known to be above disk_low"))).collect()
+}
+
 fn advance(balance: &mut Balance, progress: &Advance) -> Result<Vec<Event>, String> {
     check_plan(balance, progress.version)?;
     if progress.filling.len() > MOST_BROKERS {
@@ -128,8 +139,13 @@ fn advance(balance: &mut Balance, progress: &Advance) -> Result<Vec<Event>, Stri
     let mut events: Vec<Event> = new.map(began).collect();
     balance.filling = filling;
     if progress.ends_run && balance.is_running() {
-        balance.run_since_unix_milliseconds = 0;
-        events.push(Event { cause: "its plan has no step left", ..Event::ordered("ended its run") });
+        (balance.run_since_unix_milliseconds, balance.has_uneven_bytes) = (0, progress.has_uneven_bytes);
+        let evidence = if progress.has_uneven_bytes { "the bytes of a broker are beyond threshold" } else { "" };
+        events.push(Event {
+            cause: "its plan has no step left",
+            evidence: evidence.to_owned(),
+            ..Event::ordered("ended its run")
+        });
     }
     Ok(events)
 }

@@ -114,10 +114,11 @@ fn a_move_has_its_throttles_from_its_first_batch_to_its_last() {
 
 #[test]
 fn each_end_of_a_move_removes_its_throttles() {
-    let ends: [fn(&mut Leader, Uuid); 5] = [
+    let ends: [fn(&mut Leader, Uuid); 6] = [
         |leader, topic| leader.try_step(topic, PartitionAction::Cancel).unwrap(),
         |leader, _| drop(leader.order(BalanceCommand::Stop)),
         |leader, _| drop(leader.ask(&reassign("orders", 0, None))),
+        |leader, _| drop(leader.ask(&reassign("orders", 0, Some(&[1, 2, 3])))),
         |leader, _| drop(leader.ask(&reassign("orders", 0, Some(&[5, 2, 3])))),
         |leader, topic| drop(leader.ask(&deletion(topic))),
     ];
@@ -246,7 +247,9 @@ fn orders_work_before_the_first_broker_and_a_plan_ends_only_the_run_that_it_has_
     leader.set_balance("heal", "on");
     leader.set_balance("heal", "on");
     leader.order(BalanceCommand::Run);
-    let end = |version| BalanceCommand::Advance(Advance { version, ends_run: true, filling: vec![5, 4, 5] });
+    let end = |version| {
+        BalanceCommand::Advance(Advance { version, ends_run: true, filling: vec![5, 4, 5], ..Advance::default() })
+    };
     leader.order(BalanceCommand::Run);
     assert!(matches!(leader.order(end(2)), Reply::Refused(_)));
     assert_eq!(leader.order(end(3)), Reply::Done);

@@ -1,0 +1,231 @@
+//! Brokers with log directories that fill. Each round checks that no move of Conclave takes one past `disk_low`.
+
+use std::collections::BTreeMap;
+
+use placement::Disk;
+
+use super::*;
+use crate::balance::sizes::LogDirs;
+use crate::testing::requests::plan_topic;
+use crate::view::with_balancing;
+
+pub(super) const GIB: u64 = 1 << 30;
+
+/// The rounds between two answers to DescribeLogDirs. Many copies end in that time.
+const ROUNDS_PER_ANSWER: usize = 20;
+
+pub(super) struct Disks {
+    pub(super) cluster: Cluster,
+    /// The size of each directory of each broker.
+    pub(super) directories: BTreeMap<i32, Vec<u64>>,
+    /// The size of each partition of a topic.
+    pub(super) bytes: BTreeMap<String, u64>,
+    /// The directory of each replica, by broker, topic and partition.
+    places: BTreeMap<(i32, String, i32), usize>,
+}
+
+impl Disks {
+    /// Brokers from 1 on, with the sizes of their directories in GiB.
+    pub(super) fn new(racks: &[&str], directories: &[&[u64]]) -> Disks {
+        let directories = directories.iter().map(|sizes| sizes.iter().map(|size| size * GIB).collect());
+        let (bytes, places) = (BTreeMap::new(), BTreeMap::new());
+        Disks { cluster: Cluster::new(racks, &[]), directories: (1..).zip(directories).collect(), bytes, places }
+    }
+
+    pub(super) fn create(&mut self, topic: &str, partitions: &[Vec<i32>], bytes: u64) {
+        self.cluster.create(topic, partitions);
+        self.bytes.insert(topic.to_owned(), bytes);
+    }
+
+    /// The topic and the number of each replica in a directory.
+    fn content(&self, broker: i32, directory: usize) -> impl Iterator<Item = (&String, i32)> {
+        let own = self.places.iter().filter(move |(key, place)| (key.0, **place) == (broker, directory));
+        own.map(|(key, _)| (&key.1, key.2))
+    }
+
+    fn used(&self, broker: i32, directory: usize) -> u64 {
+        self.content(broker, directory).map(|(topic, _)| self.bytes[topic]).sum()
+    }
+
+    /// Whether each directory of the broker can take these bytes.
+    pub(super) fn has_room(&self, broker: i32, bytes: u64) -> bool {
+        self.directories[&broker]
+            .iter()
+            .enumerate()
+            .all(|(at, total)| self.used(broker, at) + bytes <= total * 85 / 100)
+    }
+
+    /// Of the first directory of each broker.
+    fn percents(&self) -> Vec<u64> {
+        self.directories.iter().map(|(&broker, totals)| self.used(broker, 0) * 100 / totals[0]).collect()
+    }
+
+    /// As in Kafka, a new replica goes into the directory with the fewest.
+    fn follow_replicas(&mut self) {
+        let (tables, mut replicas) = (self.cluster.leader.tables(), BTreeMap::new());
+        for partition in tables.partitions_under(&[]) {
+            let (topic, target) =
+                (tables.topic_name(partition.topic_id).unwrap(), tables.move_of(&partition).map(|one| one.to));
+            let keyed = |&broker: &i32| ((broker, topic.clone(), partition.partition_id), target == Some(broker));
+            replicas.extend(partition.replicas.iter().map(keyed));
+        }
+        self.places.retain(|key, _| replicas.contains_key(key));
+        replicas.retain(|key, _| !self.places.contains_key(key));
+        for (key, is_moved) in replicas {
+            let (broker, totals) = (key.0, &self.directories[&key.0]);
+            let directory = (0..totals.len()).min_by_key(|&at| self.content(broker, at).count()).unwrap();
+            let used = self.used(broker, directory) + self.bytes[&key.1];
+            assert!(!is_moved || used <= totals[directory] * 85 / 100, "{key:?} fills {used} of {}", totals[directory]);
+            self.places.insert(key, directory);
+        }
+    }
+
+    /// The running brokers answer DescribeLogDirs. A replica that is being added has half of its bytes.
+    pub(super) fn answer(&mut self) {
+        self.follow_replicas();
+        self.cluster.sizes.is_enabled = true;
+        for broker in self.cluster.tables().brokers().iter().filter(|one| !one.fenced).map(|one| one.broker_id) {
+            let mut answer = LogDirs { time_milliseconds: self.cluster.now, ..LogDirs::default() };
+            for (directory, &total_bytes) in self.directories[&broker].iter().enumerate() {
+                let mut free_bytes = total_bytes;
+                for (topic, number) in self.content(broker, directory) {
+                    let is_added = self.cluster.partition(topic, number).adding_replicas.contains(&broker);
+                    let bytes = self.bytes[topic] >> u8::from(is_added);
+                    answer.replicas.entry(topic.clone()).or_default().insert(number, bytes);
+                    free_bytes = free_bytes.saturating_sub(bytes);
+                }
+                answer.volumes.push(Disk { total_bytes, free_bytes });
+            }
+            let answer = answer.with_partial(broker, self.cluster.tables());
+            self.cluster.sizes.record(broker, Ok(answer));
+        }
+        self.cluster.order(BalanceCommand::Full(self.cluster.sizes.full_brokers(self.cluster.tables())));
+    }
+
+    /// Returns whether the balancer has settled within these rounds.
+    pub(super) fn run(&mut self, rounds: usize) -> bool {
+        (0..rounds).any(|round| {
+            if round % ROUNDS_PER_ANSWER == 0 {
+                self.cluster.now += MINUTE / 2;
+                self.answer();
+            }
+            let is_settled = self.cluster.plan().is_settled;
+            self.follow_replicas();
+            self.cluster.catch_up();
+            self.follow_replicas();
+            is_settled
+        })
+    }
+
+    pub(super) fn settle(&mut self) {
+        assert!(self.run(1000), "{:#?}", self.cluster.status());
+    }
+
+    fn has_note(&self, start: &str) -> bool {
+        self.cluster.status().notes.iter().any(|note| note.starts_with(start))
+    }
+}
+
+#[test]
+fn finished_copies_count_for_a_disk_until_its_next_answer() {
+    for rounds in [u32::MAX, 1] {
+        let mut disks = Disks::new(&["", ""], &[&[100], &[1]]);
+        disks.cluster = disks.cluster.replaced_after(rounds);
+        disks.create("orders", &vec![vec![1]; 24], 100 << 20);
+        disks.cluster.order(BalanceCommand::Drain(1));
+        disks.settle();
+        assert_eq!(disks.cluster.replicas(), [16, 8]);
+        let reason = &disks.cluster.status().waiting[0].reason;
+        assert!(reason.ends_with("Broker 2: 88 % would be used, and the limit is 85 % (disk_low)."), "{reason}");
+    }
+}
+
+#[test]
+fn a_copy_that_was_partial_in_the_last_answer_counts_with_its_full_size() {
+    let mut disks = Disks::new(&["", ""], &[&[100], &[10]]);
+    disks.create("orders", &vec![vec![1]; 3], 3 * GIB);
+    disks.cluster.order(BalanceCommand::Drain(1));
+    disks.answer();
+    disks.cluster.plan();
+    disks.settle();
+    assert_eq!(disks.cluster.replicas(), [1, 2]);
+}
+
+#[test]
+fn a_new_broker_with_a_small_disk_gets_a_small_share() {
+    let mut disks = Disks::new(&["", "", ""], &[&[4], &[4], &[1]]);
+    disks.create("orders", &(0..36).map(|number| vec![1 + number % 2]).collect::<Vec<_>>(), 100 << 20);
+    disks.cluster.set("rebalance=new_brokers");
+    disks.settle();
+    assert_eq!(disks.cluster.replicas(), [16, 16, 4]);
+}
+
+#[test]
+fn shares_follow_the_sizes_of_the_disks() {
+    let mut disks = Disks::new(&["", "", ""], &[&[4000], &[4100], &[1000]]);
+    disks.create("orders", &[vec![vec![1]; 24], vec![vec![2]; 24], vec![vec![3]; 6]].concat(), 50 * GIB);
+    disks.cluster.order(BalanceCommand::Run);
+    disks.settle();
+    assert_eq!((disks.percents(), disks.cluster.moves), (vec![30, 29, 30], 0));
+}
+
+#[test]
+fn bytes_are_evened_across_topics_and_a_run_tells_when_they_stay_uneven() {
+    let mut disks = Disks::new(&["", "", ""], &[&[2000], &[2000], &[2000]]);
+    for number in 0..9 {
+        disks.create(&format!("topic{number}"), &[vec![1 + number / 3]], if number < 3 { 200 * GIB } else { GIB });
+    }
+    disks.cluster.order(BalanceCommand::Run);
+    disks.settle();
+    assert_eq!((disks.percents(), disks.has_note("The last run")), (vec![10; 3], false));
+
+    disks.create("huge", &[vec![1]], 900 * GIB);
+    disks.answer();
+    assert!(disks.cluster.dry_run(&[], &[]).unwrap().notes[0].starts_with("The plan ends with the bytes"));
+    disks.cluster.order(BalanceCommand::Run);
+    disks.settle();
+    assert!(disks.has_note("The last run has ended with the bytes of a broker beyond threshold"));
+}
+
+#[test]
+fn new_topics_avoid_a_full_broker_and_the_status_warns() {
+    let mut disks = Disks::new(&[""; 4], &[&[100_u64][..]; 4]);
+    disks.create("old", &[vec![1]], 97 * GIB);
+    disks.answer();
+    let problems =
+        |cluster: &Cluster| with_balancing(frontend::view::Summary::default(), cluster.tables(), &cluster.observed());
+    assert_eq!(problems(&disks.cluster).count("full_disks"), 1);
+    // A new leader has no answers yet.
+    assert_eq!(crate::balance::sizes::Sizes::new(true).full_brokers(disks.cluster.tables()), [1]);
+    let create = |disks: &mut Disks, topic: &str, partitions, replicas| {
+        let created = disks.cluster.ask(&plan_topic(topic, partitions, replicas, &[]).with_validate_only(false));
+        assert_eq!(created.topics[0].error_code, 0);
+        disks.bytes.insert(topic.to_owned(), 0);
+        disks.cluster.replicas()
+    };
+    assert_eq!(create(&mut disks, "new", 12, 2), [1, 8, 8, 8]);
+    assert_eq!(create(&mut disks, "everywhere", 1, 4), [2, 9, 9, 9]);
+    disks.cluster.delete("old");
+    disks.answer();
+    assert_eq!(
+        (create(&mut disks, "later", 4, 1), problems(&disks.cluster).count("full_disks")),
+        (vec![2, 10, 10, 10], 0)
+    );
+}
+
+#[test]
+fn a_plan_counts_all_log_directories_and_the_drain_follows_it() {
+    let mut disks = Disks::new(&[""; 3], &[&[1000_u64; 8][..]; 3]);
+    disks.create("orders", &(0..96).map(|number| vec![1 + number % 3]).collect::<Vec<_>>(), 100 * GIB);
+    disks.answer();
+    let plan = disks.cluster.dry_run(&[], &[1]).unwrap();
+    assert_eq!((plan.move_count, plan.lower_bound, plan.waiting.len()), (32, 32, 0), "{plan:?}");
+    let plan = disks.cluster.dry_run(&[], &[1, 2]).unwrap();
+    assert!(
+        plan.waiting[0].reason.contains("disk_low") && plan.notes[0].starts_with("The plan leaves 28 replicas"),
+        "{plan:?}"
+    );
+    disks.cluster.order(BalanceCommand::Drain(1));
+    disks.settle();
+    assert_eq!(disks.cluster.replicas(), [0, 48, 48]);
+}
