@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::model::{Allocation, Disk, Node, NodeId, NodeState, Rebalance, Replica, Rules, Shard};
 use crate::output::{Cause, Decider};
 use crate::planner::Planner;
+use crate::queue::Limit;
 
 /// The bytes that a disk can take up to a mark. They are negative above the mark.
 pub(crate) fn room_below(disk: Disk, percent: u8) -> i128 {
@@ -12,9 +13,14 @@ pub(crate) fn room_below(disk: Disk, percent: u8) -> i128 {
         - i128::from(disk.total_bytes.saturating_sub(disk.free_bytes))
 }
 
+/// The free bytes of a node's disk, less those that it does not show yet.
+pub(crate) fn free_bytes(node: &Node) -> u64 {
+    node.disk.map_or(0, |disk| disk.free_bytes.saturating_sub(node.uncounted_bytes))
+}
+
 /// The replicas and bytes that a node can still take. Incoming replicas count; outgoing ones free nothing until they
 /// are dropped. So the copies of a plan fit in any order.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Room {
     pub(crate) replicas: i64,
     pub(crate) bytes: i128,
@@ -121,6 +127,17 @@ impl Rules {
         matches!(self.rebalance, Rebalance::All | Rebalance::Primaries)
     }
 
+    /// The limit that a new secondary waits for.
+    pub(crate) fn limit_of_copy(&self, is_repair: bool, is_balance: bool) -> Limit {
+        if self.counts_all_moves && is_repair && self.concurrent_repairs.is_some() {
+            Limit::Repairs
+        } else if self.counts_all_moves || is_balance {
+            Limit::Moves
+        } else {
+            Limit::None
+        }
+    }
+
     pub(crate) fn is_balance_target(&self, node: &Node) -> bool {
         self.balance_targets.as_ref().is_none_or(|names| names.contains(&node.name))
     }
@@ -146,14 +163,23 @@ impl ZoneLimits {
 }
 
 impl Planner {
-    /// A full disk or a short absence does not raise the limit of the other zones.
+    /// Whether the node is absent and holds nothing. It counts in no rule, however long its delay is.
+    pub(crate) fn is_former(&self, id: NodeId) -> bool {
+        let entry = &self.nodes[id.0 as usize];
+        matches!(entry.node.state, NodeState::Absent { .. }) && entry.shards.is_empty()
+    }
+
+    /// Whether the node is a place of its zone. A full disk or a short absence does not raise the limit of the others.
+    pub(crate) fn counts_for_zone(&self, id: NodeId, now_milliseconds: u64) -> bool {
+        let node = self.node(id);
+        let is_gone = self.is_draining(id) || self.is_former(id) || self.rules.is_lost(node, now_milliseconds);
+        !is_gone && node.weight > 0 && self.rules.mismatch(node).is_none()
+    }
+
     pub(crate) fn zone_limits(&self, now_milliseconds: u64) -> ZoneLimits {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
-        for (_, node) in self.nodes() {
-            let is_gone = node.state == NodeState::Draining || self.rules.is_lost(node, now_milliseconds);
-            if !is_gone && node.weight > 0 && self.rules.mismatch(node).is_none() {
-                *sizes.entry(&node.zone).or_default() += 1;
-            }
+        for (_, node) in self.nodes().filter(|&(id, _)| self.counts_for_zone(id, now_milliseconds)) {
+            *sizes.entry(&node.zone).or_default() += 1;
         }
         let largest = sizes.values().copied().max().unwrap_or(0).min(u8::MAX.into());
         let capacities = (1..=largest).map(|limit| sizes.values().map(|&size| size.min(limit)).sum()).collect();
@@ -176,9 +202,10 @@ impl Planner {
         let entry = &self.nodes[id.0 as usize];
         // A low mark above the high one would bring replicas that must leave again.
         let mark = self.rules.disk_low_percent.min(self.rules.disk_high_percent);
+        let uncounted = i128::from(entry.node.uncounted_bytes);
         Room {
             replicas: i64::from(self.rules.replicas_per_node.unwrap_or(u32::MAX)) - i64::from(entry.counts.replicas),
-            bytes: entry.node.disk.map_or(UNKNOWN_DISK, |disk| room_below(disk, mark))
+            bytes: entry.node.disk.map_or(UNKNOWN_DISK, |disk| room_below(disk, mark) - uncounted)
                 - entry.counts.incoming_bytes.cast_signed(),
         }
     }
@@ -188,8 +215,18 @@ impl Planner {
         self.node(id).disk.map_or(0, |disk| -room_below(disk, self.rules.disk_high_percent))
     }
 
-    pub(crate) fn is_throttled(&self, id: NodeId) -> bool {
-        self.nodes[id.0 as usize].counts.recoveries >= self.rules.recoveries_per_node
+    /// The node's copies that a step under this limit waits for.
+    pub(crate) fn recoveries(&self, id: NodeId, limit: Limit) -> u32 {
+        let counts = &self.nodes[id.0 as usize].counts;
+        if limit == Limit::Repairs { counts.repairs } else { counts.recoveries }
+    }
+
+    /// Whether the node holds back a step under this limit.
+    pub(crate) fn is_throttled(&self, id: NodeId, limit: Limit) -> bool {
+        if limit == Limit::HandOvers {
+            return self.node(id).is_new;
+        }
+        self.recoveries(id, limit) >= self.rules.recoveries_per_node
     }
 
     /// Whether a move from this node waits for its throttle. An absent node sends nothing.
@@ -197,7 +234,32 @@ impl Planner {
         self.rules.counts_all_moves && !matches!(self.node(id).state, NodeState::Absent { .. })
     }
 
-    pub(crate) fn are_moves_throttled(&self) -> bool {
-        self.totals.limited_moves >= u64::from(self.rules.concurrent_moves)
+    /// The steps under way that count for the limit, and the most that it allows.
+    pub(crate) fn usage(&self, limit: Limit) -> (u64, u32) {
+        match limit {
+            Limit::None => (0, u32::MAX),
+            Limit::Moves => (self.totals.limited_moves, self.rules.concurrent_moves),
+            Limit::Repairs => (self.totals.limited_repairs, self.rules.concurrent_repairs.unwrap_or(u32::MAX)),
+            Limit::HandOvers => (self.totals.changing_primaries, self.rules.concurrent_hand_overs),
+        }
+    }
+
+    pub(crate) fn is_reached(&self, limit: Limit) -> bool {
+        let (count, most) = self.usage(limit);
+        count >= u64::from(most)
+    }
+
+    /// Whether the node becomes the shard's primary only if no other can.
+    pub(crate) fn is_shunned(&self, shard: &Shard, id: NodeId) -> bool {
+        self.node(id).refusal.is_some() || shard.avoided.contains(&id)
+    }
+
+    /// Whether a stateless shard lacks a primary, and could promote only shunned replicas. It rather starts elsewhere.
+    pub(crate) fn seeks_fresh_start(&self, shard: &Shard) -> bool {
+        if self.rules.is_stateful || !self.rules.allows_copies() || self.running_primary(shard).is_some() {
+            return false;
+        }
+        let mut running = shard.replicas.iter().filter(|replica| self.is_running(replica)).peekable();
+        running.peek().is_some() && running.all(|replica| self.is_shunned(shard, replica.node))
     }
 }

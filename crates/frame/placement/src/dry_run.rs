@@ -9,7 +9,8 @@ use crate::queue::{Lane, Priority};
 impl Planner {
     /// All that the planner would do if nothing else changed. No shard changes.
     ///
-    /// Room that a dropped replica frees is not used before the next plan.
+    /// Room that a dropped replica frees is not used before the next plan. Until the next call of `steps`, `put_node`
+    /// or `set_rules`, an explanation of a shard without a planned copy counts the room that the planned copies take.
     pub fn dry_run(&mut self, now_milliseconds: u64) -> DryRun {
         self.notice_delays(now_milliseconds);
         let before: Vec<Load> = self.nodes.iter().map(|entry| entry.counts.load()).collect();
@@ -17,7 +18,8 @@ impl Planner {
         if self.freshness != Freshness::Current {
             self.plan(now_milliseconds);
         }
-        let mut run = DryRun::default();
+        self.explains_dry_run = true;
+        let mut run = DryRun { uneven_bytes: self.uneven_bytes.is_some(), ..DryRun::default() };
         let mut after: Vec<Load> = self.nodes.iter().map(|entry| Load { incoming: 0, ..entry.counts.load() }).collect();
         // For each node, the replicas that it gains less those that it could have kept.
         let mut gains = vec![0_i64; self.nodes.len()];
@@ -31,6 +33,8 @@ impl Planner {
             }
         }
         run.lower_bound = gains.into_iter().map(|gain| gain.max(0).unsigned_abs()).sum();
+        let evicting = self.nodes().filter(|&(id, node)| self.rules.eviction(id, node).is_some());
+        run.stranded = evicting.map(|(id, _)| u64::from(after[id.0 as usize].replicas)).sum();
         let change = |(node, _): (NodeId, _)| LoadChange {
             node,
             before: before[node.0 as usize],

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::deciders::Mismatch;
+use crate::deciders::{Mismatch, Room, room_below};
 use crate::model::{Allocation, Node, NodeId, NodeState, Replica, Shard, ShardId};
 use crate::narrow;
 use crate::output::{Answer, Cause, Decider, NodeGroup, ShardExplanation};
 use crate::planner::Planner;
+use crate::queue::Limit;
 use crate::words::{self, counted};
 
 const WAITS_FOR_ABSENT: &str = "The shard waits for its absent replicas";
@@ -32,12 +33,16 @@ struct Inquiry<'a> {
     awaited_node: Option<&'a Node>,
     /// The replicas that are neither lost nor being replaced.
     staying: Vec<Replica>,
+    /// The node of the next copy, if the last plan has one.
+    next_target: Option<NodeId>,
 }
 
 impl Planner {
     /// The state of a shard, and each node's answer for its next replica. `None` if the shard is unknown.
     pub fn explain(&self, id: ShardId, now_milliseconds: u64) -> Option<ShardExplanation> {
-        let shard = &self.shards[self.position(id)? as usize].shard;
+        let entry = &self.shards[self.position(id)? as usize];
+        let shard = &entry.shard;
+        let next_target = entry.plan.as_ref().and_then(|plan| plan.pending_moves(shard).next()).map(|next| next.to);
         let is_lost = |replica: &Replica| self.rules.is_lost(self.node(replica.node), now_milliseconds);
         let mut staying: Vec<Replica> = shard
             .replicas
@@ -52,7 +57,8 @@ impl Planner {
         }
         let zone_limit = self.zone_limits(now_milliseconds).of(shard.wanted);
         let awaited_node = self.awaited_node(now_milliseconds);
-        let inquiry = Inquiry { planner: self, shard, now_milliseconds, zone_limit, awaited_node, staying };
+        let inquiry =
+            Inquiry { planner: self, shard, now_milliseconds, zone_limit, awaited_node, staying, next_target };
         let active = shard.replicas.iter().filter(|replica| self.is_active(replica));
         let mut explanation = ShardExplanation {
             name: format!("{}-{}", self.set_name(id.set), id.number),
@@ -72,6 +78,16 @@ impl Planner {
 impl Inquiry<'_> {
     fn name(&self, id: NodeId) -> &str {
         &self.planner.node(id).name
+    }
+
+    /// The room for a new replica. A shard without a copy in a dry run gets only the room that the others leave.
+    fn room(&self, id: NodeId) -> Room {
+        let is_passed_over = self.planner.explains_dry_run && self.next_target.is_none();
+        if is_passed_over { self.planner.nodes[id.0 as usize].at_plan.room } else { self.planner.room(id) }
+    }
+
+    fn limit(&self, need: Need) -> Limit {
+        self.planner.rules.limit_of_copy(need == Need::Replica, need == Need::Nothing)
     }
 
     fn note(&self, replica: &Replica) -> Option<String> {
@@ -113,6 +129,34 @@ impl Inquiry<'_> {
         notes
     }
 
+    /// Sentences on what holds back a hand-over for balance.
+    fn hand_over_notes(&self) -> Vec<String> {
+        let (planner, shard) = (self.planner, self.shard);
+        if !planner.rules.balances_primaries() || self.staying.len() < 2 || shard.is_starting {
+            return Vec::new();
+        }
+        let secondaries = self.staying.iter().map(|replica| replica.node).filter(|&node| Some(node) != shard.primary);
+        let new = secondaries.filter(|&node| planner.node(node).is_new).map(|node| self.name(node));
+        let mut notes: Vec<String> =
+            new.map(|name| format!("A hand-over for balance to {name} waits until {name} is stable.")).collect();
+        if planner.is_reached(Limit::HandOvers) {
+            notes.push(format!("Hand-overs for balance wait: {}.", self.limit_reason(Limit::HandOvers)));
+        }
+        notes
+    }
+
+    /// The verdict for a shard whose planned node is throttled, although another node could take the replica now.
+    fn planned_wait(&self, need: Need) -> Option<String> {
+        let to = self.next_target.filter(|_| need != Need::Nothing)?;
+        let (Answer::Throttle, Some(decider)) = self.answer(to, need) else { return None };
+        Some(format!(
+            "The planned copy to {} waits ({}: {})",
+            self.name(to),
+            decider.name(),
+            self.reason(decider, to, need)
+        ))
+    }
+
     /// The staying replicas in the zone of a node.
     fn in_zone(&self, node: NodeId) -> impl Iterator<Item = &Replica> {
         let zone = &self.planner.node(node).zone;
@@ -127,13 +171,13 @@ impl Inquiry<'_> {
             return None;
         }
         let counts = &planner.nodes[id.0 as usize].counts;
-        let decider = if self.in_zone(id).count() > self.zone_limit {
-            Some(Decider::Awareness)
-        } else if planner.room(id).replicas + i64::from(counts.leaving) < 0 {
+        // Awareness is last, because a move within the zone cures the others.
+        let decider = if planner.room(id).replicas + i64::from(counts.leaving) < 0 {
             Some(Decider::ShardsLimit)
+        } else if planner.excess_bytes(id) > counts.leaving_bytes.cast_signed() && self.shard.bytes != Some(0) {
+            Some(Decider::DiskThreshold)
         } else {
-            (planner.excess_bytes(id) > counts.leaving_bytes.cast_signed() && self.shard.bytes != Some(0))
-                .then_some(Decider::DiskThreshold)
+            (self.in_zone(id).count() > self.zone_limit).then_some(Decider::Awareness)
         };
         let broken = decider.filter(|_| rules.corrects_violations).map(|decider| Cause::Violation(id, decider));
         rules.eviction(id, planner.node(id)).or(broken)
@@ -162,12 +206,15 @@ impl Inquiry<'_> {
             return;
         }
         explanation.needs_node = need != Need::Nothing;
+        if need == Need::Nothing {
+            explanation.notes.extend(self.hand_over_notes());
+        }
         explanation.groups = self.groups(need);
         let best = explanation.groups.iter().map(|group| group.answer).min().unwrap_or(Answer::No);
         explanation.verdict = match (need, best) {
             (Need::Nothing, Answer::No) => "No replica needs to move, and none can".to_owned(),
             (Need::Nothing, _) => "No replica needs to move. The answers for a move for balance".to_owned(),
-            (_, Answer::Yes) => format!("A {word} can take the replica"),
+            (_, Answer::Yes) => self.planned_wait(need).unwrap_or_else(|| format!("A {word} can take the replica")),
             (_, Answer::Throttle) => "The replica waits for other steps".to_owned(),
             (_, Answer::No) if explanation.groups.is_empty() => format!("There is no {word}"),
             (_, Answer::No) => format!("No {word} can take the replica"),
@@ -191,6 +238,8 @@ impl Inquiry<'_> {
             let holders: Vec<&str> = holders.map(|replica| self.name(replica.node)).collect();
             let advice = (!holders.is_empty()).then(|| format!("Start {} again.", holders.join(" or ")));
             Some(("No running replica is in sync, so a new primary would lose data", advice))
+        } else if planner.seeks_fresh_start(shard) {
+            Some(("A new replica becomes the primary next, or a running one if there is no place for it", None))
         } else if shard.replicas.iter().any(|replica| planner.is_running(replica)) {
             Some(("A running replica becomes the primary next", None))
         } else {
@@ -217,13 +266,17 @@ impl Inquiry<'_> {
         groups.into_iter().map(group).collect()
     }
 
-    /// The replicas that stay in a node's zone when it takes the new one.
+    /// The replicas that count against the limit of a node's zone when it takes the new one. None does for a move
+    /// within the zone, unless that move is to spread the replicas.
     fn others_in_zone(&self, node: NodeId, need: Need) -> usize {
-        let is_tolerated =
-            |from| !self.planner.rules.corrects_violations && self.in_zone(node).any(|replica| replica.node == from);
+        let planner = self.planner;
+        let is_near = |replica: &Replica| planner.node(replica.node).zone == planner.node(node).zone;
+        let is_vacated = |it: &Replica| is_near(it) && !it.is_leaving && !self.staying.contains(it);
+        let spreads = |it: &Replica| matches!(self.violation(it), Some(Cause::Violation(_, Decider::Awareness)));
         match need {
-            Need::Move(from) if is_tolerated(from) => 0,
-            Need::Nothing => self.in_zone(node).count().saturating_sub(1),
+            Need::Move(from) if self.in_zone(node).any(|it| it.node == from && !spreads(it)) => 0,
+            Need::Replica if self.shard.replicas.iter().any(is_vacated) => 0,
+            Need::Nothing => 0,
             _ => self.in_zone(node).filter(|replica| need != Need::Move(replica.node)).count(),
         }
     }
@@ -235,8 +288,9 @@ impl Inquiry<'_> {
             return Some(Decider::SameShard);
         }
         let awareness = (others_in_zone >= self.zone_limit).then_some(Decider::Awareness);
-        let room = planner.room(node).refusal(self.shard.bytes.unwrap_or(0));
-        [planner.rules.refusal(planner.node(node)), awareness, room].into_iter().flatten().min()
+        let retry = self.shard.avoided.contains(&node).then_some(Decider::MaxRetry);
+        let room = self.room(node).refusal(self.shard.bytes.unwrap_or(0));
+        [planner.rules.refusal(planner.node(node)), awareness, retry, room].into_iter().flatten().min()
     }
 
     fn answer(&self, node: NodeId, need: Need) -> (Answer, Option<Decider>) {
@@ -251,7 +305,8 @@ impl Inquiry<'_> {
             return (Answer::No, Some(decider));
         }
         let is_source = |replica: &&Replica| replica.is_failed || self.violation(replica).is_some();
-        let is_busy = |replica: &Replica| planner.counts_as_source(replica.node) && planner.is_throttled(replica.node);
+        let limit = self.limit(need);
+        let is_busy = |it: &Replica| planner.counts_as_source(it.node) && planner.is_throttled(it.node, limit);
         let is_source_busy = || shard.is_moving() || shard.replicas.iter().filter(is_source).any(is_busy);
         let throttle = if need == Need::Primary {
             None
@@ -261,19 +316,17 @@ impl Inquiry<'_> {
             && (self.awaited_node.is_some() || !shard.replicas.iter().all(|replica| planner.is_active(replica)))
         {
             Some(Decider::RebalanceOnlyWhenActive)
-        } else if planner.is_throttled(node) || rules.counts_all_moves && is_source_busy() {
+        } else if planner.is_throttled(node, limit) || rules.counts_all_moves && is_source_busy() {
             Some(Decider::Throttling)
         } else {
-            let is_limited = need == Need::Nothing || rules.counts_all_moves;
-            (is_limited && planner.are_moves_throttled()).then_some(Decider::ConcurrentRebalance)
+            planner.is_reached(limit).then_some(Decider::ConcurrentRebalance)
         };
         (if throttle.is_some() { Answer::Throttle } else { Answer::Yes }, throttle)
     }
 
     fn reason(&self, decider: Decider, id: NodeId, need: Need) -> String {
         let (planner, rules, node) = (self.planner, &self.planner.rules, self.planner.node(id));
-        let counts = planner.nodes[id.0 as usize].counts;
-        let limited = |fact: String, limit: u64| format!("{fact}, and the limit is {limit}");
+        let limit = self.limit(need);
         match decider {
             Decider::SameShard => "it has a replica of this shard".to_owned(),
             Decider::NodeAbsent => "it is absent".to_owned(),
@@ -287,14 +340,17 @@ impl Inquiry<'_> {
             },
             Decider::Awareness => {
                 let replicas = counted(self.in_zone(id).count() as u64, "replica");
-                limited(format!("its {} has {replicas}", rules.zone_word), self.zone_limit as u64)
+                limited(&format!("its {} has {replicas}", rules.zone_word), self.zone_limit as u64)
             }
             Decider::NodeRefusal => node.refusal.clone().unwrap_or_else(|| "its weight is 0".to_owned()),
+            Decider::MaxRetry => "the shard has failed there".to_owned(),
             Decider::DiskThreshold => self.disk_reason(id),
-            Decider::ShardsLimit => limited(
-                format!("it has {}", counted(counts.replicas, "replica")),
-                rules.replicas_per_node.unwrap_or(u32::MAX).into(),
-            ),
+            Decider::ShardsLimit => {
+                let most = rules.replicas_per_node.unwrap_or(u32::MAX);
+                let replicas = (i64::from(most) - self.room(id).replicas).unsigned_abs();
+                let verb = if replicas == u64::from(planner.load(id).replicas) { "has" } else { "would have" };
+                limited(&format!("it {verb} {}", counted(replicas, "replica")), most.into())
+            }
             Decider::Enable => match rules.allocation {
                 Allocation::Primaries => "allocation is primaries",
                 Allocation::NewPrimaries => "allocation is new_primaries",
@@ -308,17 +364,26 @@ impl Inquiry<'_> {
                 Some(absent) => format!("{} is absent, and can return within its delay", absent.name),
                 None => "a replica of this shard is not in sync".to_owned(),
             },
-            Decider::Throttling if !planner.is_throttled(id) => "the source is busy with other moves".to_owned(),
+            Decider::Throttling if !planner.is_throttled(id, limit) => "the source is busy with other moves".to_owned(),
             Decider::Throttling => {
                 let (verb, noun) = if rules.counts_all_moves { ("has", "move") } else { ("prepares", "replica") };
-                limited(format!("it {verb} {}", counted(counts.recoveries, noun)), rules.recoveries_per_node.into())
+                let copies =
+                    counted(planner.recoveries(id, limit), if limit == Limit::Repairs { "repair" } else { noun });
+                limited(&format!("it {verb} {copies}"), rules.recoveries_per_node.into())
             }
-            Decider::ConcurrentRebalance => {
-                let moves = planner.totals.limited_moves;
-                let fact = format!("{} {} under way", counted(moves, "move"), if moves == 1 { "is" } else { "are" });
-                limited(fact, rules.concurrent_moves.into()) + " (concurrent_moves)"
-            }
+            Decider::ConcurrentRebalance => self.limit_reason(limit),
         }
+    }
+
+    fn limit_reason(&self, limit: Limit) -> String {
+        let (count, most) = self.planner.usage(limit);
+        let (noun, key) = match limit {
+            Limit::None | Limit::Moves => ("move", "concurrent_moves"),
+            Limit::Repairs => ("repair", "concurrent_repairs"),
+            Limit::HandOvers => ("primary change", "concurrent_hand_overs"),
+        };
+        let fact = format!("{} {} under way", counted(count, noun), if count == 1 { "is" } else { "are" });
+        format!("{} ({key})", limited(&fact, most.into()))
     }
 
     fn disk_reason(&self, id: NodeId) -> String {
@@ -331,8 +396,11 @@ impl Inquiry<'_> {
         if percent(used) > mark.into() {
             return format!("{} % are used, and the limit is {mark} % ({key})", percent(used));
         }
-        let coming = self.planner.nodes[id.0 as usize].counts.incoming_bytes + self.shard.bytes.map_or(0, u128::from);
-        format!("{} % would be used, and the limit is {mark} % ({key})", percent(used + coming))
+        let taken = (room_below(disk, mark) - self.room(id).bytes).max(0).unsigned_abs();
+        let coming = taken + self.shard.bytes.map_or(0, u128::from);
+        let is_planned = self.room(id).bytes < self.planner.room(id).bytes;
+        let when = if is_planned { " after the planned copies" } else { "" };
+        format!("{} % would be used{when}, and the limit is {mark} % ({key})", percent(used + coming))
     }
 
     /// The changes of which one gives the replica a node.
@@ -344,7 +412,8 @@ impl Inquiry<'_> {
             return "Set allocation to all.".to_owned();
         }
         let mut zones: BTreeSet<&str> = rules.forced_zones.iter().map(String::as_str).collect();
-        zones.extend(planner.nodes().map(|(_, node)| node.zone.as_str()));
+        let is_given_up = |id| planner.is_former(id) || planner.is_draining(id);
+        zones.extend(planner.nodes().filter(|&(id, _)| !is_given_up(id)).map(|(_, node)| node.zone.as_str()));
         let known = zones.len();
         for replica in self.staying.iter().filter(|replica| self.others_in_zone(replica.node, need) >= self.zone_limit)
         {
@@ -358,13 +427,22 @@ impl Inquiry<'_> {
         if !rules.require.is_empty() || refused_by(Decider::Filter).next().is_some() {
             advice += " that matches the filter";
         }
-        let lack = |id| (self.shard.bytes.map_or(0, i128::from) - planner.room(id).bytes).unsigned_abs();
+        let lack = |id| (self.shard.bytes.map_or(0, i128::from) - self.room(id).bytes).unsigned_abs();
         if let Some(id) = refused_by(Decider::DiskThreshold).min_by_key(|&id| lack(id)) {
             advice += &format!(", or free {} on {}", words::size(lack(id)), self.name(id));
         }
         if refused_by(Decider::ShardsLimit).next().is_some() {
             advice += &format!(", or raise replicas_per_{}", rules.node_word);
         }
+        for (decider, remedy) in [(Decider::MaxRetry, "fix the failure on"), (Decider::NodeRefusal, "check")] {
+            if let Some(id) = refused_by(decider).find(|&id| planner.node(id).weight > 0) {
+                advice += &format!(", or {remedy} {}", self.name(id));
+            }
+        }
         advice + "."
     }
+}
+
+fn limited(fact: &str, limit: u64) -> String {
+    format!("{fact}, and the limit is {limit}")
 }

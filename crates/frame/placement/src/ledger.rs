@@ -1,13 +1,14 @@
 //! Counts of load and progress, kept up to date with each change of a shard.
 //!
-//! A shard's part depends on the shard, its plan, the rules and the states of its nodes. So the shard is withdrawn
-//! before one of these changes, and entered again afterwards.
+//! A shard's part depends on the shard, its plan, the rules, and the states and refusals of its nodes. So the shard is
+//! withdrawn before one of these changes, and entered again afterwards.
 
 use std::ops::{AddAssign, SubAssign};
 
 use crate::model::{NodeState, Shard};
 use crate::output::{Load, Progress};
 use crate::planner::Planner;
+use crate::queue::Limit;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeCounts {
@@ -16,6 +17,8 @@ pub(crate) struct NodeCounts {
     pub(crate) incoming: u32,
     /// The count that `recoveries_per_node` limits.
     pub(crate) recoveries: u32,
+    /// Those of them that count for `concurrent_repairs`.
+    pub(crate) repairs: u32,
     pub(crate) bytes: u128,
     /// Bytes that the disk may not show yet.
     pub(crate) incoming_bytes: u128,
@@ -36,6 +39,10 @@ pub(crate) struct Totals {
     pub(crate) progress: Progress,
     /// The count that `concurrent_moves` limits.
     pub(crate) limited_moves: u64,
+    /// The count that `concurrent_repairs` limits.
+    pub(crate) limited_repairs: u64,
+    /// The count that `concurrent_hand_overs` limits.
+    pub(crate) changing_primaries: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -78,14 +85,20 @@ impl Planner {
         let leaving = shard.replicas.iter().filter(|replica| is_moving && replica.is_leaving).count();
         let copies = entry.plan.as_ref().map_or(0, |plan| plan.pending_moves(shard).count());
         let hands_over = self.pending_hand_over(entry).is_some();
+        let is_repair = is_moving && self.is_limited_repair(shard);
         let limited_moves = self.limited_moves(shard);
+        // A primary that hangs must not hold back the hand-overs of other shards for ever.
+        let is_starting = shard.is_starting
+            && self.running_primary(shard).is_some_and(|primary| self.node(primary.node).refusal.is_none());
 
         let progress = &mut self.totals.progress;
         sign.apply(&mut progress.missing_replicas, usize::from(shard.wanted).saturating_sub(running) as u64);
         sign.apply(&mut progress.moves_under_way, leaving as u64);
         sign.apply(&mut progress.copies_planned, copies as u64);
         sign.apply(&mut progress.hand_overs_planned, hands_over);
-        sign.apply(&mut self.totals.limited_moves, limited_moves);
+        let limited = if is_repair { &mut self.totals.limited_repairs } else { &mut self.totals.limited_moves };
+        sign.apply(limited, limited_moves);
+        sign.apply(&mut self.totals.changing_primaries, shard.is_frozen || is_starting);
 
         let bytes = shard.bytes.unwrap_or(0);
         for replica in &shard.replicas {
@@ -102,6 +115,7 @@ impl Planner {
             sign.apply(&mut counts.primaries, is_primary);
             sign.apply(&mut counts.incoming, is_filling && !is_primary);
             sign.apply(&mut counts.recoveries, is_recovery);
+            sign.apply(&mut counts.repairs, is_recovery && is_repair);
             sign.apply(&mut counts.bytes, bytes);
             if is_moving && replica.is_leaving || self.rules.loss(replica, false).is_some() {
                 sign.apply(&mut counts.leaving, true);
@@ -111,9 +125,22 @@ impl Planner {
         }
     }
 
+    /// Whether a moving shard counts for `concurrent_repairs`.
+    fn is_limited_repair(&self, shard: &Shard) -> bool {
+        let is_repair = shard.replicas.iter().any(|replica| replica.is_leaving && !self.is_running(replica));
+        self.rules.limit_of_copy(is_repair, false) == Limit::Repairs
+    }
+
+    /// Whether each replica that a move waits for has failed or is on a node with a refusal.
+    fn is_stalled(&self, shard: &Shard) -> bool {
+        let mut awaited =
+            shard.replicas.iter().filter(|it| !it.is_leaving && (it.is_failed || !it.is_in_sync)).peekable();
+        awaited.peek().is_some() && awaited.all(|it| it.is_failed || self.node(it.node).refusal.is_some())
+    }
+
     /// A shard does not store why a replica leaves. One that leaves a live node counts as a move for balance.
     fn limited_moves(&self, shard: &Shard) -> u64 {
-        if !shard.is_moving() {
+        if !shard.is_moving() || self.is_stalled(shard) {
             return 0;
         }
         if self.rules.counts_all_moves {

@@ -32,7 +32,7 @@ mod words;
 pub use model::{Allocation, Disk, Node, NodeId, NodeState, Rebalance, Replica, Rules, SetId, Shard, ShardId};
 pub use output::{
     Action, Answer, Cause, Decider, DryRun, HandOver, Load, LoadChange, Move, NodeGroup, Progress, ShardExplanation,
-    Step, Unplaced,
+    Step, UnevenBytes, Unplaced,
 };
 pub use planner::Planner;
 

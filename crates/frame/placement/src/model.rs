@@ -34,8 +34,12 @@ pub struct Node {
     pub disk: Option<Disk>,
     /// Whether the node runs.
     pub state: NodeState,
-    /// A reason for which the node takes no new replica. It keeps its own.
+    /// A reason for which the node takes no new replica, and a primary only if no other replica can. It keeps its own.
     pub refusal: Option<String>,
+    /// Whether the node has not been stable for long. Hand-overs for balance to it wait. A change causes no new plan.
+    pub is_new: bool,
+    /// The bytes of finished copies that [`disk`](Self::disk) does not show yet. They count as used.
+    pub uncounted_bytes: u64,
 }
 
 impl Default for Node {
@@ -56,6 +60,8 @@ impl Node {
             disk: None,
             state: NodeState::Live,
             refusal: None,
+            is_new: false,
+            uncounted_bytes: 0,
         }
     }
 }
@@ -116,7 +122,7 @@ pub enum Rebalance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// If not empty, a zone holds at most ceil(replicas / zones) replicas of a shard, even while other zones have
-    /// no node. A zone that is not listed has the same limit.
+    /// no node. A zone that is not listed has the same limit. A replica can always move within its zone.
     pub forced_zones: Vec<String>,
     /// For each label, a node needs one of these values.
     pub require: BTreeMap<String, Vec<String>>,
@@ -134,8 +140,13 @@ pub struct Rules {
     pub rebalance: Rebalance,
     /// The most secondaries that one node prepares at a time.
     pub recoveries_per_node: u32,
-    /// The most moves for balance at a time.
+    /// The most moves for balance at a time. A move does not count while its target has failed or has a refusal.
     pub concurrent_moves: u32,
+    /// With [`counts_all_moves`](Self::counts_all_moves), the most repairs at a time. They then do not count for
+    /// `concurrent_moves`, and wait only for other repairs, also on each node.
+    pub concurrent_repairs: Option<u32>,
+    /// A hand-over for balance starts only while fewer shards than this are frozen or [starting](Shard::is_starting).
+    pub concurrent_hand_overs: u32,
     /// How long an absent node keeps its replicas. With `None` they are never replaced, nor are failed replicas.
     pub delay_milliseconds: Option<u64>,
     /// How far the bytes of a node may be off its share.
@@ -168,6 +179,8 @@ impl Default for Rules {
             rebalance: Rebalance::All,
             recoveries_per_node: 2,
             concurrent_moves: 2,
+            concurrent_repairs: None,
+            concurrent_hand_overs: 1,
             delay_milliseconds: Some(60_000),
             threshold_percent: 10,
             is_stateful: true,
@@ -197,6 +210,10 @@ pub struct Shard {
     pub is_frozen: bool,
     /// Nodes that hold the replicas if the deciders agree, the primary first.
     pub pin: Vec<NodeId>,
+    /// Whether the primary has not reported in the present epoch. It counts only for [`Rules::concurrent_hand_overs`].
+    pub is_starting: bool,
+    /// Nodes on which the shard has failed. They get no new replica and no hand-over, and are promoted last.
+    pub avoided: Vec<NodeId>,
 }
 
 /// A copy of a shard on a node.

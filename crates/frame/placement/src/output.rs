@@ -117,6 +117,8 @@ pub enum Decider {
     Awareness,
     /// The node has a [refusal](crate::Node::refusal), or the weight 0.
     NodeRefusal,
+    /// The shard has [failed](crate::Shard::avoided) on the node.
+    MaxRetry,
     /// The disk marks.
     DiskThreshold,
     /// The most replicas on one node.
@@ -129,7 +131,7 @@ pub enum Decider {
     RebalanceOnlyWhenActive,
     /// The most recoveries of one node.
     Throttling,
-    /// The most moves at a time.
+    /// The most moves, or the most repairs, at a time.
     ConcurrentRebalance,
 }
 
@@ -143,6 +145,7 @@ impl Decider {
             Decider::Filter => "filter",
             Decider::Awareness => "awareness",
             Decider::NodeRefusal => "node_refusal",
+            Decider::MaxRetry => "max_retry",
             Decider::DiskThreshold => "disk_threshold",
             Decider::ShardsLimit => "shards_limit",
             Decider::Enable => "enable",
@@ -191,8 +194,23 @@ pub struct DryRun {
     pub lower_bound: u64,
     /// The shards with replicas that no node can take.
     pub unplaced: Vec<Unplaced>,
+    /// The replicas that stay on nodes which drain or do not match the filter. The lower bound leaves them out.
+    pub stranded: u64,
     /// The load of each node, by name.
     pub nodes: Vec<LoadChange>,
+    /// Whether the plan ends with the bytes of a node more than the threshold off its share.
+    pub uneven_bytes: bool,
+}
+
+/// A node whose bytes stay more than the threshold off its share, because no swap helps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnevenBytes {
+    /// The node.
+    pub node: NodeId,
+    /// Its bytes at the end of the plan. A shard of unknown size counts as an average one.
+    pub bytes: u64,
+    /// Its share by weight, among the nodes with which it can exchange replicas.
+    pub share_bytes: u64,
 }
 
 /// A planned copy.

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::deciders::Room;
 use crate::ledger::{NodeCounts, Totals};
 use crate::model::{Node, NodeId, NodeState, Replica, Rules, SetId, Shard, ShardId};
-use crate::output::{Load, Progress};
+use crate::output::{Load, Progress, UnevenBytes};
 use crate::plan::ShardPlan;
 use crate::queue::{Place, Queue};
 use crate::{deciders, hash, narrow};
@@ -23,7 +24,8 @@ pub struct Planner {
     free_sets: Vec<SetId>,
     pub(crate) shards: Vec<ShardEntry>,
     free_shards: Vec<u32>,
-    pinned_shards: BTreeSet<u32>,
+    /// The shards with a pin or with avoided nodes.
+    shards_naming_nodes: BTreeSet<u32>,
     pub(crate) totals: Totals,
     pub(crate) queue: Queue,
     pub(crate) freshness: Freshness,
@@ -31,6 +33,9 @@ pub struct Planner {
     pub(crate) lacked_room: bool,
     /// Whether the last plan left a replica without a legal node.
     pub(crate) has_unplaced: bool,
+    pub(crate) uneven_bytes: Option<UnevenBytes>,
+    /// Whether explanations belong to a dry run, and so count the room that its copies take.
+    pub(crate) explains_dry_run: bool,
     pub(crate) plans_made: u64,
 }
 
@@ -38,6 +43,9 @@ pub struct Planner {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Freshness {
     Current,
+    /// Like `Improvable`, but the new plan also waits for the hand-overs for balance. Each of those freezes a shard,
+    /// and would otherwise cause the next plan.
+    Thawed,
     /// Its steps are still right. A new plan follows when they have ended.
     Improvable,
     /// No step of it may start.
@@ -59,6 +67,9 @@ pub(crate) struct NodeEntry {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct NodeAtPlan {
     pub(crate) is_lost: bool,
+    pub(crate) is_former: bool,
+    /// The room that the plan leaves.
+    pub(crate) room: Room,
     pub(crate) free_bytes: u64,
     pub(crate) replica_bytes: u128,
 }
@@ -112,7 +123,7 @@ impl Planner {
             self.withdraw(position);
             self.shards[position as usize].plan = None;
         }
-        self.rules = rules;
+        (self.rules, self.explains_dry_run) = (rules, false);
         positions.for_each(|position| self.enter(position));
         self.freshness = Freshness::Stale;
     }
@@ -125,6 +136,7 @@ impl Planner {
     /// Adds a node, or replaces the one of that name. An equal node or a small change of its disk causes no new plan.
     pub fn put_node(&mut self, mut node: Node) -> NodeId {
         node.disk = node.disk.filter(|disk| disk.total_bytes > 0);
+        self.explains_dry_run = false;
         let Some(id) = self.node_id(&node.name) else {
             let id = self.free_nodes.pop().unwrap_or_else(|| {
                 self.nodes.push(NodeEntry::default());
@@ -137,8 +149,8 @@ impl Planner {
         };
         let entry = &self.nodes[id.0 as usize];
         self.freshness = self.freshness.max(self.effect_of_node(entry, &node));
-        let affected: Vec<u32> =
-            if entry.node.state == node.state { Vec::new() } else { entry.shards.iter().copied().collect() };
+        let is_alike = entry.node.state == node.state && entry.node.refusal.is_some() == node.refusal.is_some();
+        let affected: Vec<u32> = if is_alike { Vec::new() } else { entry.shards.iter().copied().collect() };
         affected.iter().for_each(|&position| self.withdraw(position));
         self.nodes[id.0 as usize].node = node;
         affected.iter().for_each(|&position| self.enter(position));
@@ -146,12 +158,13 @@ impl Planner {
     }
 
     fn effect_of_node(&self, entry: &NodeEntry, new: &Node) -> Freshness {
-        let Node { name: _, zone, labels, weight, disk, state, refusal } = &entry.node;
+        let Node { name: _, zone, labels, weight, disk, state, refusal, is_new: _, uncounted_bytes: _ } = &entry.node;
         if (zone, labels, weight, state) != (&new.zone, &new.labels, &new.weight, &new.state)
             || refusal.is_some() != new.refusal.is_some()
         {
             return Freshness::Stale;
         }
+        let free_bytes = deciders::free_bytes(new);
         let (old, new) = match (*disk, new.disk) {
             (None, None) => return Freshness::Current,
             (Some(old), Some(new)) => (old, new),
@@ -160,7 +173,7 @@ impl Planner {
         let marks = |disk| {
             [self.rules.disk_low_percent, self.rules.disk_high_percent].map(|mark| deciders::room_below(disk, mark) < 0)
         };
-        let is_large = entry.at_plan.free_bytes.abs_diff(new.free_bytes) > new.total_bytes / 100;
+        let is_large = entry.at_plan.free_bytes.abs_diff(free_bytes) > new.total_bytes / 100;
         if marks(old) != marks(new) {
             Freshness::Stale
         } else if self.lacked_room && (is_large || old.total_bytes.abs_diff(new.total_bytes) > new.total_bytes / 100) {
@@ -195,10 +208,12 @@ impl Planner {
         self.node_names.remove(&entry.node.name);
         self.free_nodes.push(id);
         self.freshness = Freshness::Stale;
-        // The next node with this ID must not inherit a pin.
-        for position in self.pinned_shards.clone() {
+        self.uneven_bytes.take_if(|uneven| uneven.node == id);
+        // The next node with this ID must not inherit a pin or a failure.
+        for position in self.shards_naming_nodes.clone() {
             let mut shard = self.shards[position as usize].shard.clone();
             shard.pin.retain(|&pinned| pinned != id);
+            shard.avoided.retain(|&avoided| avoided != id);
             self.update_shard(position, shard);
         }
         true
@@ -248,6 +263,7 @@ impl Planner {
         }
         self.keep_known_nodes(&mut shard.replicas, |replica| replica.node);
         self.keep_known_nodes(&mut shard.pin, |&node| node);
+        self.keep_known_nodes(&mut shard.avoided, |&node| node);
         shard.primary = shard.primary.filter(|&node| shard.has(node));
         let position = self.position(id).unwrap_or_else(|| {
             let position = self.free_shards.pop().unwrap_or_else(|| {
@@ -293,10 +309,10 @@ impl Planner {
         for replica in new.replicas.iter().filter(|replica| !entry.shard.has(replica.node)) {
             self.nodes[replica.node.0 as usize].shards.insert(position);
         }
-        if new.pin.is_empty() {
-            self.pinned_shards.remove(&position);
+        if new.pin.is_empty() && new.avoided.is_empty() {
+            self.shards_naming_nodes.remove(&position);
         } else {
-            self.pinned_shards.insert(position);
+            self.shards_naming_nodes.insert(position);
         }
         self.shards[position as usize].shard = new;
     }
@@ -316,7 +332,9 @@ impl Planner {
         };
         let mut removed = old.replicas.iter().filter(|replica| !new.has(replica.node));
         let has_thawed = old.is_frozen && !new.is_frozen;
-        if (old.wanted, &old.pin) != (new.wanted, &new.pin)
+        let (sought_start, seeks_start) = (self.seeks_fresh_start(old), self.seeks_fresh_start(new));
+        if (old.wanted, &old.pin, &old.avoided) != (new.wanted, &new.pin, &new.avoided)
+            || seeks_start && (!sought_start || has_thawed)
             || !new.replicas.iter().all(is_expected)
             || !removed.clone().all(|replica| is_planned(replica.node))
             || self.has_no_source(old) != self.has_no_source(new)
@@ -336,11 +354,13 @@ impl Planner {
             old.is_moving() && !new.is_moving() && new.replicas.iter().any(|replica| replica.is_leaving);
         if has_other_primary
             || stays_after_all
-            || has_thawed && plan.is_some_and(|plan| plan.was_frozen)
+            || sought_start && !seeks_start
             || self.lacked_room && removed.next().is_some()
             || old.bytes != new.bytes && self.have_bytes_drifted(new)
         {
             Freshness::Improvable
+        } else if has_thawed && plan.is_some_and(|plan| plan.was_frozen) {
+            Freshness::Thawed
         } else {
             Freshness::Current
         }
@@ -389,6 +409,11 @@ impl Planner {
     /// The work that is left, in constant time.
     pub fn progress(&self) -> Progress {
         self.totals.progress
+    }
+
+    /// The node that the last plan leaves furthest beyond the threshold. It is `None` while bytes are not balanced.
+    pub fn uneven_bytes(&self) -> Option<UnevenBytes> {
+        self.uneven_bytes
     }
 
     /// The present load of a node.

@@ -22,13 +22,22 @@ pub(crate) enum Priority {
     Bytes(Reverse<u64>),
 }
 
+/// The limit of the whole cluster that a step needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Limit {
+    #[default]
+    None,
+    Moves,
+    Repairs,
+    HandOvers,
+}
+
 /// The throttles that a step needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lane {
+    pub(crate) limit: Limit,
     pub(crate) target: Option<NodeId>,
     pub(crate) source: Option<NodeId>,
-    /// Whether `concurrent_moves` applies.
-    pub(crate) is_limited: bool,
 }
 
 /// A waiting shard. The order does not depend on IDs, unless the hashes of two sets collide.
@@ -68,6 +77,11 @@ impl Queue {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.lanes.is_empty()
+    }
+
+    /// The lanes of hand-overs sort last.
+    pub(crate) fn has_hand_overs(&self) -> bool {
+        self.lanes.last_key_value().is_some_and(|(lane, _)| lane.limit == Limit::HandOvers)
     }
 
     pub(crate) fn head(&self, lane: Lane) -> Option<Ticket> {

@@ -6,8 +6,8 @@ use std::collections::BinaryHeap;
 use crate::model::{NodeId, Replica, Shard};
 use crate::output::{Action, Cause, Step};
 use crate::plan::ShardPlan;
-use crate::planner::{Freshness, Planner, ShardEntry};
-use crate::queue::{Lane, Place, Priority, Ticket};
+use crate::planner::{Freshness, NodeEntry, Planner, ShardEntry};
+use crate::queue::{Lane, Limit, Place, Priority, Ticket};
 
 impl Planner {
     /// At most `limit` steps that may start now, at most one for each shard.
@@ -21,11 +21,13 @@ impl Planner {
         if limit == 0 {
             return Vec::new();
         }
+        self.explains_dry_run = false;
         self.notice_delays(now_milliseconds);
         let steps = self.start_steps(limit);
         let is_plan_due = match self.freshness {
             Freshness::Current => false,
-            Freshness::Improvable => {
+            Freshness::Thawed if self.queue.has_hand_overs() => false,
+            Freshness::Thawed | Freshness::Improvable => {
                 self.queue.is_empty() || self.totals.progress.moves_under_way == 0 || self.has_unplaced
             }
             Freshness::Stale => true,
@@ -38,8 +40,12 @@ impl Planner {
     }
 
     pub(crate) fn notice_delays(&mut self, now_milliseconds: u64) {
-        let mut nodes = self.nodes.iter().filter(|entry| entry.is_registered);
-        if nodes.any(|entry| entry.at_plan.is_lost != self.rules.is_lost(&entry.node, now_milliseconds)) {
+        let has_changed = |(id, entry): (NodeId, &NodeEntry)| {
+            let is_lost = self.rules.is_lost(&entry.node, now_milliseconds);
+            entry.is_registered
+                && (entry.at_plan.is_lost != is_lost || !is_lost && entry.at_plan.is_former != self.is_former(id))
+        };
+        if (0..).map(NodeId).zip(&self.nodes).any(has_changed) {
             self.freshness = Freshness::Stale;
         }
     }
@@ -86,8 +92,8 @@ impl Planner {
     }
 
     fn is_open(&self, lane: Lane) -> bool {
-        [lane.target, lane.source].into_iter().flatten().all(|node| !self.is_throttled(node))
-            && !(lane.is_limited && self.are_moves_throttled())
+        [lane.target, lane.source].into_iter().flatten().all(|node| !self.is_throttled(node, lane.limit))
+            && !self.is_reached(lane.limit)
     }
 
     pub(crate) fn enqueue(&mut self, position: u32) {
@@ -97,8 +103,11 @@ impl Planner {
             Action::Add { node, replaces } => Lane {
                 target: Some(node),
                 source: replaces.filter(|&source| self.counts_as_source(source)),
-                is_limited: self.rules.counts_all_moves || cause.is_balance(),
+                limit: self.rules.limit_of_copy(cause.is_repair(), cause.is_balance()),
             },
+            Action::HandOver { to } if cause == Cause::Primaries => {
+                Lane { limit: Limit::HandOvers, target: Some(to), source: None }
+            }
             _ => Lane::default(),
         };
         let priority = match action {
@@ -140,10 +149,12 @@ impl Planner {
         let plan = plan?;
         let successor = || {
             let others = shard.replicas.iter().filter(|replica| replica.node != primary.node);
-            self.best_primary(shard, Some(plan), others.filter(|replica| self.is_active(replica)))
+            let able = others.filter(|replica| self.is_active(replica) && !shard.avoided.contains(&replica.node));
+            self.best_primary(shard, Some(plan), able)
         };
         if self.is_draining(primary.node)
             && let Some(to) = successor().filter(|&to| !self.is_draining(to) && plan.removal(to).is_none())
+            && !self.is_shunned(shard, to)
         {
             return Some((Action::HandOver { to }, Cause::Drain(primary.node)));
         }
@@ -176,15 +187,20 @@ impl Planner {
             return None;
         }
         let cause = if shard.has_started { Cause::NoPrimary } else { Cause::NewShard };
+        let start = plan.and_then(|plan| plan.primary).filter(|&node| !shard.has(node));
+        let start = start.map(|node| (Action::Start { node }, cause));
         let running = shard.replicas.iter().filter(|replica| self.is_running(replica));
-        if let Some(node) = self.best_primary(shard, None, running) {
-            return Some((Action::Promote { node }, Cause::NoPrimary));
+        let promotion =
+            self.best_primary(shard, None, running).map(|node| (Action::Promote { node }, Cause::NoPrimary));
+        if self.seeks_fresh_start(shard) {
+            // Only a plan tells whether another node can take the shard.
+            return plan.filter(|plan| plan.sought_fresh_start).and(start.or(promotion));
         }
-        let node = plan?.primary.filter(|&node| !shard.has(node))?;
-        Some((Action::Start { node }, cause))
+        promotion.or(start)
     }
 
-    /// Prefers a replica in sync, then one that stays, then the planned primary, then the node with the fewest.
+    /// Prefers a replica that has the data, then one that is not shunned, then one that stays, then the planned
+    /// primary, then the node with the fewest.
     fn best_primary<'a>(
         &self,
         shard: &Shard,
@@ -194,6 +210,8 @@ impl Planner {
         let rank = |replica: &&Replica| {
             let entry = &self.nodes[replica.node.0 as usize];
             (
+                !replica.is_in_sync && self.rules.is_stateful,
+                self.is_shunned(shard, replica.node),
                 !replica.is_in_sync,
                 self.is_draining(replica.node),
                 replica.is_leaving || plan.is_some_and(|plan| plan.removal(replica.node).is_some()),
@@ -231,7 +249,7 @@ impl Planner {
     /// The planned successor of the running primary.
     pub(crate) fn pending_hand_over(&self, entry: &ShardEntry) -> Option<(NodeId, Cause)> {
         let plan = entry.plan.as_deref()?;
-        let to = plan.primary?;
+        let to = plan.primary.filter(|to| !entry.shard.avoided.contains(to))?;
         let from = self.running_primary(&entry.shard).map(|replica| replica.node).filter(|&from| from != to)?;
         let cause = if entry.shard.pin.first() == Some(&to) {
             Cause::Pin
@@ -239,7 +257,10 @@ impl Planner {
             Cause::Drain(from)
         } else if plan.removal(from).is_some() {
             Cause::Replaced(from)
-        } else if self.rules.balances_primaries() && self.rules.is_balance_target(self.node(to)) {
+        } else if self.rules.balances_primaries()
+            && self.rules.is_balance_target(self.node(to))
+            && [from, to].iter().all(|&node| self.node(node).refusal.is_none())
+        {
             Cause::Primaries
         } else {
             return None;

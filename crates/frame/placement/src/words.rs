@@ -106,7 +106,7 @@ impl ShardExplanation {
         lines
     }
 
-    /// The verdict in one line, with the deciders that hold a replica back and the advice.
+    /// The verdict in one line, with the deciders and the limit that hold a replica back, and the advice.
     pub fn summary(&self) -> String {
         let is_held = self.needs_node && self.groups.iter().all(|group| group.answer != Answer::Yes);
         let mut deciders: Vec<&str> = Vec::new();
@@ -119,6 +119,8 @@ impl ShardExplanation {
         let advice = self.advice.as_ref().map(|advice| format!(" {advice}")).unwrap_or_default();
         // Without answers, the notes tell which node is awaited, and for how long.
         let notes: String = self.notes.iter().filter(|_| self.groups.is_empty()).flat_map(|note| [note, " "]).collect();
-        format!("{notes}{}{deciders}.{advice}", self.verdict)
+        let throttled = self.groups.iter().find(|group| is_held && group.answer == Answer::Throttle);
+        let limit = throttled.map(|group| format!(" For {}: {}.", names(&group.nodes), group.reason));
+        format!("{notes}{}{deciders}.{}{advice}", self.verdict, limit.unwrap_or_default())
     }
 }

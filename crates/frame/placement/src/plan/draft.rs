@@ -33,9 +33,10 @@ pub(super) struct DraftNode {
     pub(super) is_live: bool,
     pub(super) is_running: bool,
     pub(super) is_lost: bool,
+    pub(super) has_refusal: bool,
     /// Whether the node takes replicas that fit into its room.
     pub(super) accepts: bool,
-    /// Whether balance may take replicas away.
+    /// Whether balance may take replicas and primaries away: the node is live and has no refusal.
     pub(super) gives: bool,
     /// Whether balance may bring replicas and primaries.
     pub(super) is_target: bool,
@@ -87,6 +88,7 @@ pub(super) struct DraftShard {
     /// Whether a replica is not in sync, so that a move for balance would wait.
     pub(super) is_recovering: bool,
     pub(super) is_swapped_for_bytes: bool,
+    pub(super) seeks_fresh_start: bool,
     pub(super) extra: Option<Box<Extra>>,
 }
 
@@ -94,6 +96,9 @@ pub(super) struct DraftShard {
 #[derive(Default)]
 pub(super) struct Extra {
     pub(super) pin: Vec<u32>,
+    pub(super) avoided: Vec<u32>,
+    /// The zone of each lost or failed replica that has no successor yet.
+    pub(super) vacated: Vec<u32>,
     /// Present replicas that are the home of no slot. Their nodes cannot take the shard again.
     pub(super) outgoing: Vec<(u32, Cause)>,
 }
@@ -105,6 +110,10 @@ impl DraftShard {
 
     pub(super) fn pin(&self) -> &[u32] {
         self.extra.as_ref().map_or(&[], |extra| &extra.pin)
+    }
+
+    pub(super) fn avoids(&self, node: u32) -> bool {
+        self.extra.as_ref().is_some_and(|extra| extra.avoided.contains(&node))
     }
 
     pub(super) fn outgoing(&self) -> &[(u32, Cause)] {
@@ -131,6 +140,8 @@ pub(super) struct Draft {
     pub(super) shard_of: Vec<u32>,
     pub(super) replicas_per_node: Option<u32>,
     pub(super) corrects_violations: bool,
+    /// Whether the present search wants a zone below its limit, even for a move within a zone.
+    pub(super) is_strict: bool,
     pub(super) balances_replicas: bool,
     pub(super) has_targets: bool,
     /// Whether a limit or a known disk can leave too little room for all replicas.
@@ -171,13 +182,26 @@ impl Draft {
         })
     }
 
-    /// Whether the slot's shard can have it in that zone, beside its other slots.
+    /// Whether awareness lets the slot go to that zone. A move within a zone makes nothing worse.
     pub(super) fn fits_zone(&self, slot: u32, zone: u32) -> bool {
+        !self.is_strict && self.stays_in_zone(slot, zone) || self.keeps_zone_limit(slot, zone)
+    }
+
+    /// Whether the slot is in that zone, or is empty and can replace a lost replica there.
+    fn stays_in_zone(&self, slot: u32, zone: u32) -> bool {
         let (shard, own) = (self.shard(slot), self.node_of[slot as usize]);
-        // A violation that is not corrected must not hold back a drain within its zone.
-        if !self.corrects_violations && own != NONE && self.node(own).zone == zone {
-            return true;
+        if own != NONE {
+            return self.node(own).zone == zone;
         }
+        let Some(extra) = &shard.extra else { return false };
+        let copies = shard.slots.clone().filter(|&other| self.is_copy(other));
+        let arrived = copies.filter(|&other| self.node(self.node_of[other as usize]).zone == zone).count();
+        arrived < extra.vacated.iter().filter(|&&vacated| vacated == zone).count()
+    }
+
+    /// Whether the slot's shard can have it in that zone, beside its other slots.
+    pub(super) fn keeps_zone_limit(&self, slot: u32, zone: u32) -> bool {
+        let (shard, own) = (self.shard(slot), self.node_of[slot as usize]);
         let others = self.members(shard).iter().filter(|&&node| node != NONE && node != own);
         others.filter(|&&node| self.node(node).zone == zone).count() < usize::from(shard.zone_limit)
     }
@@ -190,6 +214,9 @@ impl Draft {
         }
         if self.homes(shard).contains(&to) {
             return true;
+        }
+        if shard.avoids(to) {
+            return false;
         }
         let has_room = node.room.fits(shard.bytes.unwrap_or(0)) && shard.outgoing().iter().all(|gone| gone.0 != to);
         if node.accepts && !has_room {

@@ -19,16 +19,28 @@ impl Means {
             return 0;
         }
         let (given, taken) = (i64::from(draft.count(set, from)), i64::from(draft.count(set, to)));
-        // The slots that the node's class has beyond this count on each node.
-        let mut surplus = |node: u32, count: i64| {
-            let class = groups.class_of[node as usize];
-            let size = i64::from(narrow(groups.classes.get(class as usize)?.len()));
-            Some(i64::from(self.sum(draft, groups, set, class)) - count * size)
-        };
+        let mut surplus = |node: u32, count: i64| self.surplus(draft, groups, set, node, count);
         // A target that lacks more of the set takes those slots later, from the nodes above the mean.
         let later = if draft.node(from).unit == draft.node(to).unit { (given - taken - 1).max(0) } else { 0 };
         u8::from(surplus(from, given).is_some_and(|slots| slots > later))
             + u8::from(surplus(to, taken).is_some_and(|slots| slots < 0))
+    }
+
+    /// Whether an even set is still even after the move, without a further one.
+    pub(super) fn keeps_even(&mut self, draft: &Draft, groups: &Groups, set: u32, (from, to): (u32, u32)) -> bool {
+        let (given, taken) = (i64::from(draft.count(set, from)), i64::from(draft.count(set, to)));
+        if groups.class_of[from as usize] == groups.class_of[to as usize] {
+            return given > taken;
+        }
+        self.surplus(draft, groups, set, from, given).is_none_or(|slots| slots <= 0)
+            && self.surplus(draft, groups, set, to, taken).is_none_or(|slots| slots >= 0)
+    }
+
+    /// The slots that the node's class has beyond this count on each node.
+    fn surplus(&mut self, draft: &Draft, groups: &Groups, set: u32, node: u32, count: i64) -> Option<i64> {
+        let class = groups.class_of[node as usize];
+        let size = i64::from(narrow(groups.classes.get(class as usize)?.len()));
+        Some(i64::from(self.sum(draft, groups, set, class)) - count * size)
     }
 
     pub(super) fn note_move(&mut self, groups: &Groups, set: u32, (from, to): (u32, u32)) {

@@ -26,6 +26,7 @@ mod room;
 mod sources;
 mod write;
 
+use crate::deciders;
 use crate::model::{NodeId, Shard};
 use crate::output::Cause;
 use crate::planner::{Freshness, NodeAtPlan, Planner};
@@ -44,6 +45,8 @@ pub(crate) struct ShardPlan {
     pub(crate) was_frozen: bool,
     /// Whether the shard would have got a new replica if it had not been frozen.
     pub(crate) awaits_repair: bool,
+    /// Whether the plan has looked for a new primary beside replicas that could be promoted.
+    pub(crate) sought_fresh_start: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,12 +83,13 @@ impl Planner {
     pub(crate) fn plan(&mut self, now_milliseconds: u64) {
         let mut draft = read::draft(self, now_milliseconds);
         repair::run(&mut draft);
+        self.uneven_bytes = None;
         for _ in 0..MOST_REPAIRS {
             let moves = draft.moves_made;
             counts::run(&mut draft);
             cycles::run(&mut draft);
             if draft.balances_replicas && self.rules.balances_bytes() {
-                bytes::run(&mut draft, self.rules.threshold_percent);
+                self.uneven_bytes = bytes::run(&mut draft, self.rules.threshold_percent);
             }
             if draft.moves_made == moves || !draft.has_unplaced || !repair::run(&mut draft) {
                 break;
@@ -101,10 +105,14 @@ impl Planner {
                 self.enter(shard.position);
             }
         }
-        for entry in &mut self.nodes {
+        for node in &draft.nodes {
+            let is_former = self.is_former(node.id);
+            let entry = &mut self.nodes[node.id.0 as usize];
             entry.at_plan = NodeAtPlan {
-                is_lost: self.rules.is_lost(&entry.node, now_milliseconds),
-                free_bytes: entry.node.disk.map_or(0, |disk| disk.free_bytes),
+                is_former,
+                room: node.room,
+                is_lost: node.is_lost,
+                free_bytes: deciders::free_bytes(&entry.node),
                 replica_bytes: entry.counts.bytes,
             };
         }

@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use super::draft::Draft;
+use super::draft::{Draft, DraftNode};
 use super::groups::Groups;
 use super::means::Means;
 use crate::hash;
@@ -32,7 +32,7 @@ struct Rank {
     cost: i8,
     is_recovering: bool,
     difference: Reverse<i64>,
-    /// The difference between the two nodes' bytes after the move.
+    /// The difference between the two nodes' bytes after the move, by their weights.
     byte_gap: u128,
     is_primary: bool,
 }
@@ -41,6 +41,14 @@ impl Rank {
     fn is_good(self) -> bool {
         self.upset_classes == 0 && !self.unbalances_set
     }
+}
+
+fn byte_gap(source: &DraftNode, target: &DraftNode, bytes: i128) -> u128 {
+    let (left, reached) = (source.bytes - bytes, target.bytes + bytes);
+    if source.unit == target.unit {
+        return left.abs_diff(reached);
+    }
+    left.saturating_mul(source.unit.into()).abs_diff(reached.saturating_mul(target.unit.into()))
 }
 
 /// A slot that [`Movable::choose`] has found. It is valid until the next move.
@@ -155,7 +163,7 @@ impl<'a> Movable<'a> {
                 cost: draft.cost(slot, to),
                 is_recovering: shard.is_recovering,
                 difference: Reverse(difference),
-                byte_gap: (source.bytes - target.bytes - 2 * shard.bytes.map_or(0, i128::from)).unsigned_abs(),
+                byte_gap: byte_gap(source, target, shard.bytes.map_or(0, i128::from)),
                 is_primary: shard.primary == from,
             };
             end = end.min(seen.saturating_add(if rank.is_good() { AFTER_GOOD } else { after_legal }));

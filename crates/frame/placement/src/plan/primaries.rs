@@ -42,11 +42,21 @@ pub(super) fn run(draft: &Draft, may_hand_over: bool) -> Vec<u32> {
 
 /// The pinned or present primary, or `NONE` if the shard needs another one.
 fn kept_primary(draft: &Draft, shard: &DraftShard) -> u32 {
-    let can_lead = |node: u32| node != NONE && draft.members(shard).contains(&node) && draft.node(node).is_live;
+    let can_lead = |node: u32| {
+        node != NONE
+            && draft.members(shard).contains(&node)
+            && draft.node(node).is_live
+            && !is_shunned(draft, shard, node)
+    };
     if shard.is_frozen || shard.primary == NONE && shard.freedom == Freedom::Fixed {
         return shard.primary;
     }
     shard.pin().first().copied().into_iter().chain([shard.primary]).find(|&node| can_lead(node)).unwrap_or(NONE)
+}
+
+/// Whether the node gets the primary only if no other can. The present primary keeps its role.
+fn is_shunned(draft: &Draft, shard: &DraftShard, node: u32) -> bool {
+    node != shard.primary && (draft.node(node).has_refusal || shard.avoids(node))
 }
 
 /// Whether the shard will have all its replicas in sync, and no pin decides.
@@ -82,7 +92,8 @@ impl Flow<'_> {
         let running = draft.members(shard).iter().copied().filter(|&node| node != NONE && draft.node(node).is_running);
         let rank = |&node: &u32| {
             let is_live = draft.node(node).is_live;
-            (!is_live, !is_live && node != shard.primary, draft.node(node).burden(self.counts[node as usize]))
+            let burden = draft.node(node).burden(self.counts[node as usize]);
+            (is_shunned(draft, shard, node), !is_live, !is_live && node != shard.primary, burden)
         };
         let Some(node) = running.min_by_key(rank) else { return false };
         self.primaries[index] = node;
@@ -94,7 +105,7 @@ impl Flow<'_> {
     fn even_out(&mut self, may_split: bool) {
         let draft = self.draft;
         let mut parts: Vec<Vec<u32>> =
-            vec![(0..narrow(draft.nodes.len())).filter(|&node| draft.node(node).is_live).collect()];
+            vec![(0..narrow(draft.nodes.len())).filter(|&node| draft.node(node).gives).collect()];
         while let Some(part) = parts.pop() {
             let total = part.iter().map(|&node| u64::from(self.counts[node as usize])).sum();
             if part.len() < 2 || total == 0 {
@@ -157,7 +168,8 @@ impl Flow<'_> {
         let (draft, shard) = (self.draft, &self.draft.shards[index as usize]);
         let members = if self.primaries[index as usize] == from { draft.members(shard) } else { &[] };
         let is_open = self.is_open[index as usize];
-        let is_allowed = move |node: u32| is_open || draft.node(node).is_target || node == shard.primary;
+        let is_allowed =
+            move |node: u32| node == shard.primary || (is_open || draft.node(node).is_target) && !shard.avoids(node);
         members.iter().copied().filter(move |&node| node != NONE && is_allowed(node))
     }
 

@@ -62,6 +62,7 @@ fn read_nodes(planner: &Planner, now_milliseconds: u64) -> Vec<DraftNode> {
                 is_live,
                 is_running: is_live || node.state == NodeState::Draining,
                 is_lost: rules.is_lost(node, now_milliseconds),
+                has_refusal: node.refusal.is_some(),
                 accepts: rules.refusal(node).is_none() && room.bytes >= 0,
                 gives: is_live && node.refusal.is_none(),
                 is_target: rules.is_balance_target(node),
@@ -93,6 +94,10 @@ impl Reader<'_> {
         self.draft.node(self.index(replica.node))
     }
 
+    fn loss(&self, replica: &Replica) -> Option<Cause> {
+        self.planner.rules.loss(replica, self.node(replica).is_lost)
+    }
+
     fn read_set(&mut self, positions: impl Iterator<Item = u32>) {
         let first_slot = self.draft.node_of.len();
         positions.for_each(|position| self.read_shard(position));
@@ -111,7 +116,14 @@ impl Reader<'_> {
         let (planner, first_slot) = (self.planner, self.draft.node_of.len());
         let entry = &planner.shards[position as usize];
         let shard = &entry.shard;
-        let outgoing = self.choose_replicas(shard);
+        let mut outgoing = self.choose_replicas(shard);
+        let seeks_fresh_start = !shard.is_frozen && shard.wanted > 0 && planner.seeks_fresh_start(shard);
+        if seeks_fresh_start && self.kept.len() == usize::from(shard.wanted) {
+            // The new primary needs a slot.
+            let index = self.kept.iter().rposition(|replica| planner.is_running(replica)).unwrap_or(0);
+            let node = self.kept.remove(index).node;
+            outgoing.push((self.index(node), Cause::Surplus));
+        }
         let slots = if shard.wanted == 0 { self.kept.len() } else { shard.wanted.into() };
         for index in 0..slots {
             let node = self.kept.get(index).map_or(NONE, |replica| self.index(replica.node));
@@ -133,21 +145,25 @@ impl Reader<'_> {
             bytes: shard.bytes,
             primary,
             zone_limit: self.zone_limits[usize::from(shard.wanted)],
-            freedom: self.freedom(shard, primary != NONE),
+            freedom: if seeks_fresh_start { Freedom::Repair } else { self.freedom(shard, primary != NONE) },
             is_frozen: shard.is_frozen,
             had_plan: entry.plan.is_some(),
             has_absent,
             is_recovering: shard.replicas.iter().any(|replica| !replica.is_in_sync),
             is_swapped_for_bytes: false,
+            seeks_fresh_start,
             extra: None,
         };
-        if !outgoing.is_empty() || !shard.pin.is_empty() {
+        if !outgoing.is_empty() || !shard.pin.is_empty() || !shard.avoided.is_empty() {
             for &(node, _) in &outgoing {
                 self.draft.nodes[node as usize].excess_bytes -= shard.bytes.map_or(0, i128::from);
             }
             let extra = read.extra.get_or_insert_default();
             extra.outgoing = outgoing;
             extra.pin = shard.pin.iter().take(slots).map(|&node| self.index(node)).collect();
+            extra.avoided = shard.avoided.iter().map(|&node| self.index(node)).collect();
+            let vacated = shard.replicas.iter().filter(|it| !it.is_leaving && self.loss(it).is_some());
+            extra.vacated = vacated.map(|replica| self.node(replica).zone).collect();
         }
         self.draft.shards.push(read);
     }
@@ -171,12 +187,14 @@ impl Reader<'_> {
         let mut outgoing = Vec::new();
         self.kept.clear();
         for replica in &shard.replicas {
-            match self.planner.rules.loss(replica, self.node(replica).is_lost) {
+            match self.loss(replica) {
                 Some(cause) => outgoing.push((self.index(replica.node), cause)),
                 None => self.kept.push(*replica),
             }
         }
-        outgoing.sort_unstable_by_key(|gone| gone.0);
+        // A lost replica without a successor is the first to get one.
+        let is_leaving = |node: u32| shard.replica(self.draft.node(node).id).is_some_and(|it| it.is_leaving);
+        outgoing.sort_unstable_by_key(|gone| (is_leaving(gone.0), gone.0));
         self.kept.sort_unstable_by_key(|replica| (replica.is_leaving, self.index_of[replica.node.0 as usize]));
         while self.kept.len() > usize::from(shard.wanted) && shard.wanted > 0 {
             let worst = (0..self.kept.len()).max_by_key(|&index| self.surplus_rank(shard, &self.kept[index]));
@@ -194,19 +212,25 @@ impl Reader<'_> {
         let in_zone = self.kept.iter().filter(|other| self.node(other).zone == node.zone).count();
         let present = self.planner.nodes[replica.node.0 as usize].counts.replicas;
         let is_running = self.planner.is_running(replica);
+        let can_follow = |other: &Replica| self.planner.is_running(other) && !shard.avoided.contains(&other.node);
+        let is_irreplaceable = shard.primary == Some(replica.node)
+            && !shard.avoided.is_empty()
+            && is_running
+            && !self.kept.iter().any(|other| other.node != replica.node && can_follow(other));
         (
+            // The primary stays if it may hand over to no other replica. It can then move to another node.
+            !is_irreplaceable,
             replica.is_leaving && (node.eviction.is_some() || !is_running),
             // A copy that would have to move again is cancelled, and its source stays.
             shard.is_moving() && node.eviction.is_some() && !replica.is_in_sync,
             replica.is_leaving,
             !is_running,
             node.eviction.is_some(),
+            shard.primary != Some(replica.node) && self.planner.is_shunned(shard, replica.node),
             in_zone > usize::from(self.zone_limits[usize::from(shard.wanted)]),
             !replica.is_in_sync,
             !shard.pin.contains(&replica.node),
-            node.relief(present - self.given_up[index as usize]),
-            shard.primary != Some(replica.node),
-            Reverse(index),
+            (node.relief(present - self.given_up[index as usize]), shard.primary != Some(replica.node), Reverse(index)),
         )
     }
 }

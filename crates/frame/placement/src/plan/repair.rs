@@ -11,9 +11,12 @@ use crate::{hash, narrow};
 pub(super) fn run(draft: &mut Draft) -> bool {
     let moves = draft.moves_made;
     draft.has_unplaced = false;
+    // A pin within a zone that has too many would cause a second move.
+    draft.is_strict = draft.corrects_violations;
     for shard in 0..draft.shards.len() {
         follow_pin(draft, shard);
     }
+    draft.is_strict = false;
     let mut repair = Repair { search: Emptiest::new(draft), draft, set: None };
     if repair.draft.is_room_limited {
         // Each shard gets its first replica, and then its missing ones, before another shard uses the room.
@@ -40,7 +43,7 @@ pub(super) fn violation(draft: &Draft, slot: u32) -> Option<Cause> {
         return None;
     }
     let node = draft.node(home);
-    let is_crowded = || draft.corrects_violations && node.is_running && !draft.fits_zone(slot, node.zone);
+    let is_crowded = || draft.corrects_violations && node.is_running && !draft.keeps_zone_limit(slot, node.zone);
     node.eviction.or_else(|| is_crowded().then_some(Cause::Violation(node.id, Decider::Awareness)))
 }
 
@@ -102,7 +105,15 @@ impl Repair<'_> {
             self.set = set;
         }
         let from = self.draft.node_of[slot as usize];
-        let Some(to) = self.search.find(self.draft, slot) else { return false };
+        let mut find = |is_strict| {
+            self.draft.is_strict = is_strict;
+            let found = self.search.find(self.draft, slot);
+            self.draft.is_strict = false;
+            found
+        };
+        // A zone below its limit comes first. The replica's own zone is the last resort.
+        let may_stay = !matches!(cause, Cause::Violation(_, Decider::Awareness));
+        let Some(to) = find(true).or_else(|| if may_stay { find(false) } else { None }) else { return false };
         relocate(self.draft, slot, to, cause);
         if set.is_some() {
             self.search.note_arrival(self.draft, to);

@@ -23,6 +23,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
         && shard.outgoing().is_empty()
         && !shard.is_frozen
         && !is_draining
+        && !shard.seeks_fresh_start
     {
         return None;
     }
@@ -30,6 +31,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
         primary: (primary != NONE && primary != shard.primary).then(|| draft.node(primary).id),
         unplaced: u8::try_from(unplaced).unwrap_or(u8::MAX),
         was_frozen: shard.is_frozen,
+        sought_fresh_start: shard.seeks_fresh_start,
         awaits_repair: shard.is_frozen && (unplaced > 0 || !shard.pin().is_empty() || breaks_a_rule(draft, shard)),
         ..ShardPlan::default()
     });
@@ -71,10 +73,15 @@ fn pair(draft: &Draft, shard: &DraftShard) -> (Vec<Pair>, Vec<(u32, Cause)>) {
             let is_due = cause != Cause::Surplus && cause.is_repair() == is_lost;
             let fits =
                 |&index: &usize| is_due && (!needs_zone || draft.node(targets[index]).zone == draft.node(from).zone);
-            // A pin gets its own node, and a move for balance one that balance may fill.
+            // A zone with too many takes only its own replicas. A pin gets its own node, and a move for balance one
+            // that balance may fill.
             let rank = |&index: &usize| {
                 let to = targets[index];
-                (shard.pin().contains(&to) != (cause == Cause::Pin), draft.node(to).is_target != cause.is_balance())
+                (
+                    !needs_zone && is_crowded(draft, shard, draft.node(to).zone),
+                    shard.pin().contains(&to) != (cause == Cause::Pin),
+                    draft.node(to).is_target != cause.is_balance(),
+                )
             };
             let Some(index) = (0..targets.len()).filter(fits).min_by_key(rank) else { return true };
             moves.push(Pair { from: Some(from), to: targets.remove(index), cause });
@@ -83,6 +90,11 @@ fn pair(draft: &Draft, shard: &DraftShard) -> (Vec<Pair>, Vec<(u32, Cause)>) {
     }
     moves.extend(targets.into_iter().map(|to| Pair { from: None, to, cause: Cause::MissingReplica }));
     (moves, sources)
+}
+
+fn is_crowded(draft: &Draft, shard: &DraftShard, zone: u32) -> bool {
+    let members = draft.members(shard).iter().filter(|&&node| node != NONE && draft.node(node).zone == zone);
+    members.count() > usize::from(shard.zone_limit)
 }
 
 /// The present replicas in a zone that are neither lost nor surplus, after the moves that have `started`.
@@ -121,8 +133,7 @@ fn order(draft: &Draft, shard: &DraftShard, moves: &mut [Pair]) {
             let started = [&moves[..next], &[moves[index]]].concat();
             let zone = draft.node(moves[index].to).zone;
             let is_within_zone = moves[index].from.is_some_and(|from| draft.node(from).zone == zone);
-            is_within_zone && !draft.corrects_violations
-                || count_in_zone(draft, shard, &started, zone) <= usize::from(shard.zone_limit)
+            is_within_zone || count_in_zone(draft, shard, &started, zone) <= usize::from(shard.zone_limit)
         };
         let index = (next..moves.len()).find(is_legal).unwrap_or(next);
         moves[next..=index].rotate_right(1);

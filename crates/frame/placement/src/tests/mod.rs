@@ -1,7 +1,9 @@
 //! Examples of the planner's behaviour, on a small cluster. The seeded properties are in `tests/properties`.
 
+mod aged;
 mod balance;
 mod explanations;
+mod primaries;
 mod steps;
 
 use crate::{Action, Load, Node, NodeId, NodeState, Planner, Replica, Rules, Shard, ShardId, Step};

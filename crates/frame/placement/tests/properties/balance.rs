@@ -295,6 +295,34 @@ fn sizes_that_vary_by_less_than_the_threshold_cause_no_move() {
 }
 
 #[test]
+fn swaps_across_sets_end_and_the_dry_run_tells_whether_they_suffice() {
+    let generate = |random: &mut Random| {
+        let mut world =
+            cases::empty_world(random, Size { nodes: 5, weight: 4, sets: 12, shards_per_set: 2, replicas: 2 });
+        world.nodes.iter_mut().for_each(|node| node.zone.clear());
+        (world, Vec::new())
+    };
+    for_seeds(20, generate, |case| {
+        let mut start = at_rest(case)?;
+        for shard in start.world.shards.values_mut() {
+            shard.bytes = Some(start.random.pick(&[10, 20, 50, 400, 1_000]));
+        }
+        for leadership in [Leadership::Stable, Leadership::ChangesEachRound] {
+            let mut run = start.clone();
+            run.settle(leadership)?;
+            is_even(&run.world)?;
+            let (nodes, loads) = (&run.world.nodes, run.world.loads());
+            let bytes: u64 = loads.iter().map(|load| load.bytes).sum();
+            let weight: u64 = nodes.iter().map(|node| u64::from(node.weight)).sum();
+            let shares = nodes.iter().map(|node| bytes * u64::from(node.weight) / weight);
+            let is_off = shares.zip(&loads).any(|(share, load)| load.bytes.abs_diff(share) * 10 > share);
+            ensure!(run.leader.dry_run().uneven_bytes == is_off, "the dry run is wrong about\n{}", run.world);
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn moves_for_bytes_keep_the_counts_even_and_lower_the_deviation() {
     let generate = |random: &mut Random| (cases::empty_world(random, Size { weight: 1, ..SIZE }), Vec::new());
     for_seeds(20, generate, |case| {

@@ -101,6 +101,9 @@ pub(crate) fn join(random: &mut Random, world: &World) -> Event {
 
 /// A case with any rules, any start and any events.
 pub(crate) fn any(random: &mut Random) -> (World, Vec<Event>) {
+    if random.percent(25) {
+        return crate::aged::cluster(random);
+    }
     let mut world = empty_world(random, Size { nodes: 7, weight: 3, sets: 3, shards_per_set: 5, replicas: 4 });
     world.rules = any_rules(random, &world);
     if random.percent(75) {
@@ -134,6 +137,8 @@ fn any_rules(random: &mut Random, world: &World) -> Rules {
     let mut rules = Rules {
         recoveries_per_node: random.between(1, 3),
         concurrent_moves: random.between(1, 4),
+        concurrent_repairs: random.percent(50).then(|| random.between(1, 3)),
+        concurrent_hand_overs: random.pick(&[1, 2, u32::MAX]),
         delay_milliseconds: random.pick(&[None, Some(0), Some(0), Some(60_000), Some(60_000)]),
         is_stateful: random.percent(70),
         counts_all_moves: random.percent(15),
@@ -160,7 +165,7 @@ fn any_rules(random: &mut Random, world: &World) -> Rules {
 fn any_event(random: &mut Random, world: &World) -> Event {
     let (node, shard) =
         (random.node(world), ShardId { set: SetId(random.between(0, 2)), number: random.between(0, 4) });
-    match random.between(0, 19) {
+    match random.between(0, 22) {
         0..=1 => join(random, world),
         2 => Event::Join { zone: random.pick(&ZONES).to_owned(), weight: random.between(1, 3) },
         3..=5 => Event::Leave(node),
@@ -173,6 +178,8 @@ fn any_event(random: &mut Random, world: &World) -> Event {
         15..=16 => Event::Want(shard, random.pick(&[1, 2, 3, 4])),
         17 => Event::RemoveShard(shard),
         18 => Event::RemoveSet(shard.set),
+        19..=20 => Event::ToggleRefusal(node),
+        21 => Event::Avoid(shard, node),
         _ => Event::SetRules(Box::new(Rules { is_stateful: world.rules.is_stateful, ..any_rules(random, world) })),
     }
 }

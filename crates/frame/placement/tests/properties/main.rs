@@ -7,6 +7,7 @@
 //! | [`run`] | a planner that drives a world, with each step checked |
 //! | [`cases`], [`shrink`] | random cases, and the smallest form of one that fails |
 //! | [`safety`] | any rules and events: legal steps, equal plans, true explanations |
+//! | [`aged`] | clusters as they are after years: plans end or name their obstacle, and disks keep their marks |
 //! | [`balance`] | even results with few copies, and no copy without need |
 //! | [`exhaustive`] | small cases beside all possible placements |
 //!
@@ -15,14 +16,15 @@
 
 /// Returns an error with this text unless the condition holds.
 macro_rules! ensure {
-    ($condition:expr, $($text:tt)+) => {
+    ($condition:expr, $($text:tt)+) => {{
         let holds: bool = $condition;
         if !holds {
             return Err(format!($($text)+));
         }
-    };
+    }};
 }
 
+mod aged;
 mod balance;
 mod cases;
 mod checker;

@@ -130,6 +130,7 @@ impl Leader {
             replicas: shard.replicas.iter().map(|replica| Replica { node: node(replica.node), ..*replica }).collect(),
             primary: shard.primary.map(node),
             pin: shard.pin.iter().copied().map(node).collect(),
+            avoided: shard.avoided.iter().copied().map(node).collect(),
             ..*shard
         }
     }
@@ -241,7 +242,9 @@ impl Run {
         };
         self.balancing.retain(is_under_way);
         if let (Action::Add { replaces: Some(old), .. }, true) = (step.action, step.cause.is_balance()) {
-            ensure!(self.balancing.len() < self.world.rules.concurrent_moves as usize, "concurrent_rebalance");
+            let counted = self.balancing.iter().map(|(id, _)| &self.world.shards[id]);
+            let counted = counted.filter(|shard| !self.world.is_stalled(shard) && !self.world.is_repairing(shard));
+            ensure!(counted.count() < self.world.rules.concurrent_moves as usize, "concurrent_rebalance");
             self.balancing.insert((step.shard, old));
         }
         Ok(())

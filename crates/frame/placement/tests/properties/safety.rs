@@ -11,7 +11,7 @@ use crate::world::{World, is_moving};
 use crate::{Checked, checker};
 
 /// Lets the events happen while steps are under way, and calls `look` before each round.
-fn play(case: &Case, mut look: impl FnMut(&mut Run) -> Checked) -> Checked<Run> {
+pub(crate) fn play(case: &Case, mut look: impl FnMut(&mut Run) -> Checked) -> Checked<Run> {
     let mut run = Run::new(&case.world, case.seed);
     for event in case.events.iter().map(Some).chain([None]) {
         for _ in 0..run.random.between(0, 4) {
@@ -137,7 +137,7 @@ fn explanations_agree_with_the_planner_and_the_checker() {
     });
 }
 
-fn explanations_are_true(run: &mut Run, is_at_rest: bool) -> Checked {
+pub(crate) fn explanations_are_true(run: &mut Run, is_at_rest: bool) -> Checked {
     let Run { world, leader, .. } = run;
     leader.observe(world);
     for (id, shard) in &world.shards {
@@ -150,7 +150,7 @@ fn explanations_are_true(run: &mut Run, is_at_rest: bool) -> Checked {
         }
         let is_short = shard.replicas.iter().filter(|it| !world.is_gone(it)).count() < usize::from(shard.wanted);
         for name in why.groups.iter().filter(|group| group.answer == Answer::Yes).flat_map(|group| &group.nodes) {
-            let is_unplaced = is_at_rest && why.needs_node && !shard.is_frozen;
+            let is_unplaced = is_at_rest && why.needs_node && !why.verdict.starts_with("The planned copy");
             ensure!(!is_unplaced, "{}", failure("a node has a YES, but no step starts"));
             let node = world.node_ids().find(|&node| world.node(node).name == *name).ok_or("an unknown node")?;
             let mut replaced = shard.replicas.iter().map(|replica| Some(replica.node)).chain([None]);
@@ -175,10 +175,10 @@ fn answer_for_missing(world: &World, id: ShardId, node: NodeId) -> Option<Answer
     if !is_short || world.primary(shard).is_none() || shard.replicas.iter().any(|it| it.is_leaving) {
         return None;
     }
-    if world.rules.allocation != Allocation::All || checker::may_take(world, shard, node, None).is_err() {
-        return Some(Answer::No);
-    }
-    let step = Step { shard: id, action: Action::Add { node, replaces: None }, cause: Cause::MissingReplica };
+    let mut replaced = shard.replicas.iter().filter(|it| world.is_gone(it)).map(|it| Some(it.node)).chain([None]);
+    let legal = replaced.find(|&replaces| checker::is_tolerated(world, shard, node, replaces).is_ok());
+    let Some(replaces) = legal.filter(|_| world.rules.allocation == Allocation::All) else { return Some(Answer::No) };
+    let step = Step { shard: id, action: Action::Add { node, replaces }, cause: Cause::MissingReplica };
     let answer = if checker::step(world, &step).is_ok() { Answer::Yes } else { Answer::Throttle };
     (!world.rules.counts_all_moves).then_some(answer)
 }
@@ -239,6 +239,8 @@ fn extreme_rules(random: &mut Random, rules: &Rules) -> Rules {
         threshold_percent,
         recoveries_per_node,
         concurrent_moves,
+        concurrent_repairs: random.percent(50).then_some(most),
+        concurrent_hand_overs: random.pick(&[0, 1, u32::MAX]),
         replicas_per_node: random.percent(30).then_some(most),
         delay_milliseconds: random.percent(80).then(|| extreme(random)),
         ..rules.clone()
@@ -249,6 +251,9 @@ fn extreme_node(random: &mut Random) -> Node {
     let absent = NodeState::Absent { since_milliseconds: extreme(random) };
     Node {
         weight: random.pick(&[0, 1, 1, u32::MAX]),
+        refusal: random.percent(15).then(String::new),
+        is_new: random.percent(15),
+        uncounted_bytes: if random.percent(20) { extreme(random) } else { 0 },
         disk: random.percent(40).then(|| Disk { total_bytes: extreme(random), free_bytes: extreme(random) }),
         state: random.pick(&[NodeState::Live, NodeState::Live, NodeState::Live, NodeState::Draining, absent]),
         ..Node::new(random.pick(&["", "a", "b", "c", "ü"]), random.pick(&["", "a", "b"]))
@@ -271,5 +276,7 @@ fn senseless_shard(random: &mut Random) -> Shard {
         has_started: random.percent(60),
         is_frozen: random.percent(10),
         pin: (0..random.pick(&[0, 0, 0, 1, 3])).map(|_| node(random)).collect(),
+        is_starting: random.percent(10),
+        avoided: (0..random.pick(&[0, 0, 0, 1, 3])).map(|_| node(random)).collect(),
     }
 }

@@ -55,12 +55,18 @@ fn smaller(case: &Case) -> Vec<Case> {
     with(&|case| remove_last_node(&mut case.world));
     with(&|case| case.world.rules = Rules::default());
     with(&|case| case.world.rules = Rules { is_stateful: true, counts_all_moves: false, ..case.world.rules.clone() });
-    let details: [fn(&mut Node); 4] =
-        [|it| it.labels.clear(), |it| it.disk = None, |it| it.refusal = None, |it| it.weight = 1];
+    let details: [fn(&mut Node); 5] = [
+        |it| it.is_new = false,
+        |it| it.labels.clear(),
+        |it| it.disk = None,
+        |it| it.refusal = None,
+        |it| it.weight = 1,
+    ];
     for detail in details {
         with(&|case| case.world.nodes.iter_mut().for_each(detail));
     }
-    let details: [fn(&mut Shard); 3] = [|it| it.bytes = None, |it| it.pin.clear(), |it| it.is_frozen = false];
+    let details: [fn(&mut Shard); 4] =
+        [|it| it.avoided.clear(), |it| it.bytes = None, |it| it.pin.clear(), |it| it.is_frozen = false];
     for detail in details {
         with(&|case| case.world.shards.values_mut().for_each(detail));
     }
@@ -71,7 +77,8 @@ fn smaller(case: &Case) -> Vec<Case> {
 fn remove_last_node(world: &mut World) {
     let last = world.nodes.len() - 1;
     let needs_it = |shard: &Shard| {
-        let mut named = shard.replicas.iter().map(|replica| replica.node).chain(shard.pin.iter().copied());
+        let mut named =
+            shard.replicas.iter().map(|replica| replica.node).chain(shard.pin.iter().chain(&shard.avoided).copied());
         usize::from(shard.wanted) > last || named.any(|node| index(node) == last)
     };
     if last > 1 && !world.shards.values().any(needs_it) {
@@ -116,7 +123,8 @@ impl fmt::Display for World {
                 marks.iter().filter(|(applies, _)| *applies).try_for_each(|(_, mark)| write!(out, "{mark}"))?;
             }
             let has_started = !shard.replicas.is_empty();
-            let plain = Shard { bytes: None, has_started, is_frozen: false, pin: Vec::new(), ..shard.clone() };
+            let (wanted, replicas, primary) = (shard.wanted, shard.replicas.clone(), shard.primary);
+            let plain = Shard { wanted, replicas, primary, has_started, ..Shard::default() };
             writeln!(out, " {}", differences(shard, &plain))?;
         }
         Ok(())

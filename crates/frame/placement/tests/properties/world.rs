@@ -18,6 +18,13 @@ pub(crate) enum Event {
     Return(NodeId),
     Drain(NodeId),
     SetFreeBytes(NodeId, u64),
+    /// All disks show the copies that have finished.
+    Measure,
+    /// The node gets a refusal, or loses it.
+    ToggleRefusal(NodeId),
+    /// All nodes have been stable for long.
+    Stabilize,
+    Avoid(ShardId, NodeId),
     Wait {
         milliseconds: u64,
     },
@@ -39,6 +46,8 @@ pub(crate) struct World {
     pub(crate) shards: BTreeMap<ShardId, Shard>,
     /// The shards that are frozen only until their next report.
     pub(crate) handing_over: BTreeSet<ShardId>,
+    /// Whether a disk shows a finished copy only after [`Event::Measure`].
+    pub(crate) are_disks_late: bool,
     pub(crate) now_milliseconds: u64,
 }
 
@@ -87,6 +96,21 @@ impl World {
 
     pub(crate) fn is_staying(&self, replica: &Replica) -> bool {
         !replica.is_leaving && !self.is_gone(replica)
+    }
+
+    pub(crate) fn is_shunned(&self, shard: &Shard, node: NodeId) -> bool {
+        self.node(node).refusal.is_some() || shard.avoided.contains(&node)
+    }
+
+    /// Whether the shard moves, but each replica that it waits for has failed or is on a node with a refusal.
+    pub(crate) fn is_stalled(&self, shard: &Shard) -> bool {
+        let awaited = || shard.replicas.iter().filter(|it| !it.is_leaving && !it.is_in_sync);
+        awaited().count() > 0 && awaited().all(|it| it.is_failed || self.node(it.node).refusal.is_some())
+    }
+
+    /// Whether the shard's move replaces a replica that does not run.
+    pub(crate) fn is_repairing(&self, shard: &Shard) -> bool {
+        is_moving(shard) && shard.replicas.iter().any(|it| it.is_leaving && !self.is_running(it))
     }
 
     pub(crate) fn primary<'a>(&self, shard: &'a Shard) -> Option<&'a Replica> {
@@ -150,7 +174,11 @@ impl World {
     /// Makes the next thing happen that the shard waits for. Returns whether there was one.
     pub(crate) fn report(&mut self, id: ShardId) -> bool {
         if self.handing_over.remove(&id) {
-            self.change(id, |shard| shard.is_frozen = false);
+            self.change(id, |shard| (shard.is_frozen, shard.is_starting) = (false, true));
+            return true;
+        }
+        if self.shards[&id].is_starting {
+            self.change(id, |shard| shard.is_starting = false);
             return true;
         }
         let shard = &self.shards[&id];
@@ -170,11 +198,22 @@ impl World {
             Event::Return(node) => self.change_node(node, |node| node.state = NodeState::Live),
             Event::Drain(node) => self.change_node(node, |node| node.state = NodeState::Draining),
             Event::SetFreeBytes(node, bytes) => self.change_disk(node, |_| bytes),
+            Event::Measure => {
+                for node in self.node_ids() {
+                    let bytes = std::mem::take(&mut self.nodes[index(node)].uncounted_bytes);
+                    self.change_disk(node, |free| free.saturating_sub(bytes));
+                }
+            }
+            Event::ToggleRefusal(node) => self.change_node(node, |node| {
+                node.refusal = node.refusal.is_none().then(|| "it is silent".to_owned());
+            }),
+            Event::Stabilize => self.nodes.iter_mut().for_each(|node| node.is_new = false),
+            Event::Avoid(id, node) if index(node) < self.nodes.len() => self.change(id, |it| it.avoided = vec![node]),
             Event::Wait { milliseconds } => self.now_milliseconds += milliseconds,
             Event::Lag(id, node) if self.shards.get(&id).is_some_and(|shard| shard.primary != Some(node)) => {
                 self.set_in_sync(id, node, false);
             }
-            Event::Lag(..) => {}
+            Event::Lag(..) | Event::Avoid(..) => {}
             Event::Fail(id, node) => {
                 self.set_in_sync(id, node, false);
                 self.change(id, |shard| shard.replicas.iter_mut().for_each(|it| it.is_failed |= it.node == node));
@@ -193,7 +232,11 @@ impl World {
         let bytes = shard.bytes.unwrap_or(0);
         if let Some(replica) = shard.replicas.iter_mut().find(|it| it.node == node && it.is_in_sync != is_in_sync) {
             replica.is_in_sync = is_in_sync;
-            self.change_disk(node, |free| if is_in_sync { free.saturating_sub(bytes) } else { free + bytes });
+            if is_in_sync && self.are_disks_late {
+                self.nodes[index(node)].uncounted_bytes += bytes;
+            } else {
+                self.change_disk(node, |free| if is_in_sync { free.saturating_sub(bytes) } else { free + bytes });
+            }
         }
     }
 
