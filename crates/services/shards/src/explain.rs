@@ -29,6 +29,8 @@ pub(crate) fn explain(state: &State, subject: &str, now_unix_milliseconds: u64) 
     let answer = match subject.split_once('/') {
         None if subject.is_empty() => all_groups(state),
         None => group(state, existing(state, subject)?),
+        // `conclave status` names a worker so.
+        Some((name, rest)) if rest.starts_with("workers/") => group(state, existing(state, name)?),
         Some((_, name)) if keys::split_shard(name).is_none() => return Err(UnknownSubject::Invalid),
         Some((group, name)) => shard(state, existing(state, group)?, name, now_unix_milliseconds)?,
     };
@@ -78,6 +80,7 @@ fn group(state: &State, name: &str) -> Vec<String> {
         lines.extend(store::get(state, name, Key::Accepted).map(|_| "The last good spec stays in force.".to_owned()));
     }
     lines.extend(status.damaged.as_ref().map(|damage| format!("{damage}.")));
+    lines.extend(status.warnings(LISTED));
     lines.extend(progress(&status.counts));
     lines.extend(status.awaited.iter().map(|Awaited { worker, shard }| format!("{worker} owes a report for {shard}.")));
     let absent: Vec<&str> = status.absent.keys().take(LISTED).map(String::as_str).collect();
@@ -97,6 +100,8 @@ fn group(state: &State, name: &str) -> Vec<String> {
 fn progress(counts: &Counts) -> impl Iterator<Item = String> {
     let figures = [
         ("Shards without a primary", counts.without_primary),
+        ("Shards whose primary has not reported", counts.unreported_primaries),
+        ("Failed replicas", counts.failed_replicas),
         ("Replicas that are missing or not in sync", counts.missing_replicas),
         ("Reports that workers owe", counts.awaited_reports),
         ("Moves under way", counts.moves),

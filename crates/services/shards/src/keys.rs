@@ -55,6 +55,10 @@ pub enum Key<'a> {
     Status,
     /// `workers/W`. The name may break [`is_name`], so that the status can list the worker as ignored.
     Worker(&'a str),
+    /// `retry`: each write of it makes the leader forget all earlier failures of replicas.
+    Retry,
+    /// `evicted/W`: the worker is being evicted, and its process may still be serving.
+    Evicted(&'a str),
     /// `shards/S`: the routing of a shard.
     Shard(&'a str),
     /// `assignments/W/S`: a worker's role in a shard.
@@ -85,6 +89,8 @@ impl<'a> Key<'a> {
             None if path == "spec" => Key::Spec,
             None if path == "accepted" => Key::Accepted,
             None if path == "status" => Key::Status,
+            None if path == "retry" => Key::Retry,
+            Some(("evicted", worker)) if is_name(worker) => Key::Evicted(worker),
             Some(("workers", worker)) => Key::Worker(worker),
             Some(("shards", shard)) if split_shard(shard).is_some() => Key::Shard(shard),
             Some(("assignments", rest)) => pair(rest).map(|(worker, shard)| Key::Assignment { worker, shard })?,
@@ -100,6 +106,8 @@ impl<'a> Key<'a> {
             Key::Spec => format!("{ROOT}{group}/spec"),
             Key::Accepted => format!("{ROOT}{group}/accepted"),
             Key::Status => format!("{ROOT}{group}/status"),
+            Key::Retry => format!("{ROOT}{group}/retry"),
+            Key::Evicted(worker) => format!("{ROOT}{group}/evicted/{worker}"),
             Key::Worker(worker) => format!("{ROOT}{group}/workers/{worker}"),
             Key::Shard(shard) => format!("{ROOT}{group}/shards/{shard}"),
             Key::Assignment { worker, shard } => format!("{ROOT}{group}/assignments/{worker}/{shard}"),
@@ -115,7 +123,8 @@ mod tests {
     #[test]
     fn every_key_is_read_as_it_is_written() {
         let (worker, shard) = ("a.1", "my-orders-7");
-        let pairs = [Key::Assignment { worker, shard }, Key::Report { worker, shard }];
+        let pairs =
+            [Key::Assignment { worker, shard }, Key::Report { worker, shard }, Key::Retry, Key::Evicted(worker)];
         for key in [Key::Spec, Key::Accepted, Key::Status, Key::Worker(worker), Key::Shard(shard)].iter().chain(&pairs)
         {
             assert_eq!(Key::parse(key.path("jobs").as_bytes()), Some(("jobs", *key)));

@@ -4,6 +4,16 @@ frontend::labels! {
     problems {
         WITHOUT_PRIMARY = "shards_without_primary": "shards without a primary", "没有主副本的分片";
             advice: "Start the missing workers of the group.", "请启动该组缺失的工作节点。";
+        UNREPORTED_PRIMARIES = "unreported_primaries": "shards whose primary has not reported", "主副本尚未报告的分片";
+            advice: "If this lasts, restart or evict the worker that `conclave why` names.",
+                "如果持续如此，请重启或驱逐 `conclave why` 指出的工作节点。";
+        SILENT_WORKERS = "silent_workers": "workers that keep their lease and do not report", "持有租约但不报告的工作节点";
+            advice: "Restart the worker, or use `conclave placement evict`.", "请重启该工作节点，或使用 `conclave placement evict`。";
+        FAILED_REPLICAS = "failed_replicas": "replicas that have failed", "失败的副本";
+            advice: "Remove the cause that `conclave why` names, and use `conclave placement retry`.",
+                "请排除 `conclave why` 指出的原因，然后使用 `conclave placement retry`。";
+        BAD_WORKER_VALUES = "bad_worker_values": "workers whose key has a bad value", "键值无效的工作节点";
+            advice: "Correct the value. The last good one stays in force.", "请修正该值。上一个有效的值仍然生效。";
         HAND_OVERS = "hand_overs": "shards that wait for their old primary to stop", "正在等待原主副本卸任的分片";
             advice: "If this lasts, restart the worker that `conclave why` names.", "如果持续如此，请重启 `conclave why` 指出的工作节点。";
         MISSING_REPLICAS = "missing_replicas": "replicas that are missing or not in sync", "缺失或未同步的副本";
@@ -26,6 +36,7 @@ frontend::labels! {
         dropping: "Replicas being dropped", "正在删除的副本";
         epoch: "Epoch", "Epoch";
         error: "Error in the spec", "规格错误";
+        failed_replicas: "Failed replicas", "失败的副本";
         grid_limit: "No grid, because the replicas exceed", "副本数超过此上限，不显示网格";
         groups: "Groups", "组";
         health: "Health", "健康状态";

@@ -26,8 +26,8 @@ const MAX_NAMED_SHARDS: usize = 10_000;
 const LISTED_SHARDS: usize = 5;
 
 const FIELDS: &str = "shards, stateful, replicas, zones, require, exclude, drain, disk_low, disk_high, \
-    replicas_per_worker, allocation, rebalance, recoveries_per_worker, concurrent_moves, delay, threshold, pin, \
-    promote and accept_data_loss";
+    replicas_per_worker, allocation, rebalance, recoveries_per_worker, concurrent_moves, concurrent_hand_overs, \
+    delay, timeout, copy_timeout, threshold, pin, promote and accept_data_loss";
 
 const ALLOCATIONS: [(&str, Allocation); 4] = [
     ("all", Allocation::All),
@@ -54,6 +54,10 @@ pub struct Spec {
     pub replicas: u8,
     /// The settings of the deciders and of the balancer.
     pub rules: Rules,
+    /// A worker that owes a report as primary, for a release or for a drop for this time is silent.
+    pub timeout_milliseconds: u64,
+    /// A new copy is given up after this time.
+    pub copy_timeout_milliseconds: u64,
     /// Workers that are draining, whatever their own keys say.
     pub drain: BTreeSet<String>,
     /// For a shard, the workers of its replicas, the primary first.
@@ -83,6 +87,8 @@ impl Spec {
             shards: BTreeMap::new(),
             replicas: 1,
             rules: Rules::default(),
+            timeout_milliseconds: 60_000,
+            copy_timeout_milliseconds: 3_600_000,
             drain: BTreeSet::new(),
             pin: BTreeMap::new(),
             promote: BTreeMap::new(),
@@ -95,8 +101,16 @@ impl Spec {
         if !has("stateful") {
             return Err("`stateful` is missing: write true if replicas hold data, and false if not".into());
         }
-        if !has("delay") && !spec.is_stateful() {
-            spec.rules.delay_milliseconds = Some(0);
+        // A stateless replica copies nothing, so it moves at once and with many others.
+        for field in ["delay", "concurrent_moves", "recoveries_per_worker", "concurrent_hand_overs", "copy_timeout"] {
+            match field {
+                _ if has(field) || spec.is_stateful() => {}
+                "delay" => spec.rules.delay_milliseconds = Some(0),
+                "concurrent_moves" => spec.rules.concurrent_moves = 256,
+                "recoveries_per_worker" => spec.rules.recoveries_per_node = 128,
+                "concurrent_hand_overs" => spec.rules.concurrent_hand_overs = 32,
+                _ => spec.copy_timeout_milliseconds = spec.timeout_milliseconds,
+            }
         }
         spec.check()?;
         Ok(spec)
@@ -119,6 +133,9 @@ impl Spec {
             "rebalance" => rules.rebalance = choice(field, &REBALANCES)?,
             "recoveries_per_worker" => rules.recoveries_per_node = field.number(1, MAX_REPLICAS)?,
             "concurrent_moves" => rules.concurrent_moves = field.number(0, MAX_REPLICAS)?,
+            "concurrent_hand_overs" => rules.concurrent_hand_overs = field.number(1, MAX_REPLICAS)?,
+            "timeout" => self.timeout_milliseconds = timeout(field)?,
+            "copy_timeout" => self.copy_timeout_milliseconds = timeout(field)?,
             "delay" => rules.delay_milliseconds = Some(milliseconds(field)?),
             "threshold" => rules.threshold_percent = field.number(1, 100)?,
             "pin" => self.pin = field.map(MAX_NAMED_SHARDS, workers)?,
@@ -267,6 +284,10 @@ fn choice<T: Copy>(field: &Field<'_>, choices: &[(&str, T)]) -> Result<T, String
     })
 }
 
+fn timeout(field: &Field<'_>) -> Result<u64, String> {
+    Some(milliseconds(field)?).filter(|&time| time >= 1_000).ok_or_else(|| field.refuse(r#"at least "1s""#))
+}
+
 /// Reads a time such as `90s`, or `1m30s` as Go prints it.
 fn milliseconds(field: &Field<'_>) -> Result<u64, String> {
     let read = |text: &str| {
@@ -335,6 +356,9 @@ mod tests {
             (r#""drain":["a b"]"#, "drain"),
             (r#""disk_low":95"#, "disk_low"),
             (r#""allocation":"some""#, "allocation"),
+            (r#""timeout":"0s""#, "timeout"),
+            (r#""copy_timeout":60"#, "copy_timeout"),
+            (r#""concurrent_hand_overs":0"#, "concurrent_hand_overs"),
             (r#""delay":60"#, "delay"),
             (r#""delay":"60""#, "delay"),
             (r#""delay":"""#, "delay"),

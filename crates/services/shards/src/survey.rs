@@ -35,6 +35,7 @@ impl<'a> Survey<'a> {
         match &worker.state {
             WorkerState::Absent { .. } => "absent".to_owned(),
             WorkerState::Ignored { reason } => format!("ignored: {reason}"),
+            _ if worker.silent.is_some() => "silent".to_owned(),
             _ if !self.is_draining(&worker.name) => "live".to_owned(),
             _ if worker.shards == 0 => "drained".to_owned(),
             _ => "draining".to_owned(),
@@ -42,7 +43,7 @@ impl<'a> Survey<'a> {
     }
 
     pub(crate) fn replica_state(&self, shard: &Shard, worker: &String) -> ReplicaState {
-        if !self.is_running(worker) {
+        if !self.is_running(worker) || shard.failures.get(worker).is_some_and(|failure| failure.down) {
             ReplicaState::Offline
         } else if shard.primary.as_ref() == Some(worker) {
             ReplicaState::Primary
@@ -57,7 +58,12 @@ impl<'a> Survey<'a> {
 
     /// The wanted replicas that no running worker holds.
     pub(crate) fn unplaced(&self, shard: &ShardView) -> u32 {
-        let running = shard.value.replicas.iter().filter(|worker| self.is_running(worker)).count();
+        let running = shard
+            .value
+            .replicas
+            .iter()
+            .filter(|worker| self.replica_state(&shard.value, worker) != ReplicaState::Offline)
+            .count();
         u32::from(shard.wanted).saturating_sub(u32::try_from(running).unwrap_or(u32::MAX))
     }
 

@@ -46,34 +46,69 @@ pub struct Worker {
     /// The worker's disk, if it tells.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
+    /// An ID that lives and dies with the worker's data. Empty: none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub data_id: String,
 }
 
 impl Default for Worker {
     fn default() -> Worker {
-        Worker { zone: String::new(), weight: 1, labels: BTreeMap::new(), drain: false, disk: None }
+        Worker {
+            zone: String::new(),
+            weight: 1,
+            labels: BTreeMap::new(),
+            drain: false,
+            disk: None,
+            data_id: String::new(),
+        }
     }
 }
 
 impl Worker {
     /// Reads a worker's value. The error names the bad field.
     pub fn parse(bytes: &[u8]) -> Result<Worker, String> {
-        let object = json::object(bytes)?;
-        let mut worker = Worker::default();
-        for field in json::fields(&object) {
-            match field.name() {
-                "zone" => worker.zone = field.text()?,
-                "weight" => worker.weight = field.number(1, MAX_WEIGHT)?,
-                "labels" => worker.labels = field.map(MAX_LABELS, Field::text)?,
-                "drain" => worker.drain = field.flag()?,
-                "disk" => {
-                    let total = field.member("total")?.number(1, u64::MAX)?;
-                    worker.disk = Some(Disk { total, free: field.member("free")?.number(0, total)? });
-                }
-                _ => {}
-            }
-        }
-        Ok(worker)
+        let (worker, error) = Worker::default().followed_by(bytes);
+        error.map_or(Ok(worker), Err)
     }
+
+    /// Reads the worker's next value, in which each bad field keeps its present value. The error names the first.
+    pub(crate) fn followed_by(&self, bytes: &[u8]) -> (Worker, Option<String>) {
+        let object = match json::object(bytes) {
+            Ok(object) => object,
+            Err(error) => return (self.clone(), Some(error)),
+        };
+        let (mut worker, mut error) = (Worker::default(), None);
+        for field in json::fields(&object) {
+            let refusal = match field.name() {
+                "zone" => set_field(&mut worker.zone, field.text(), &self.zone),
+                "weight" => set_field(&mut worker.weight, field.number(1, MAX_WEIGHT), &self.weight),
+                "labels" => set_field(&mut worker.labels, field.map(MAX_LABELS, Field::text), &self.labels),
+                "drain" => set_field(&mut worker.drain, field.flag(), &self.drain),
+                "disk" => set_field(&mut worker.disk, disk(&field).map(Some), &self.disk),
+                "data_id" => set_field(&mut worker.data_id, field.text(), &self.data_id),
+                _ => None,
+            };
+            error = error.or(refusal);
+        }
+        (worker, error)
+    }
+
+    /// Whether a value tells its `data_id`, or that it has none.
+    pub(crate) fn tells_data_id(bytes: &[u8]) -> bool {
+        json::object(bytes)
+            .is_ok_and(|it| json::fields(&it).all(|field| field.name() != "data_id" || field.text().is_ok()))
+    }
+}
+
+fn set_field<T: Clone>(field: &mut T, read: Result<T, String>, last: &T) -> Option<String> {
+    let error = read.as_ref().err().cloned();
+    *field = read.unwrap_or_else(|_| last.clone());
+    error
+}
+
+fn disk(field: &Field<'_>) -> Result<Disk, String> {
+    let total = field.member("total")?.number(1, u64::MAX)?;
+    Ok(Disk { total, free: field.member("free")?.number(0, total)? })
 }
 
 /// A worker's disk.
@@ -118,6 +153,9 @@ pub struct Assignment {
     pub primary: Option<String>,
     /// The shard's replicas, without those that drop.
     pub replicas: Vec<String>,
+    /// The shard's in-sync set when the assignment was written. A leader of an older release leaves it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_sync: Option<Vec<String>>,
 }
 
 /// The value of `reports/W/S`.
@@ -133,6 +171,9 @@ pub struct Report {
     /// The size of the replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// The reason why the worker cannot follow the assignment. It has stopped all work as primary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed: Option<String>,
 }
 
 /// The value of `shards/S`.
@@ -160,6 +201,34 @@ pub struct Shard {
     /// The last step and its cause, as a sentence.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cause: String,
+    /// Whether a hand-over has made the primary.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub handed_over: bool,
+    /// For each replica whose worker tells one, the ID of the data that hold the replica.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data_ids: BTreeMap<String, String>,
+    /// The workers on which the shard has failed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failures: BTreeMap<String, Failure>,
+}
+
+/// The failures of one shard on one worker.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    /// Their number.
+    pub attempts: u32,
+    /// The role of the last one.
+    pub role: Role,
+    /// The reason of the last one.
+    pub reason: String,
+    /// Whether the last one is a copy that Conclave has given up.
+    pub timed_out: bool,
+    /// Whether the replica waits for its next attempt.
+    pub down: bool,
+    /// The time of the last one.
+    pub unix_milliseconds: u64,
+    /// The revision at which the leader has seen it.
+    pub revision: u64,
 }
 
 /// The health of a shard, or the worst of a group.
@@ -168,9 +237,9 @@ pub struct Shard {
 pub enum Health {
     /// All wanted replicas are in sync on registered workers.
     Green,
-    /// There is a primary, but too few replicas are in sync.
+    /// Too few replicas are in sync, or a planned hand-over is under way.
     Yellow,
-    /// There is no primary.
+    /// No primary serves.
     #[default]
     Red,
 }
@@ -201,6 +270,18 @@ pub struct Status {
     pub error: Option<String>,
     /// Workers that get no replicas, each with the reason. It lists 100 at most.
     pub ignored: BTreeMap<String, String>,
+    /// Workers that owe a report beyond its deadline, each with the reason. It lists 100 at most.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub silent: BTreeMap<String, String>,
+    /// Workers whose bad fields keep their last good values, each with the error. It lists 100 at most.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub bad_values: BTreeMap<String, String>,
+    /// One of the failed replicas, with the reason and the next step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed: Option<String>,
+    /// The bytes of finished copies that the `disk` of each worker does not show yet.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub uncounted_bytes: BTreeMap<String, u64>,
     /// The first shard whose key a client has deleted or damaged beyond repair, with the remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub damaged: Option<String>,
@@ -210,12 +291,29 @@ pub struct Status {
     /// Workers that hold replicas and are not registered, each with the start of its delay in Unix milliseconds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub absent: BTreeMap<String, u64>,
-    /// The last values of absent workers. A new leader needs their zones, weights and labels.
+    /// The last good values of absent workers and of those in `bad_values`. A new leader needs their zones, weights and labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub last_seen: BTreeMap<String, Worker>,
     /// Figures for progress.
     #[serde(skip_serializing_if = "is_default")]
     pub counts: Counts,
+}
+
+impl Status {
+    /// Sentences on silent workers, bad values and failed replicas, with at most `most` of each kind.
+    pub(crate) fn warnings(&self, most: usize) -> impl Iterator<Item = String> {
+        let silent = self.silent.iter().take(most).map(|(worker, reason)| {
+            format!(
+                "{worker} is silent, and gets nothing new: {reason}. Restart it, or use `conclave placement evict`."
+            )
+        });
+        let bad = self
+            .bad_values
+            .iter()
+            .take(most)
+            .map(|(worker, error)| format!("{worker} keeps its last good value: {error}."));
+        silent.chain(bad).chain(self.failed.clone())
+    }
 }
 
 /// A report that a worker owes.
@@ -240,9 +338,15 @@ pub struct Counts {
     /// Replicas of the accepted spec, primaries included.
     #[serde(skip_serializing_if = "is_default")]
     pub replicas: u64,
-    /// Red shards.
+    /// Shards without a primary.
     #[serde(skip_serializing_if = "is_default")]
     pub without_primary: u64,
+    /// Shards whose primary has not reported, and so does not serve.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unreported_primaries: u64,
+    /// Replicas that have failed and wait for their next attempt, or have none left.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failed_replicas: u64,
     /// Wanted replicas that are not in sync on a registered worker.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_replicas: u64,

@@ -10,10 +10,11 @@ use state::State;
 
 use crate::driver::{Driver, Stalls};
 use crate::labels::{
-    HAND_OVERS, IGNORED_WORKERS, MISSING_REPLICAS, REFUSED_SPECS, STALLED_GROUPS, TOO_MANY_GROUPS, WITHOUT_PRIMARY,
+    BAD_WORKER_VALUES, FAILED_REPLICAS, HAND_OVERS, IGNORED_WORKERS, MISSING_REPLICAS, REFUSED_SPECS, SILENT_WORKERS,
+    STALLED_GROUPS, TOO_MANY_GROUPS, UNREPORTED_PRIMARIES, WITHOUT_PRIMARY,
 };
 use crate::store;
-use crate::values::{Counts, Status};
+use crate::values::{Counts, Health, Status};
 
 /// The groups that have their own series in the metrics.
 const METRIC_GROUPS: usize = 1000;
@@ -62,17 +63,31 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
         MISSING_REPLICAS.warning(),
         REFUSED_SPECS.warning(),
         IGNORED_WORKERS.warning(),
+        UNREPORTED_PRIMARIES.critical(),
+        FAILED_REPLICAS.warning(),
     ];
+    let mut of_workers = [SILENT_WORKERS.warning(), BAD_WORKER_VALUES.warning()];
     let mut figures = [("groups", 0_u64), ("workers", 0), ("shards", 0), ("moves", 0)];
     // A client with the permission may have written any number, so the sums saturate.
-    for (name, Status { counts, error, ignored, .. }) in groups {
+    for (name, Status { health, counts, error, ignored, silent, bad_values, .. }) in groups {
+        for (problem, workers) in of_workers.iter_mut().zip([silent, bad_values]) {
+            workers.keys().for_each(|worker| problem.add(|| format!("{name}/workers/{worker}")));
+        }
+        let unreported = if health == Health::Red { counts.unreported_primaries } else { 0 };
         for ((_, sum), count) in figures.iter_mut().zip([1, counts.workers, counts.shards, counts.moves]) {
             *sum = sum.saturating_add(count);
         }
         // A hand-over is planned, and lacks no worker.
         let unserved = counts.without_primary.saturating_sub(counts.hand_overs);
-        let cases =
-            [unserved, counts.hand_overs, counts.missing_replicas, error.is_some().into(), ignored.len() as u64];
+        let cases = [
+            unserved,
+            counts.hand_overs,
+            counts.missing_replicas,
+            error.is_some().into(),
+            ignored.len() as u64,
+            unreported,
+            counts.failed_replicas,
+        ];
         for (problem, cases) in problems.iter_mut().zip(cases).filter(|(_, cases)| *cases > 0) {
             let before = std::mem::take(&mut problem.count);
             problem.add(|| name.clone());
@@ -86,7 +101,7 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
     stalls.reasons.keys().for_each(|name| stalled.add(|| name.clone()));
     let unserved = TOO_MANY_GROUPS.warning().with_count(stalls.has_unserved.into()).local();
     let summary = figures.into_iter().fold(Summary::default(), |summary, (name, sum)| summary.figure(name, sum));
-    problems.into_iter().chain([stalled, unserved]).fold(summary, Summary::problem)
+    problems.into_iter().chain(of_workers).chain([stalled, unserved]).fold(summary, Summary::problem)
 }
 
 impl ProtocolView for PlacementView {
@@ -145,6 +160,15 @@ mod tests {
         assert_eq!((problem.count, problem.subjects.join(" ")), (3, "a c".to_owned()));
         let huge = summary([group("a", u64::MAX), group("b", u64::MAX)].into_iter(), &Stalls::default());
         assert_eq!(huge.count(WITHOUT_PRIMARY.kind), u64::MAX);
+    }
+
+    #[test]
+    fn a_silent_worker_is_named_and_its_unserved_shard_is_critical() {
+        let counts = Counts { unreported_primaries: 2, ..Counts::default() };
+        let status = Status { counts, silent: [("w2".to_owned(), String::new())].into(), ..Status::default() };
+        let found = summary([("a".to_owned(), status)].into_iter(), &Stalls::default());
+        assert_eq!([found.count(UNREPORTED_PRIMARIES.kind), found.count(SILENT_WORKERS.kind)], [2, 1]);
+        assert!(found.problems.iter().any(|problem| problem.subjects == ["a/workers/w2"]), "{found:?}");
     }
 
     #[test]

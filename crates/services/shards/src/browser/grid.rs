@@ -71,7 +71,7 @@ pub(super) fn grid(survey: &Survey<'_>) -> Grid {
             .field("disk_free_bytes", worker.value.disk.map(|disk| disk.free))
             .field("replicas", worker.load.replicas)
             .field("primaries", worker.load.primaries)
-            .severity((!survey.is_running(&worker.name)).then_some(Severity::Warning))
+            .severity((!survey.is_running(&worker.name) || worker.silent.is_some()).then_some(Severity::Warning))
     };
     choice.into_grid(WORDS, workers.into_iter().map(row).collect(), |shard| describe(survey, &shard))
 }

@@ -69,7 +69,14 @@ pub(super) fn list_shards(state: &State, query: &Query, may_read: impl Fn(&str) 
 fn group_row(name: &str, status: &Status) -> Row {
     let severity = match status.health {
         Health::Red => Some(Severity::Critical),
-        Health::Green if status.error.is_none() && status.damaged.is_none() && status.ignored.is_empty() => None,
+        Health::Green
+            if status.error.is_none()
+                && status.damaged.is_none()
+                && status.ignored.is_empty()
+                && status.warnings(1).next().is_none() =>
+        {
+            None
+        }
         _ => Some(Severity::Warning),
     };
     let row = Row::new(name)
@@ -103,6 +110,7 @@ pub(super) fn group(state: &State, name: &str) -> Option<Entry> {
     // Figures of progress would only lengthen the page of a group at rest.
     let progress = [
         ("missing_replicas", counts.missing_replicas),
+        ("failed_replicas", counts.failed_replicas),
         ("awaited_reports", counts.awaited_reports),
         ("planned_copies", counts.planned_copies),
     ];

@@ -193,8 +193,13 @@ pub(super) fn promote(
     accepts_data_loss: bool,
 ) -> anyhow::Result<Change> {
     let shard = find_shard(survey, name)?;
-    if let Some(primary) = shard.value.primary.as_ref().or(shard.value.releasing.as_ref()) {
-        bail!("{name} has the primary {primary}: use `conclave placement move` to pass the role on");
+    if let Some(old) = &shard.value.releasing {
+        bail!("{old} may still be serving {name}: wait for its report, or use `conclave placement evict` if it hangs");
+    }
+    if let Some(primary) = &shard.value.primary {
+        bail!(
+            "{name} has the primary {primary}: use `conclave placement move` to pass the role on, or `evict` if it hangs"
+        );
     }
     check_replica(&shard, worker)?;
     check_running(survey, worker)?;
@@ -205,6 +210,20 @@ pub(super) fn promote(
     );
     draft.set("promote", name, Some(json!({ "worker": worker, "epoch": shard.value.epoch })));
     Ok(note(format!("{worker} becomes the primary of {name}. The writes that it lacks are lost."), Goal::Green))
+}
+
+/// The sentence on the copies that a spec with fewer replicas drops. The error asks for consent if they hold data.
+pub(super) fn dropped_copies(accepted: &Spec, spec: &Spec, has_consent: bool) -> Result<Option<String>, String> {
+    let kept =
+        accepted.shards.iter().map(|(set, &count)| u64::from(spec.shards.get(set).map_or(0, |&new| new.min(count))));
+    let copies = kept.sum::<u64>() * u64::from(accepted.replicas.saturating_sub(spec.replicas));
+    let (old, new, count) = (accepted.replicas, spec.replicas, super::text::counted(copies, "copy", "copies"));
+    let fact = format!("`replicas` falls from {old} to {new}, which drops {count}");
+    match copies {
+        0 => Ok(None),
+        _ if has_consent || !spec.is_stateful() => Ok(Some(fact + ".")),
+        _ => Err(format!("{fact}: set `replicas` to {old}, or add --drop-replicas")),
+    }
 }
 
 /// Sentences on the drains and pins that end with a new spec. A file knows nothing of those that the commands have added.

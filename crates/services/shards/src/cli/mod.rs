@@ -1,16 +1,18 @@
 //! `conclave placement`: applies a spec, shows a group and its plan, drains a worker, and moves or promotes a replica.
 //!
-//! It is an ordinary client of etcd, and writes only `spec`. So etcd's users and roles decide what it may do.
+//! It is an ordinary client of etcd, and writes only `spec`, except in `retry` and `evict`. So etcd's users and roles decide what it may do.
 //!
 //! | module | job |
 //! |---|---|
 //! | `edit` | the changes of a spec, as plain values |
 //! | `remote` | the keys of a group at a member |
 //! | `change` | writing a spec, and waiting for its effect |
+//! | `evict` | ending the lease of a worker that hangs |
 //! | `text` | the output for a terminal |
 
 mod change;
 mod edit;
+mod evict;
 mod remote;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,9 @@ enum Task {
         /// Print the plan for this spec, and write nothing
         #[arg(long, conflicts_with = "wait")]
         dry_run: bool,
+        /// Confirm that a stateful group gets fewer replicas of each shard
+        #[arg(long)]
+        drop_replicas: bool,
         #[command(flatten)]
         patience: Patience,
     },
@@ -134,6 +139,19 @@ enum Task {
         #[arg(long)]
         accept_data_loss: bool,
     },
+    /// Forget the failures of all replicas, and try them again
+    Retry {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// End the lease of a worker that hangs. Its shards fail over after the lease's TTL
+    Evict {
+        #[command(flatten)]
+        target: Target,
+        /// The worker
+        #[arg(value_parser = name)]
+        worker: String,
+    },
 }
 
 #[derive(clap::Args)]
@@ -204,8 +222,8 @@ impl Command {
     async fn run(&self, task: Task) -> anyhow::Result<String> {
         let unhurried = Patience::default();
         match task {
-            Task::Apply { target, file, dry_run, patience } => {
-                self.apply(&target.group, &file, dry_run, patience).await
+            Task::Apply { target, file, dry_run, drop_replicas, patience } => {
+                self.apply(&target.group, &file, dry_run, drop_replicas, patience).await
             }
             Task::Status { group: None } => {
                 let groups = Remote::reach(&self.access).await?.groups().await?;
@@ -234,6 +252,21 @@ impl Command {
                 };
                 self.edit(&target.group, unhurried, promote).await
             }
+            Task::Retry { target: Target { group } } => {
+                let mut remote = Remote::reach(&self.access).await?;
+                let failed = remote.existing(&group).await?.0.counts().failed_replicas;
+                remote.retry(&group).await?;
+                let text =
+                    || format!("{group} tries {} again.\n", text::counted(failed, "failed replica", "failed replicas"));
+                self.print(&serde_json::json!({ "group": group, "failed_replicas": failed }), text)
+            }
+            Task::Evict { target: Target { group }, worker } => {
+                let seconds = evict::evict(&mut Remote::reach(&self.access).await?, &group, &worker).await?;
+                let text = || {
+                    format!("{worker} is evicted. Its key ends within {seconds} s, and then its shards fail over.\n")
+                };
+                self.print(&serde_json::json!({ "group": group, "worker": worker, "ttl_seconds": seconds }), text)
+            }
         }
     }
 
@@ -255,7 +288,14 @@ impl Command {
         self.print(&plan, || text::plan(&plan))
     }
 
-    async fn apply(&self, name: &str, file: &Path, is_dry_run: bool, patience: Patience) -> anyhow::Result<String> {
+    async fn apply(
+        &self,
+        name: &str,
+        file: &Path,
+        is_dry_run: bool,
+        drops_replicas: bool,
+        patience: Patience,
+    ) -> anyhow::Result<String> {
         let value = read_file(file).with_context(|| format!("cannot read {}", file.display()))?;
         let refused = |error| anyhow!("invalid spec {}: {error}. Nothing was written", file.display());
         let spec = Spec::parse(&value).map_err(refused)?;
@@ -263,11 +303,16 @@ impl Command {
         let stored = remote.specs(name).await?;
         let accepted = stored.accepted.as_deref().and_then(|accepted| Spec::parse(accepted).ok());
         accepted.iter().try_for_each(|accepted| spec.check_change(accepted)).map_err(refused)?;
+        let dropped =
+            accepted.as_ref().map(|accepted| edit::dropped_copies(accepted, &spec, drops_replicas || is_dry_run));
+        let dropped = dropped.transpose().map_err(|error| anyhow!("{error}. Nothing was written"))?.flatten();
         if is_dry_run {
             let group = remote.load(name, stored.revision).await?;
-            return self.plan(&group, &WhatIf { spec: Some(spec), ..WhatIf::default() });
+            let note = dropped.filter(|_| !self.json).map(|note| note + "\n").unwrap_or_default();
+            return Ok(note + self.plan(&group, &WhatIf { spec: Some(spec), ..WhatIf::default() })?.as_str());
         }
-        let notes = accepted.map(|accepted| edit::ended_orders(&accepted, &spec)).unwrap_or_default();
+        let mut notes = accepted.map(|accepted| edit::ended_orders(&accepted, &spec)).unwrap_or_default();
+        notes.extend(dropped);
         let change = Change { notes, goal: Goal::Green };
         self.write(remote, name, &stored, value, &change, patience).await
     }

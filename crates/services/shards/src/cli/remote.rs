@@ -22,7 +22,7 @@ pub(super) const NEWEST: u64 = 0;
 /// A connection to a member.
 pub(super) struct Remote<'a> {
     access: &'a Access,
-    member: Member,
+    pub(super) member: Member,
 }
 
 /// The specs of a group at one revision.
@@ -74,7 +74,12 @@ impl<'a> Remote<'a> {
     }
 
     /// One key, and the newest revision.
-    async fn get(&self, group: &str, key: Key<'_>, revision: u64) -> anyhow::Result<(Option<mvccpb::KeyValue>, u64)> {
+    pub(super) async fn get(
+        &self,
+        group: &str,
+        key: Key<'_>,
+        revision: u64,
+    ) -> anyhow::Result<(Option<mvccpb::KeyValue>, u64)> {
         let mut response = self.member.range(request(key.path(group), revision)).await?;
         Ok((response.kvs.pop(), revision_of(&response)))
     }
@@ -177,6 +182,12 @@ impl<'a> Remote<'a> {
                 groups.push(GroupStatus { group: group.to_owned(), status: self.status(group).await?.0 });
             }
         }
+    }
+
+    /// Writes the key `retry`.
+    pub(super) async fn retry(&mut self, group: &str) -> anyhow::Result<()> {
+        let puts = vec![(Key::Retry.path(group), "{}".to_owned())];
+        self.member.write(store::request(Transaction { puts, ..Transaction::default() })).await.map(drop)
     }
 
     /// Writes a spec, unless it is stored already. Returns its `mod_revision`.

@@ -112,6 +112,19 @@ fn a_promotion_needs_consent_and_names_the_epoch() {
     assert_refused(promote("orders-4", "a1", true), "a1 has no replica");
     assert_refused(promote("orders-4", "c1", true), "no running worker");
     assert_refused(promote("orders-0", "b1", true), "has the primary a1");
+    assert_refused(promote("orders-2", "a2", true), "b1 may still be serving orders-2");
+}
+
+#[test]
+fn a_spec_that_drops_copies_says_so_and_needs_consent_if_they_hold_data() {
+    let dropped = |stateful: bool, fields: &str, has_consent| {
+        let spec = |fields| Spec::parse(format!(r#"{{"stateful":{stateful},{fields}}}"#).as_bytes()).unwrap();
+        edit::dropped_copies(&spec(r#""shards":{"s":6},"replicas":2"#), &spec(fields), has_consent)
+    };
+    let (one, fact) = (r#""shards":{"s":6,"new":3}"#, "`replicas` falls from 2 to 1, which drops 6 copies");
+    assert_eq!(dropped(true, one, false), Err(format!("{fact}: set `replicas` to 2, or add --drop-replicas")));
+    assert_eq!([dropped(true, one, true), dropped(false, one, false)], [0; 2].map(|_| Ok(Some(format!("{fact}.")))));
+    assert_eq!(dropped(true, r#""shards":{"s":6},"replicas":3"#, false), Ok(None));
 }
 
 #[test]

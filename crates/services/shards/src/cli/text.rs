@@ -25,10 +25,11 @@ pub(super) fn groups(groups: &[GroupStatus]) -> String {
     paragraphs([table(head, groups.iter().map(row)), groups.iter().flat_map(faults).collect()])
 }
 
-/// Sentences on a refused spec and on a damaged shard.
+/// Sentences on a refused spec, a damaged shard, and workers in trouble.
 fn faults(GroupStatus { group, status }: &GroupStatus) -> Vec<String> {
     let refusal = status.error.iter().map(|error| format!("The spec of {group} is refused: {error}."));
-    refusal.chain(status.damaged.iter().map(|damage| format!("In {group}, {damage}."))).collect()
+    let warnings = status.warnings(ROWS_SHOWN).map(|warning| format!("In {group}, {warning}"));
+    refusal.chain(status.damaged.iter().map(|damage| format!("In {group}, {damage}."))).chain(warnings).collect()
 }
 
 /// The health of a group and its progress, on one line.
@@ -51,6 +52,7 @@ pub(super) fn headline(group: &str, status: &Status) -> String {
             "Missing",
             &[(counts.without_primary, "primary", "primaries"), (counts.missing_replicas, "replica", "replicas")],
         ),
+        list("Failed", &[(counts.failed_replicas, "replica", "replicas")]),
         list("Under way", &[(counts.moves, "move", "moves"), (counts.hand_overs, "hand-over", "hand-overs")]),
         list(
             "Planned",

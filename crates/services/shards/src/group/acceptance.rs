@@ -124,6 +124,7 @@ impl Group {
         if let Some(spec) = spec.as_ref().filter(|spec| spec.rules != *self.planner.rules()) {
             self.planner.set_rules(spec.rules.clone());
         }
+        self.changed.extend(self.deadlines.shards());
         self.specs.shard_count = spec.as_ref().map_or(0, Spec::shard_count);
         self.specs.in_force = spec;
     }

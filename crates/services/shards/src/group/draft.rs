@@ -3,7 +3,9 @@
 //! All rules that safety depends on are here, and they do not trust the planner:
 //!
 //! 1. A worker becomes primary only after the previous primary has reported a later epoch, or its key has ended.
+//!    A report that it has failed counts too: it has stopped, and serves again only after another report. No deadline counts.
 //! 2. A stateful shard promotes only a replica of the primary's last report, unless the operator accepts the loss.
+//!    The replica's worker must have the data ID under which it got the replica.
 //! 3. The last replica in sync goes only with its shard.
 //!
 //! A transaction compares every premise of these rules. So it may arrive at any later time, also from a deposed leader.
@@ -11,18 +13,18 @@
 //! `shards/S` has restarted since. It rewrites each assignment whose epoch rises, and a report compares its assignment.
 //! So the old primary's report cannot change after the transaction that has compared it.
 
+mod faults;
+mod storing;
+
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
-use super::entry::{Assigned, Entry, Holder, mod_revision};
+use placement::ShardId;
+
+use super::deadlines::{Deadlines, Duty};
+use super::entry::{Entry, Holder, mod_revision};
 use super::workers::Workers;
-use super::{Compare, Transaction};
-use crate::keys::Key;
 use crate::spec::Promotion;
-use crate::values::{self, Assignment, Report, Role, Shard};
-
-/// One transaction deletes so many stray reports of a shard.
-const STRAY_REPORTS: usize = 16;
+use crate::values::{Report, Role, Shard};
 
 /// A restore or a load of a backup compacts the history at least so many revisions above the backup's keys.
 const RESTORE_REVISIONS: u64 = 1_000_000_000;
@@ -30,7 +32,12 @@ const RESTORE_REVISIONS: u64 = 1_000_000_000;
 /// All that the rules read, at one revision.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
+    pub(super) id: ShardId,
     pub(super) entry: &'a Entry,
+    pub(super) deadlines: &'a Deadlines,
+    pub(super) now_milliseconds: u64,
+    /// The `mod_revision` of `retry`.
+    pub(super) retry_revision: u64,
     pub(super) workers: &'a Workers,
     pub(super) revision: u64,
     pub(super) compacted: u64,
@@ -83,13 +90,16 @@ impl<'a> Draft<'a> {
             (false, _) => {}
         }
         draft.shard.releasing = draft.shard.releasing.take().filter(|worker| !draft.has_released(worker));
+        draft.follow_failures();
         draft.check_primary();
         if facts.wanted == 0 {
-            let Shard { epoch, releasing, .. } = std::mem::take(&mut draft.shard);
-            draft.shard = Shard { epoch, releasing, cause: "the spec removes the shard".into(), ..Shard::default() };
+            let Shard { epoch, releasing, failures, .. } = std::mem::take(&mut draft.shard);
+            draft.shard =
+                Shard { epoch, releasing, failures, cause: "the spec removes the shard".into(), ..Shard::default() };
         } else if draft.is_vacant() {
             draft.fill_vacancy();
         }
+        draft.follow_data_ids();
         draft.end_moves();
         draft.list_dropping();
         Some(draft)
@@ -112,7 +122,7 @@ impl<'a> Draft<'a> {
     /// Whether the process that got the stored assignment has lost its key. A newer key belongs to another process.
     fn has_ended(&self, worker: &str) -> bool {
         let created = self.facts.workers.create_revision(worker);
-        created == 0 || created > self.written
+        (created == 0 && !self.facts.workers.is_evicted(worker)) || created > self.written
     }
 
     fn has_released(&self, worker: &str) -> bool {
@@ -143,7 +153,10 @@ impl<'a> Draft<'a> {
             _ => &[],
         };
         // The primary can list a replica that was dropped and added again. Its own report says that it has caught up.
-        let has_data = |worker: &str| has(&self.shard.in_sync, worker) || self.has_reported(worker, Role::Secondary);
+        let has_data = |worker: &str| {
+            has(&self.shard.in_sync, worker)
+                || (self.has_reported(worker, Role::Secondary) && !self.reports_failure(worker))
+        };
         let is_in_sync = |worker: &&String| *worker == primary || (has(listed, worker) && has_data(worker));
         self.shard.in_sync = self.shard.replicas.iter().filter(is_in_sync).cloned().collect();
     }
@@ -151,14 +164,19 @@ impl<'a> Draft<'a> {
     /// A stateless replica is in sync once its process has reported.
     fn follow_own_reports(&mut self) {
         let is_in_sync = |worker: &&String| {
-            self.report(worker).is_some_and(|report| report.role != Role::Drop) && self.is_report_fresh(worker)
+            self.report(worker).is_some_and(|report| report.role != Role::Drop && report.failed.is_none())
+                && self.is_report_fresh(worker)
         };
         self.shard.in_sync = self.shard.replicas.iter().filter(is_in_sync).cloned().collect();
     }
 
     fn check_primary(&mut self) {
         let Some(primary) = self.shard.primary.clone() else { return };
-        let may_serve = self.facts.wanted > 0 && self.is_registered(&primary);
+        if let Some(failure) = self.shard.failures.get(&primary).filter(|_| self.has_failed_as_primary(&primary)) {
+            self.shard.cause = format!("{primary} is no longer primary: it has failed: {}", failure.reason);
+            return self.set_primary(None);
+        }
+        let may_serve = self.facts.wanted > 0 && self.is_usable(&primary);
         match (self.has_ended(&primary), may_serve) {
             // The history that the backup lacks may have had higher epochs, which other systems remember.
             (false, true) if self.facts.compacted.saturating_sub(self.written) >= RESTORE_REVISIONS => {
@@ -176,17 +194,19 @@ impl<'a> Draft<'a> {
             }
             // The key of an ignored worker has not ended, so its process may be serving.
             (false, false) => {
-                self.shard.cause = format!("{primary} is no longer primary: its worker key is ignored");
+                let state = if self.is_registered(&primary) { "has another data ID" } else { "is ignored" };
+                self.shard.cause = format!("{primary} is no longer primary: its worker key {state}");
                 self.release();
             }
         }
     }
 
-    /// Ends a hand-over, or follows the operator's `promote`. The planner chooses all other primaries.
+    /// Ends a hand-over, follows the operator's `promote`, or stands in for the planner, which leaves a shard that is given up.
     fn fill_vacancy(&mut self) {
         let successor = self.shard.successor.take();
         if let Some(successor) = successor.filter(|worker| self.is_candidate(worker)) {
             self.set_primary(Some(&successor));
+            self.shard.handed_over = true;
         } else if let Some(Promotion { worker, .. }) = self.facts.promotion
             && self.promotion_refusal().is_none()
         {
@@ -194,6 +214,11 @@ impl<'a> Draft<'a> {
             self.shard.in_sync = vec![worker.clone()];
             self.shard.cause = format!("{worker} becomes primary: the spec promotes it and accepts data loss");
             self.set_primary(Some(worker));
+        } else if self.is_given_up()
+            && let Some(worker) = self.shard.replicas.iter().find(|worker| self.is_candidate(worker)).cloned()
+        {
+            self.shard.cause = format!("{worker} becomes primary: the shard has none");
+            self.set_primary(Some(&worker));
         }
     }
 
@@ -209,7 +234,7 @@ impl<'a> Draft<'a> {
             Some("the shard can get a primary without data loss".into())
         } else if !self.is_registered(worker) {
             Some(format!("{worker} is not registered"))
-        } else if !has(replicas, worker) && replicas.iter().any(|replica| self.is_registered(replica)) {
+        } else if !has(replicas, worker) && replicas.iter().any(|replica| self.is_usable(replica)) {
             Some(format!("{worker} has no replica, and another registered worker has one"))
         } else {
             None
@@ -217,7 +242,7 @@ impl<'a> Draft<'a> {
     }
 
     fn is_candidate(&self, worker: &str) -> bool {
-        has(&self.shard.in_sync, worker) && self.is_registered(worker)
+        has(&self.shard.in_sync, worker) && self.is_usable(worker)
     }
 
     /// Whether a primary may have acknowledged a write.
@@ -227,7 +252,10 @@ impl<'a> Draft<'a> {
 
     /// The new epoch is no higher than the revision that writes it. So it also rises for a group that is created again.
     fn set_primary(&mut self, primary: Option<&str>) {
-        self.shard.primary = primary.map(str::to_owned);
+        if let Some(failure) = primary.and_then(|worker| self.shard.failures.get_mut(worker)) {
+            failure.down = false;
+        }
+        (self.shard.primary, self.shard.handed_over) = (primary.map(str::to_owned), false);
         self.shard.epoch = self.facts.revision.max(self.before.epoch) + 1;
     }
 
@@ -274,6 +302,7 @@ impl<'a> Draft<'a> {
                 format!("{} hands over to {worker}: {cause}", self.shard.releasing.as_deref().unwrap_or_default())
             }
         };
+        self.follow_data_ids();
         self.end_moves();
         self.list_dropping();
         true
@@ -285,7 +314,7 @@ impl<'a> Draft<'a> {
         match change {
             Change::Start(worker) | Change::Promote(worker) => {
                 let has_all_writes = has(in_sync, worker) || !self.needs_replica_in_sync();
-                self.is_vacant() && self.is_registered(worker) && has_all_writes
+                self.is_vacant() && self.is_usable(worker) && has_all_writes
             }
             Change::Add { worker, .. } => primary.is_some() && self.is_registered(worker) && !has(replicas, worker),
             Change::Drop(worker) => {
@@ -313,7 +342,8 @@ impl<'a> Draft<'a> {
         }
         let is_done = |holder: &Holder| {
             let is_told = holder.assigned().is_some_and(|assigned| assigned.role == Role::Drop);
-            let has_dropped = is_told && holder.reported().is_some_and(|report| report.role == Role::Drop);
+            let has_dropped =
+                is_told && holder.reported().is_some_and(|report| report.role == Role::Drop && report.failed.is_none());
             has_dropped || self.facts.workers.create_revision(&holder.worker) == 0
         };
         let is_dropping = |holder: &&Holder| {
@@ -338,7 +368,31 @@ impl<'a> Draft<'a> {
 
     /// Whether the worker's present process has reported this role in the present epoch.
     fn has_answered(&self, worker: &str, role: Role) -> bool {
-        !self.facts.has_reports || (self.has_reported(worker, role) && self.is_report_fresh(worker))
+        // A rewritten assignment asks for another attempt.
+        let is_outdated = self.reports_failure(worker) && self.present_failure(worker).is_none();
+        !self.facts.has_reports || (self.has_reported(worker, role) && self.is_report_fresh(worker) && !is_outdated)
+    }
+
+    /// Whether the stored primary has reported, and so serves.
+    pub(super) fn is_served(&self) -> bool {
+        let serves = |primary| self.has_answered(primary, Role::Primary) && !self.reports_failure(primary);
+        !self.has_new_epoch() && self.shard.primary.as_deref().is_some_and(serves)
+    }
+
+    /// The awaited reports that have a deadline. A secondary cannot catch up while no primary serves.
+    pub(super) fn duties(&self) -> impl Iterator<Item = (&str, Duty)> {
+        self.awaited().filter_map(move |worker| {
+            let duty = if self.shard.primary.as_deref() == Some(worker) {
+                Duty::Serve
+            } else if self.shard.releasing.as_deref() == Some(worker) && self.facts.wanted > 0 {
+                Duty::Release
+            } else if has(&self.shard.dropping, worker) {
+                Duty::Drop
+            } else {
+                self.is_served().then_some(Duty::Copy)?
+            };
+            Some((worker, duty))
+        })
     }
 
     /// The workers that owe a report.
@@ -346,98 +400,6 @@ impl<'a> Draft<'a> {
         let is_needed = |worker| self.is_registered(worker) || self.shard.releasing.as_deref() == Some(worker);
         let owing = self.roles().filter(move |&(worker, role)| is_needed(worker) && !self.has_answered(worker, role));
         owing.map(|(worker, _)| worker)
-    }
-
-    /// The assignments that differ from the stored ones, or that the worker ignores because its key is newer.
-    fn outdated(&self) -> impl Iterator<Item = (&str, Role)> {
-        self.roles().filter(|&(worker, role)| {
-            let stored = self.facts.entry.holder(worker).and_then(|holder| holder.assignment.as_ref());
-            let wanted = Assigned::new(role, self.shard.epoch, self.shard.primary.as_deref(), &self.shard.replicas);
-            stored.is_none_or(|stored| {
-                stored.value != Some(wanted) || stored.mod_revision < self.facts.workers.create_revision(worker)
-            })
-        })
-    }
-
-    /// The workers whose assignment and report are deleted.
-    fn finished(&self) -> impl Iterator<Item = &str> {
-        let assignees = self.facts.entry.assignees().map(|holder| holder.worker.as_str());
-        assignees.filter(|worker| !has(&self.shard.replicas, worker) && !has(&self.shard.dropping, worker))
-    }
-
-    /// Reports without an assignment. They are deleted, so that they fill neither the store nor the leader's memory.
-    fn strays(&self) -> impl Iterator<Item = &Holder> {
-        let is_stray = |holder: &&Holder| holder.report.is_some() && !holder.is_listed;
-        let strays = self.facts.entry.holders.iter().filter(is_stray);
-        strays.filter(|holder| !has(&self.shard.replicas, &holder.worker)).take(STRAY_REPORTS)
-    }
-
-    /// Whether the shard needs no key: it has never had a worker, or it is removed and all workers have dropped it.
-    fn is_blank(&self) -> bool {
-        let is_unused = self.shard.replicas.is_empty() && self.shard.dropping.is_empty();
-        is_unused && (self.facts.wanted == 0 || self.shard.epoch == 0)
-    }
-
-    /// Whether the stored keys differ from this draft.
-    pub(super) fn needs_write(&self) -> bool {
-        let is_stored = if self.is_blank() {
-            self.facts.entry.key.is_none()
-        } else {
-            self.facts.entry.value() == Some(&self.shard)
-        };
-        !is_stored
-            || self.outdated().next().is_some()
-            || self.finished().next().is_some()
-            || self.strays().next().is_some()
-    }
-
-    /// The transaction that stores this draft. The caller adds the compare of `accepted`.
-    pub(super) fn transaction(&self, group: &str, shard: &str) -> Transaction {
-        let Shard { epoch, primary, replicas, releasing, .. } = &self.shard;
-        assert!(primary.is_none() || releasing.is_none(), "a shard has no primary while one is releasing it");
-        assert!(*primary == self.before.primary || *epoch > self.before.epoch, "the epoch rises with each primary");
-        let report = |worker: &str| Key::Report { worker, shard }.path(group);
-        let assignment = |worker: &str| Key::Assignment { worker, shard }.path(group);
-        let mut transaction = Transaction { compares: self.compares(group, shard), ..Transaction::default() };
-        if self.is_blank() && self.facts.entry.key.is_some() {
-            transaction.deletes.push(Key::Shard(shard).path(group));
-        } else if let Some(stray) = self.strays().next().filter(|_| self.is_blank()) {
-            // With this compare a commit always changes a key, so the watch brings its revision.
-            let revision = mod_revision(stray.report.as_ref());
-            transaction.compares.push(Compare::ModRevision { key: report(&stray.worker), revision });
-        } else {
-            transaction.puts.push((Key::Shard(shard).path(group), values::encode(&self.shard)));
-        }
-        for (worker, role) in self.outdated() {
-            let value = Assignment { role, epoch: *epoch, primary: primary.clone(), replicas: replicas.clone() };
-            transaction.puts.push((assignment(worker), values::encode(&value)));
-        }
-        transaction.deletes.extend(self.finished().flat_map(|worker| [assignment(worker), report(worker)]));
-        transaction.deletes.extend(self.strays().map(|stray| report(&stray.worker)));
-        // A report about an earlier replica on the same worker says nothing about the new one.
-        let added = replicas.iter().filter(|worker| !has(&self.before.replicas, worker));
-        let known = added.filter(|worker| self.facts.entry.holder(worker).is_some());
-        transaction.deletes.extend(known.map(|worker| report(worker)));
-        transaction
-    }
-
-    fn compares(&self, group: &str, shard: &str) -> Vec<Compare> {
-        let entry = self.facts.entry;
-        let key = Key::Shard(shard).path(group);
-        let mut compares = vec![Compare::ModRevision { key, revision: mod_revision(entry.key.as_deref()) }];
-        // A write that keeps the primary and all replicas has no premise in the report: the next one reads it again.
-        // Primaries report after each new assignment, so this compare would fail most batches of a busy group.
-        let drops = self.before.replicas.iter().any(|worker| !has(&self.shard.replicas, worker));
-        if let Some(worker) = self.before.primary.as_deref().filter(|_| self.has_new_epoch() || drops) {
-            let revision = mod_revision(entry.holder(worker).and_then(|holder| holder.report.as_ref()));
-            compares.push(Compare::ModRevision { key: Key::Report { worker, shard }.path(group), revision });
-        }
-        let listed = entry.holders.iter().filter(|holder| holder.is_listed).map(|holder| &holder.worker);
-        compares.extend(listed.chain(&self.shard.replicas).collect::<BTreeSet<_>>().into_iter().map(|worker| {
-            let revision = self.facts.workers.create_revision(worker);
-            Compare::CreateRevision { key: Key::Worker(worker).path(group), revision }
-        }));
-        compares
     }
 }
 

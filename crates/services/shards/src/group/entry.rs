@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::KeyValue;
 use super::status::Tally;
-use crate::keys;
 use crate::values::{self, Assignment, Report, Role, Shard};
+use crate::{json, keys};
 
 /// An epoch is a revision, and etcd's revisions are signed.
 const MAX_EPOCH: u64 = i64::MAX as u64;
@@ -52,6 +52,8 @@ pub(super) struct Holder {
     pub(super) report: Option<Stored<Report>>,
     /// Whether the shard stands in the worker's list of shards.
     pub(super) is_listed: bool,
+    /// Whether the replica is new, and has not been in sync yet.
+    pub(super) is_filling: bool,
 }
 
 impl Holder {
@@ -100,7 +102,9 @@ impl Entry {
     }
 
     pub(super) fn set_assignment(&mut self, worker: &str, key: Option<KeyValue<'_>>) {
-        self.holder_mut(worker).assignment = key.map(|key| {
+        let holder = self.holder_mut(worker);
+        holder.is_filling |= holder.assigned().is_none_or(|assigned| assigned.role == Role::Drop);
+        holder.assignment = key.map(|key| {
             let value = values::decode::<Assignment>(key.value).filter(|value| value.epoch < MAX_EPOCH);
             let value = value.map(|it| Assigned::new(it.role, it.epoch, it.primary.as_deref(), &it.replicas));
             Stored { value, mod_revision: key.mod_revision }
@@ -108,8 +112,10 @@ impl Entry {
     }
 
     pub(super) fn set_report(&mut self, worker: &str, key: Option<KeyValue<'_>>) {
-        self.holder_mut(worker).report =
-            key.map(|key| Stored { value: values::decode(key.value).filter(is_small), mod_revision: key.mod_revision });
+        self.holder_mut(worker).report = key.map(|key| Stored {
+            value: values::decode(key.value).filter(is_small).map(shorten),
+            mod_revision: key.mod_revision,
+        });
     }
 
     /// Tells `list` of each worker that has joined (`true`) or left the shard, and forgets those without keys.
@@ -136,7 +142,13 @@ impl Entry {
             if self.holders.len() < 4 {
                 self.holders.reserve_exact(1);
             }
-            let holder = Holder { worker: worker.to_owned(), assignment: None, report: None, is_listed: false };
+            let holder = Holder {
+                worker: worker.to_owned(),
+                assignment: None,
+                report: None,
+                is_listed: false,
+                is_filling: false,
+            };
             self.holders.insert(index, holder);
             index
         });
@@ -147,6 +159,11 @@ impl Entry {
 /// Whether a report may stay in memory. Decoded, a list of short names takes many times the bytes that count for the quota.
 fn is_small(report: &Report) -> bool {
     report.in_sync.as_ref().is_none_or(|names| names.len() <= MAX_IN_SYNC)
+}
+
+/// An empty reason is no failure, because Go writes it for a missing one.
+fn shorten(report: Report) -> Report {
+    Report { failed: report.failed.as_deref().filter(|reason| !reason.is_empty()).map(json::shorten), ..report }
 }
 
 /// Whether Conclave can have written this value. Any client with write permission can change the key.

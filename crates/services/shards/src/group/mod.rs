@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `entry`, `workers`, `acceptance` | the keys of a shard, of the workers, and `spec` with `accepted` |
 //! | `draft` | the next value of a shard, with all rules that safety depends on |
+//! | `deadlines` | the reports that workers owe, silent workers, and the times at which a shard changes by itself |
 //! | `refresh` | gives changed workers and drafts to the planner, and queues the shards that need a write |
 //! | `writes`, `status` | the order and the size of transactions, and the key `status` |
 //! | `read` | lists, explanations and dry runs |
 
 mod acceptance;
+mod deadlines;
 mod draft;
 mod entry;
 mod read;
@@ -29,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use placement::{Planner, Rules, ShardId};
 
 use self::acceptance::Specs;
+use self::deadlines::{Deadlines, Gathering};
 use self::entry::{Entry, Stored};
 pub use self::read::{Answer, Explanation, Load, Move, Plan, ShardView, WhatIf, WorkerChange, WorkerState, WorkerView};
 use self::status::Totals;
@@ -84,6 +87,10 @@ pub struct Group {
     outside_revision: u64,
     /// The only shard of the spec that a reader needs.
     only_shard: Option<String>,
+    /// The `mod_revision` of `retry`.
+    retry_revision: u64,
+    deadlines: Deadlines,
+    gathering: Gathering,
     specs: Specs,
     status: Option<Stored<Status>>,
     workers: Workers,
@@ -111,6 +118,9 @@ impl Group {
             has_reports: true,
             outside_revision: 0,
             only_shard: None,
+            retry_revision: 0,
+            deadlines: Deadlines::default(),
+            gathering: Gathering::default(),
             specs: Specs::default(),
             status: None,
             workers: Workers::default(),
@@ -129,7 +139,7 @@ impl Group {
         Group { compacted, ..self }
     }
 
-    /// A group with the keys of one revision, in any order.
+    /// A group with the keys of one revision, in any order that has `status` before the workers.
     ///
     /// A reader may leave out all assignments and reports. It then sees no sizes and no awaited reports.
     pub fn load<'a>(
@@ -181,13 +191,33 @@ impl Group {
             Some(Key::Status) => {
                 self.status = key.map(|key| Stored { value: values::decode(key.value), mod_revision: revision });
             }
-            Some(Key::Worker(worker)) => self.workers.set_key(worker, key),
-            Some(Key::Shard(shard)) => self.change(shard, |entry| entry.set_key(key)),
+            Some(Key::Retry) => {
+                self.retry_revision = key.map_or(0, |key| key.mod_revision);
+                self.changed.extend(&self.totals.with_failures);
+            }
+            Some(Key::Worker(worker)) => {
+                let status = self.status.as_ref().and_then(|status| status.value.as_ref());
+                self.workers.set_key(worker, key, status);
+                self.gathering.note_worker(key.map_or(0, |key| key.create_revision));
+            }
+            Some(Key::Evicted(worker)) => self.workers.set_evicted(worker, key.map_or(0, |key| key.create_revision)),
+            Some(Key::Shard(shard)) => {
+                self.gathering.end();
+                self.change(shard, |entry| entry.set_key(key));
+            }
             Some(Key::Assignment { worker, shard }) => self.change(shard, |entry| entry.set_assignment(worker, key)),
-            Some(Key::Report { worker, shard }) => self.change(shard, |entry| entry.set_report(worker, key)),
+            Some(Key::Report { worker, shard }) => {
+                if key.is_some() && self.workers.note_report(worker, revision) {
+                    self.workers.touch(worker, self.deadlines.is_silent(worker));
+                }
+                self.change(shard, |entry| entry.set_report(worker, key));
+            }
             None => {}
         }
-        if matches!(meaning, None | Some(Key::Spec | Key::Worker(_) | Key::Report { .. })) {
+        if matches!(
+            meaning,
+            None | Some(Key::Spec | Key::Retry | Key::Worker(_) | Key::Evicted(_) | Key::Report { .. })
+        ) {
             self.outside_revision = self.outside_revision.max(revision);
         }
     }

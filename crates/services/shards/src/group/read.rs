@@ -21,6 +21,9 @@ pub struct WorkerView {
     pub value: Worker,
     /// Whether it takes replicas.
     pub state: WorkerState,
+    /// The reason why it is silent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<String>,
     /// Its replicas.
     pub load: Load,
     /// Its replicas, and those that it has yet to drop.
@@ -178,7 +181,14 @@ impl Group {
                 },
             };
             let load = node.map(|node| self.planner.load(node).into()).unwrap_or_default();
-            WorkerView { name: name.clone(), value: record.value.clone(), state, load, shards: record.shards.len() }
+            WorkerView {
+                name: name.clone(),
+                value: record.value.clone(),
+                state,
+                silent: self.silence(name),
+                load,
+                shards: record.shards.len(),
+            }
         };
         self.workers.all().map(view).collect()
     }
@@ -222,14 +232,17 @@ impl Group {
             return Some(plain(vec![format!("{name} does not change, because the group has no accepted spec.")]));
         }
         let Some(draft) = self.draft(id) else { return Some(plain(vec![status::damage(name) + "."])) };
-        let waits = self.waits(&draft);
+        let waits = self.waits(name, &draft);
         let Some(mut explanation) = self.planner.explain(id, now_milliseconds) else {
             return Some(plain([format!("The spec has removed {name}.")].into_iter().chain(waits).collect()));
         };
         // The planner counts a successor as the primary.
         explanation.primary = stored.primary.clone().filter(|_| !draft.has_new_epoch());
         explanation.epoch = Some(stored.epoch).filter(|&epoch| epoch > 0);
-        let summary = waits.first().filter(|_| draft.shard.releasing.is_some()).cloned();
+        let summary = waits
+            .first()
+            .filter(|_| draft.shard.releasing.is_some() || (!draft.is_served() && draft.failed().next().is_some()))
+            .cloned();
         let summary = summary.unwrap_or_else(|| explanation.summary());
         explanation.notes.splice(0..0, waits);
         let mut lines = explanation.lines();
@@ -244,12 +257,21 @@ impl Group {
     }
 
     /// Sentences on the reports and the permissions for which a shard waits.
-    fn waits(&self, draft: &Draft<'_>) -> Vec<String> {
+    fn waits(&self, name: &str, draft: &Draft<'_>) -> Vec<String> {
         let Shard { epoch, primary, releasing, successor, .. } = &draft.shard;
         let mut lines = Vec::new();
         if let Some(releasing) = releasing {
             let next = successor.as_ref().map(|next| format!(" Then {next} becomes primary.")).unwrap_or_default();
             lines.push(format!("{releasing} must report epoch {epoch}, or its worker key must end.{next}"));
+        }
+        lines.extend(draft.describe_failures(name));
+        for worker in draft.shard.replicas.iter().filter(|worker| draft.has_lost_data(worker)) {
+            lines.push(format!(
+                "{worker} has another data ID than its replica: bring its old data back, or use `promote`."
+            ));
+        }
+        for worker in draft.shard.replicas.iter().chain(&draft.shard.dropping) {
+            lines.extend(self.silence(worker).map(|reason| format!("{worker} is silent: {reason}.")));
         }
         let awaited: Vec<&str> = draft.awaited().filter(|&worker| Some(worker) != releasing.as_deref()).collect();
         if !awaited.is_empty() {

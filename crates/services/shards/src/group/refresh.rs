@@ -3,7 +3,7 @@
 //! The planner gets each shard's draft, not its stored value. So one transaction can end a primary and promote the next.
 //! The work grows with the changed shards, and with the shards of a worker that comes or goes.
 
-use placement::{NodeId, Replica, SetId, ShardId};
+use placement::{Node, NodeId, Replica, SetId, ShardId};
 
 use super::Group;
 use super::draft::{Draft, Facts, has};
@@ -20,13 +20,28 @@ impl Group {
     pub(super) fn refresh(&mut self) {
         self.changed.extend(self.writer.take_ended(self.revision));
         self.follow_accepted();
-        self.refresh_workers();
-        self.refresh_shards();
+        let now = self.now_milliseconds;
+        self.changed.extend(self.deadlines.take_due(now));
+        self.workers.notice_stable(self.stable_milliseconds(), now);
+        self.gathering.advance(self.specs.spec_revision(), now);
+        // Shards make workers silent and fill their disks. A silent worker loses its new copies.
+        loop {
+            self.refresh_workers();
+            self.refresh_shards();
+            if !self.workers.has_changes() {
+                break;
+            }
+        }
         if self.retire_workers() {
             // The planner gives a removed node's number out again, so no pin may keep it.
             self.change_named_shards();
             self.refresh_shards();
         }
+    }
+
+    /// The time for which a returned worker gets no hand-over for balance.
+    pub(super) fn stable_milliseconds(&self) -> u64 {
+        self.spec().map_or(0, |spec| spec.timeout_milliseconds / 2)
     }
 
     fn refresh_workers(&mut self) {
@@ -47,12 +62,20 @@ impl Group {
     fn change_named_shards(&mut self) {
         let named = self.spec().map(|spec| self.named_shards(spec));
         self.changed.extend(named.unwrap_or_default());
+        self.changed.extend(&self.totals.with_failures);
     }
 
     fn put_node(&mut self, name: &str) {
         let is_drained = self.spec().is_some_and(|spec| spec.drain.contains(name));
         if let Some(node) = self.workers.get(name).and_then(|record| record.node(name, is_drained)) {
-            self.planner.put_node(node);
+            // A worker that never writes its `disk` again may have dropped the copies since.
+            let held = self.planner.node_id(name).map_or(u64::MAX, |id| self.planner.load(id).bytes);
+            self.planner.put_node(Node {
+                refusal: self.is_silent(name).then(|| "it is silent".to_owned()),
+                is_new: self.workers.is_unstable(name),
+                uncounted_bytes: node.uncounted_bytes.min(held),
+                ..node
+            });
         }
     }
 
@@ -111,9 +134,17 @@ impl Group {
             Some(_) => Some(Urgency::Routine),
             None => None,
         };
+        let clock = self.clock(id, draft.as_ref());
+        let is_filled = |holder: &&Holder| {
+            holder.is_filling && draft.as_ref().is_some_and(|it| has(&it.shard.in_sync, &holder.worker))
+        };
+        let filled: Vec<String> = entry.holders.iter().filter(is_filled).map(|holder| holder.worker.clone()).collect();
         let planned = draft.filter(|_| facts.wanted > 0).map(|draft| self.for_planner(id, facts, &draft));
         self.totals.replace(id, entry.tally, tally);
         self.writer.queue(id, urgency);
+        for (worker, concerns_shards) in self.deadlines.replace(id, clock) {
+            self.workers.touch(&worker, concerns_shards);
+        }
         match planned {
             Some(shard) => self.planner.put_shard(id, shard),
             None => self.planner.remove_shard(id),
@@ -125,6 +156,11 @@ impl Group {
             }
         } else if let Some(entry) = self.entries.get_mut(&id) {
             entry.tally = tally;
+            entry.holders.iter_mut().for_each(|holder| holder.is_filling &= !has(&filled, &holder.worker));
+            // A list does not tell when a copy has ended. The status has an earlier leader's figure.
+            for worker in filled.iter().filter(|_| self.writer.is_leading) {
+                self.workers.note_copy(worker, bytes(entry).unwrap_or(0));
+            }
         }
     }
 
@@ -135,7 +171,11 @@ impl Group {
     pub(super) fn facts<'a>(&'a self, id: ShardId, entry: &'a Entry) -> Facts<'a> {
         let spec = self.spec();
         Facts {
+            id,
             entry,
+            deadlines: &self.deadlines,
+            now_milliseconds: self.now_milliseconds,
+            retry_revision: self.retry_revision,
             workers: &self.workers,
             revision: self.revision,
             compacted: self.compacted,
@@ -151,8 +191,13 @@ impl Group {
         let node = |worker: &String| -> Option<NodeId> { self.planner.node_id(worker) };
         let replica = |worker: &String| {
             // A promoted replica is in sync before its report. Otherwise it would be the first that the planner gives up.
-            let is_in_sync = has(&shard.in_sync, worker);
-            Some(Replica { node: node(worker)?, is_in_sync, is_leaving: has(&shard.leaving, worker), is_failed: false })
+            let is_in_sync = has(&shard.in_sync, worker) && !draft.has_lost_data(worker);
+            Some(Replica {
+                node: node(worker)?,
+                is_in_sync,
+                is_leaving: has(&shard.leaving, worker),
+                is_failed: draft.is_down(worker),
+            })
         };
         let pin = self.spec().filter(|spec| !spec.pin.is_empty()).and_then(|spec| spec.pin.get(&self.shard_name(id)));
         placement::Shard {
@@ -161,7 +206,9 @@ impl Group {
             primary: shard.primary.as_ref().or(shard.successor.as_ref()).and_then(node),
             bytes: bytes(facts.entry),
             has_started: !shard.in_sync.is_empty(),
-            is_frozen: shard.releasing.is_some(),
+            is_frozen: shard.releasing.is_some() || draft.is_given_up(),
+            is_starting: shard.primary.is_some() && !draft.is_served(),
+            avoided: draft.avoided().filter_map(node).collect(),
             pin: pin.into_iter().flatten().filter_map(node).collect(),
         }
     }

@@ -11,8 +11,11 @@ use crate::json;
 use crate::keys::Key;
 use crate::values::{self, Awaited, Counts, Health, Status, Worker};
 
-/// The status lists so many ignored workers.
-const LISTED_IGNORED: usize = 100;
+/// The status lists so many ignored workers, silent ones, and bad values.
+const LISTED_WORKERS: usize = 100;
+
+/// The status has the uncounted bytes of so many workers.
+const LISTED_DISKS: usize = 500;
 
 /// The status lists absent workers up to so many bytes. A new leader takes the others for workers without a zone.
 const ABSENT_BYTES: usize = 128 << 10;
@@ -25,6 +28,13 @@ pub(super) struct Tally {
     awaited_reports: u8,
     is_handing_over: bool,
     is_damaged: bool,
+    /// The stored primary has not reported.
+    is_unreported: bool,
+    /// The shard is between the start of a planned hand-over and the successor's report.
+    is_pausing: bool,
+    has_failures: bool,
+    failed_replicas: u8,
+    awaits_retry: bool,
 }
 
 impl Tally {
@@ -36,28 +46,39 @@ impl Tally {
             return Tally { lacks_primary: is_wanted, missing_replicas, is_damaged: true, ..Tally::default() };
         };
         let shard = &draft.shard;
-        let is_registered = |worker: &&String| facts.workers.is_registered(worker);
-        let in_sync = shard.in_sync.iter().filter(is_registered).filter(|it| has(&draft.before.in_sync, it)).count();
-        let running = shard.replicas.iter().filter(is_registered).count();
+        let works = |worker: &&String| draft.is_usable(worker) && !draft.reports_failure(worker);
+        let in_sync = shard.in_sync.iter().filter(works).filter(|it| has(&draft.before.in_sync, it)).count();
+        let running = shard.replicas.iter().filter(works).count();
+        let lacks_primary = is_wanted && (shard.primary.is_none() || draft.has_new_epoch());
+        let is_unserved = is_wanted && !draft.is_served();
         // A move also awaits the report in which the primary lists the new replica. A repair shows in the health.
         let is_moving = !shard.leaving.is_empty() && shard.primary.is_some() && in_sync < running;
         let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         Tally {
-            lacks_primary: is_wanted && (shard.primary.is_none() || draft.has_new_epoch()),
+            lacks_primary,
+            is_unreported: is_unserved && !lacks_primary,
+            is_pausing: is_unserved && (shard.successor.is_some() || shard.handed_over),
+            has_failures: !shard.failures.is_empty() || !draft.before.failures.is_empty(),
+            failed_replicas: small(draft.failed().count()),
+            awaits_retry: draft.awaits_retry(),
             missing_replicas: facts.wanted.saturating_sub(small(in_sync)),
             awaited_reports: small(draft.awaited().count().max(is_moving.into())),
-            is_handing_over: is_wanted && shard.releasing.is_some(),
+            is_handing_over: is_wanted && (shard.releasing.is_some() || (lacks_primary && shard.handed_over)),
             is_damaged: false,
         }
     }
 
     pub(super) fn health(self) -> Health {
-        health(self.lacks_primary, self.missing_replicas > 0)
+        health(self.is_red(), self.missing_replicas > 0 || self.is_pausing)
+    }
+
+    fn is_red(self) -> bool {
+        (self.lacks_primary || self.is_unreported) && !self.is_pausing
     }
 }
 
-fn health(lacks_primary: bool, lacks_replica: bool) -> Health {
-    match (lacks_primary, lacks_replica) {
+fn health(is_red: bool, is_yellow: bool) -> Health {
+    match (is_red, is_yellow) {
         (true, _) => Health::Red,
         (false, true) => Health::Yellow,
         (false, false) => Health::Green,
@@ -71,7 +92,15 @@ pub(super) struct Totals {
     missing_replicas: u64,
     awaited_reports: u64,
     hand_overs: u64,
-    awaiting: BTreeSet<ShardId>,
+    unreported: u64,
+    red: u64,
+    pausing: u64,
+    failed_replicas: u64,
+    retries: u64,
+    failed: BTreeSet<ShardId>,
+    /// Shards that remember a failure. They depend on workers that may hold none of their replicas.
+    pub(super) with_failures: BTreeSet<ShardId>,
+    pub(super) awaiting: BTreeSet<ShardId>,
     damaged: BTreeSet<ShardId>,
 }
 
@@ -82,8 +111,17 @@ impl Totals {
         update(&mut self.missing_replicas, |tally| tally.missing_replicas.into());
         update(&mut self.awaited_reports, |tally| tally.awaited_reports.into());
         update(&mut self.hand_overs, |tally| tally.is_handing_over.into());
-        for (shards, is_listed) in [(&mut self.awaiting, new.awaited_reports > 0), (&mut self.damaged, new.is_damaged)]
-        {
+        update(&mut self.unreported, |tally| tally.is_unreported.into());
+        update(&mut self.red, |tally| tally.is_red().into());
+        update(&mut self.pausing, |tally| tally.is_pausing.into());
+        update(&mut self.failed_replicas, |tally| tally.failed_replicas.into());
+        update(&mut self.retries, |tally| tally.awaits_retry.into());
+        for (shards, is_listed) in [
+            (&mut self.awaiting, new.awaited_reports > 0),
+            (&mut self.damaged, new.is_damaged),
+            (&mut self.failed, new.failed_replicas > 0),
+            (&mut self.with_failures, new.has_failures),
+        ] {
             if is_listed {
                 shards.insert(id);
             } else {
@@ -102,9 +140,10 @@ pub(super) fn damage(shard: &str) -> String {
 }
 
 impl Group {
-    /// The worst health of a shard. A group without a spec in force is red.
+    /// The worst health of a shard. A group without a spec in force is red, and so is one with a long hand-over.
     pub fn health(&self) -> Health {
-        health(self.spec().is_none() || self.totals.without_primary > 0, self.totals.missing_replicas > 0)
+        let is_red = self.spec().is_none() || self.totals.red > 0 || self.deadlines.has_long_pause();
+        health(is_red, self.totals.missing_replicas > 0 || self.totals.pausing > 0)
     }
 
     /// The size and the progress of the group. It makes no pass over the shards, and no plan.
@@ -115,6 +154,8 @@ impl Group {
             shards: self.specs.shard_count,
             replicas: self.specs.shard_count * self.spec().map_or(0, |spec| u64::from(spec.replicas)),
             without_primary: self.totals.without_primary,
+            unreported_primaries: self.totals.unreported,
+            failed_replicas: self.totals.failed_replicas,
             missing_replicas: self.totals.missing_replicas,
             awaited_reports: self.totals.awaited_reports,
             moves: progress.moves_under_way,
@@ -149,10 +190,15 @@ impl Group {
     fn present_status(&self, is_idle: bool) -> Status {
         let ignored = self.workers.unregistered().filter_map(|(name, record)| Some((name, record.ignored()?)));
         let damaged = self.totals.damaged.first().map(|&id| damage(&self.shard_name(id)));
-        let (absent, last_seen) = self.absent_workers();
+        let (absent, last_seen) = self.remembered_workers();
+        let bad_values =
+            self.workers.noted().filter_map(|(name, record)| Some((name.clone(), record.bad_value.clone()?)));
+        let uncounted = self.workers.noted().map(|(name, record)| (name.clone(), record.uncounted_bytes()));
+        let silent = self.deadlines.silent().filter_map(|name| Some((name.clone(), self.silence(name)?)));
+        let waits = self.totals.awaited_reports > 0 || self.totals.retries > 0 || self.gathering.deadline().is_some();
         Status {
             health: self.health(),
-            settled: is_idle && (self.spec().is_none() || self.totals.awaited_reports == 0),
+            settled: is_idle && (self.spec().is_none() || !waits),
             revision: self.revision,
             spec_revision: match self.specs.spec_revision() {
                 0 => self.status().map_or(0, |stored| stored.spec_revision),
@@ -160,8 +206,16 @@ impl Group {
             },
             error: self.specs.error(),
             damaged,
+            silent: silent.take(LISTED_WORKERS).collect(),
+            bad_values: bad_values.take(LISTED_WORKERS).collect(),
+            failed: self
+                .totals
+                .failed
+                .first()
+                .and_then(|&id| self.draft(id)?.describe_failures(&self.shard_name(id)).next()),
+            uncounted_bytes: uncounted.filter(|(_, bytes)| *bytes > 0).take(LISTED_DISKS).collect(),
             awaited: self.first_awaited(),
-            ignored: ignored.take(LISTED_IGNORED).map(|(name, why)| (json::shorten(name), why.to_owned())).collect(),
+            ignored: ignored.take(LISTED_WORKERS).map(|(name, why)| (json::shorten(name), why.to_owned())).collect(),
             absent,
             last_seen,
             counts: self.counts(),
@@ -177,16 +231,22 @@ impl Group {
         Some(Awaited { worker: worker.to_owned(), shard: self.shard_name(id) })
     }
 
-    fn absent_workers(&self) -> (BTreeMap<String, u64>, BTreeMap<String, Worker>) {
+    /// The starts of the delays, and the values that a new leader cannot read from the workers' keys.
+    fn remembered_workers(&self) -> (BTreeMap<String, u64>, BTreeMap<String, Worker>) {
         let (mut absent, mut last_seen, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
-        for (name, record) in self.workers.unregistered() {
-            let Some(since) = record.absent_since_milliseconds else { continue };
-            let value = Worker { drain: false, disk: None, ..record.value.clone() };
+        let bad = self.workers.noted().filter(|(_, record)| record.bad_value.is_some()).take(LISTED_WORKERS);
+        for (name, record) in
+            bad.chain(self.workers.unregistered().filter(|(_, it)| it.absent_since_milliseconds.is_some()))
+        {
+            let (since, mut value) = (record.absent_since_milliseconds, record.value.clone());
+            if record.bad_value.is_none() {
+                value = Worker { drain: false, disk: None, data_id: String::new(), ..value };
+            }
             bytes += 2 * name.len() + values::encode(&(since, &value)).len();
             if bytes > ABSENT_BYTES {
                 break;
             }
-            absent.insert(name.clone(), since);
+            absent.extend(since.map(|since| (name.clone(), since)));
             if value != Worker::default() {
                 last_seen.insert(name.clone(), value);
             }

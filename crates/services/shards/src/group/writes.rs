@@ -52,7 +52,7 @@ struct Pending {
 /// The state of a group's writes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writer {
-    is_leading: bool,
+    pub(super) is_leading: bool,
     new_primaries: Queue,
     routine: Queue,
     pending: Option<Pending>,
@@ -121,11 +121,13 @@ impl Group {
         self.now_milliseconds = now_milliseconds;
         if !std::mem::replace(&mut self.writer.is_leading, true) {
             self.workers.restart_delays(now_milliseconds);
+            self.start_deadlines();
         }
         if !std::mem::replace(&mut self.has_reports, true) {
             self.changed.extend(self.entries.keys());
         }
         self.refresh();
+        self.deadlines.inherited.clear();
         if self.writer.pending.is_some() {
             return None;
         }
@@ -169,8 +171,18 @@ impl Group {
 
     /// The time at which [`next_transaction`](Self::next_transaction) may have a write although no key has changed.
     pub fn next_deadline(&self, now_milliseconds: u64) -> Option<u64> {
-        let delay = self.spec().and_then(|_| self.planner.next_deadline(now_milliseconds));
-        delay.into_iter().chain(self.writer.status_deadline_milliseconds).min()
+        let times = [
+            self.planner.next_deadline(now_milliseconds),
+            self.deadlines.next(),
+            self.workers.next_stable(self.stable_milliseconds()),
+            self.gathering.deadline(),
+        ];
+        times
+            .into_iter()
+            .flatten()
+            .filter(|_| self.spec().is_some())
+            .chain(self.writer.status_deadline_milliseconds)
+            .min()
     }
 
     fn overdue_status(&mut self) -> Option<Transaction> {
@@ -211,7 +223,7 @@ impl Group {
             most_shards: fitting.min(self.writer.most_shards.unwrap_or(usize::MAX)).max(1),
         };
         self.add_queue(&mut round, Urgency::NewPrimary);
-        if round.shards.is_empty() {
+        if round.shards.is_empty() && self.gathering.deadline().is_none() {
             let steps = self.planner.steps(self.now_milliseconds, round.most_shards);
             steps.iter().for_each(|step| self.add_step(&mut round, step));
             // Promotions go alone, so that no conflict of another shard delays them.

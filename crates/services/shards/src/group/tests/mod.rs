@@ -1,5 +1,7 @@
 //! Tests of a group on a small store, with workers that follow their assignments.
 
+mod calm;
+mod faults;
 mod operation;
 mod safety;
 mod simulation;
@@ -89,24 +91,30 @@ impl World {
     fn answer(&mut self, worker: &str, shard: &str, in_sync: Option<&[&str]>) {
         let Assignment { role, epoch, replicas, .. } = self.store.read(Key::Assignment { worker, shard }).unwrap();
         let in_sync = in_sync.map_or(replicas, |workers| workers.iter().map(|&it| it.to_owned()).collect());
-        let report = Report { role, epoch, in_sync: (role == Role::Primary).then_some(in_sync), bytes: None };
+        let report =
+            Report { role, epoch, in_sync: (role == Role::Primary).then_some(in_sync), bytes: None, failed: None };
         self.store.put(Key::Report { worker, shard }, &values::encode(&report));
     }
 
     /// Runs the leader and all workers until nothing changes.
     fn settle(&mut self) {
-        for _ in 0..1_000 {
+        self.settle_with(|world, worker, shard| world.answer(worker, shard, None));
+    }
+
+    /// The same with workers that `follow` each new assignment. Returns the number of their rounds.
+    fn settle_with(&mut self, mut follow: impl FnMut(&mut World, &str, &str)) -> usize {
+        for round in 0..1_000 {
             self.run();
             let revision = self.store.revision;
             for (worker, shard) in &self.store.assignments() {
                 let changed = |key| self.store.row(key).map_or(0, |row| row.mod_revision);
                 let is_new = changed(Key::Assignment { worker, shard }) > changed(Key::Report { worker, shard });
                 if is_new && changed(Key::Worker(worker)) > 0 {
-                    self.answer(worker, shard, None);
+                    follow(self, worker, shard);
                 }
             }
             if self.store.revision == revision {
-                return;
+                return round;
             }
         }
         panic!("the group does not settle: {:?}", self.reader().shards().collect::<Vec<_>>());

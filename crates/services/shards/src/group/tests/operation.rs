@@ -255,7 +255,7 @@ fn transactions_are_bounded_and_promotions_go_first() {
             let operations = transaction.compares.len().max(transaction.puts.len() + transaction.deletes.len());
             assert!(operations <= transaction_operations && transaction.bytes() <= transaction_bytes);
         }
-        assert_eq!(world.status().health, Health::Yellow);
+        assert_eq!(world.status().counts.without_primary, 0);
         world.join(worker);
         world.settle();
     }

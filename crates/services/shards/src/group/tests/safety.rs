@@ -30,7 +30,10 @@ fn a_hand_over_waits_for_the_old_primary_without_a_timeout() {
     let mut world = handing_over();
     let released = world.shard().epoch;
     world.answer("b1", SHARD, None);
+    world.run();
+    assert_eq!(world.status().health, Health::Yellow);
     world.now += 86_400_000;
+    world.run();
     world.elect();
     world.run();
     assert_eq!((world.primary(), world.role("a1")), (None, Some(Role::Secondary)));
@@ -185,9 +188,9 @@ fn a_restart_between_two_looks_gives_a_new_epoch_and_a_new_value_does_not() {
 
 #[test]
 fn an_ignored_primary_must_release_its_shard() {
-    for (value, has_lease) in [("{}", false), ("[]", true)] {
+    for key in [Key::Worker("a1"), Key::Evicted("a1")] {
         let mut world = World::one_shard(&["a1", "b1"]);
-        world.store.put_with_lease(Key::Worker("a1"), value, has_lease);
+        world.store.put_with_lease(key, "{}", false);
         world.run();
         assert_eq!((world.primary(), world.shard().releasing.as_deref()), (None, Some("a1")));
         world.settle();

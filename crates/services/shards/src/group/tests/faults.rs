@@ -1,0 +1,230 @@
+//! Workers that fail, hang or lose their data while they keep their name.
+
+use super::{SHARD, World, one_shard_spec};
+use crate::group::Outcome;
+use crate::keys::Key;
+use crate::values::{self, Assignment, Health, Report, Role};
+
+const STATEFUL: &str = r#"{"shards":{"s":8},"stateful":true,"replicas":2}"#;
+const STATELESS: &str = r#"{"shards":{"s":6},"stateful":false}"#;
+
+impl World {
+    /// Reports that the worker cannot follow its assignment.
+    fn fail(&mut self, worker: &str, shard: &str) {
+        let Assignment { role, epoch, in_sync, .. } = self.store.read(Key::Assignment { worker, shard }).unwrap();
+        let last = self.store.read::<Report>(Key::Report { worker, shard }).filter(|last| last.epoch == epoch);
+        let in_sync = last.map_or(in_sync, |last| last.in_sync);
+        let report = Report { role, epoch, in_sync, bytes: None, failed: Some("no space".into()) };
+        self.store.put(Key::Report { worker, shard }, &values::encode(&report));
+    }
+
+    /// Lets time pass while one worker reports nothing.
+    fn wait_without(&mut self, hung: &str, milliseconds: u64) {
+        self.now += milliseconds;
+        self.settle_with(|world, worker, shard| {
+            if worker != hung {
+                let replicas = world.store.read::<values::Shard>(Key::Shard(shard)).unwrap().replicas;
+                let others: Vec<&str> = replicas.iter().map(String::as_str).filter(|it| *it != hung).collect();
+                world.answer(worker, shard, Some(&others));
+            }
+        });
+    }
+
+    /// Lets five minutes pass while each attempt fails that `fails` names. Returns the second of each.
+    fn wait_failing(&mut self, fails: impl Fn(&str, Role) -> bool) -> Vec<u64> {
+        let mut attempts = Vec::new();
+        for second in 0..300 {
+            self.settle_with(|world, worker, shard| {
+                if fails(worker, world.role(worker).unwrap()) {
+                    attempts.push(second);
+                    world.fail(worker, shard);
+                } else {
+                    world.answer(worker, shard, None);
+                }
+            });
+            self.now += 1_000;
+        }
+        attempts
+    }
+
+    fn restart(&mut self, worker: &str, data_id: &str) {
+        self.leave(worker);
+        self.store.put(Key::Worker(worker), &format!(r#"{{"zone":"{}","data_id":"{data_id}"}}"#, &worker[..1]));
+    }
+
+    /// a1 is primary and b1 is in sync. Both have the data ID 1.
+    fn with_data_ids() -> World {
+        let mut world = World::one_shard(&["a1", "b1"]);
+        ["a1", "b1"].iter().for_each(|worker| world.restart(worker, "1"));
+        world.run();
+        assert_eq!(world.shard().in_sync, ["a1", "b1"], "a first ID changes nothing");
+        world.settle();
+        world
+    }
+}
+
+#[test]
+fn a_worker_that_never_reports_is_named_holds_no_move_back_and_loses_its_copies() {
+    let mut world = World::new(STATEFUL, &["a1", "a2", "a3"]);
+    world.settle();
+    for worker in ["a4", "a5"] {
+        world.join(worker);
+        world.wait_without("a4", 0);
+    }
+    assert_eq!((world.loads()[3].0, world.loads()[4].0, world.status().silent.len()), (2, 0, 0));
+    world.wait_without("a4", 60_000);
+    assert!(world.status().silent["a4"].starts_with("it has never reported"), "{:?}", world.status());
+    assert!(world.loads()[3].0 == 2 && world.loads()[4].0 >= 3, "a long copy goes on: {:?}", world.loads());
+    world.elect();
+    assert_eq!(world.run(), [], "a new leader knows the silent worker");
+    world.wait_without("a4", 3_600_000);
+    world.wait_without("a4", 3_600_000);
+    assert_eq!((world.loads()[3].0, world.status().health), (0, Health::Green));
+    assert!(world.reader().workers()[3].silent.is_some());
+    world.settle();
+    assert!(world.status().silent.is_empty() && world.loads()[3].0 >= 3, "{:?}", world.loads());
+}
+
+#[test]
+fn a_primary_that_does_not_report_is_red_and_keeps_its_role_until_its_key_ends() {
+    let mut world = World::new(STATELESS, &["a1", "a2", "a3"]);
+    world.settle();
+    world.leave("a1");
+    world.wait_without("a2", 0);
+    assert_eq!((world.status().health, world.status().counts.unreported_primaries), (Health::Red, 1));
+    world.wait_without("a2", 60_000);
+    assert!(world.status().silent["a2"].contains("as the primary of"));
+    world.store.put(Key::Spec, &STATELESS.replace('6', "9"));
+    world.wait_without("a2", 86_400_000);
+    assert_eq!((world.loads(), world.status().health), (vec![(1, 0), (3, 3), (6, 6)], Health::Red));
+
+    // An eviction holds the shards even if the worker's key ends early.
+    world.store.put(Key::Evicted("a2"), "{}");
+    world.leave("a2");
+    world.elect();
+    world.wait_without("a2", 86_400_000);
+    assert_eq!((world.status().counts.without_primary, world.status().health), (3, Health::Red));
+    world.store.delete(Key::Evicted("a2"));
+    world.settle();
+    assert_eq!((world.loads(), world.status().health, world.status().silent.len()), (vec![(9, 9)], Health::Green, 0));
+}
+
+#[test]
+fn a_failed_primary_is_followed_by_a_replica_in_sync_and_replaced() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.join("c1");
+    world.fail("a1", SHARD);
+    world.run();
+    assert_eq!((world.primary().as_deref(), world.status().health), (Some("b1"), Health::Red));
+    assert!(world.why().contains("s-0 has failed on a1 as primary (attempt 1 of 5): no space."), "{}", world.why());
+    world.wait_failing(|worker, role| worker == "a1" && role != Role::Drop);
+    assert_eq!((world.shard().replicas, world.status().health), (vec!["b1".into(), "c1".into()], Health::Green));
+}
+
+#[test]
+fn a_late_step_after_a_failure_fails_if_the_primary_has_reported_again() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.fail("a1", SHARD);
+    let step = world.propose().unwrap();
+    world.answer("a1", SHARD, None);
+    assert_eq!(world.store.commit(&step), Outcome::Conflict);
+}
+
+#[test]
+fn attempts_have_pauses_and_end_until_the_operator_or_a_restart_asks_again() {
+    let remedies: [fn(&mut World); 2] = [|world| world.store.put(Key::Retry, "{}"), |world| world.restart("a1", "")];
+    for (remedy, stateful) in remedies.into_iter().zip(["true", "false"]) {
+        let mut world = World::new(&one_shard_spec(1, "").replace("true", stateful), &["a1"]);
+        let attempts = world.wait_failing(|_, role| role == Role::Primary);
+        assert!(attempts.len() == 5 && attempts[4] - attempts[3] >= 60, "{attempts:?}");
+        world.elect();
+        assert_eq!(world.wait_failing(|_, role| role == Role::Primary).len(), 0);
+        let status = world.status();
+        assert_eq!((status.health, status.settled, status.counts.failed_replicas), (Health::Red, true, 1));
+        assert!(status.failed.unwrap().contains("conclave placement retry"));
+        remedy(&mut world);
+        world.settle();
+        assert_eq!((world.status().health, world.status().failed), (Health::Green, None));
+    }
+}
+
+#[test]
+fn a_failed_secondary_or_drop_is_asked_again_and_may_recover_by_itself() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.fail("b1", SHARD);
+    assert_eq!((world.wait_failing(|worker, _| worker == "b1").len(), world.status().health), (4, Health::Yellow));
+    world.answer("b1", SHARD, None);
+    world.settle();
+    assert_eq!((world.status().health, world.status().failed), (Health::Green, None));
+    world.now += 600_000;
+    world.store.put(Key::Spec, &one_shard_spec(1, ""));
+    assert_eq!((world.wait_failing(|worker, _| worker == "b1").len(), world.role("b1")), (5, Some(Role::Drop)));
+    world.store.put(Key::Retry, "{}");
+    world.settle();
+    assert_eq!((world.role("b1"), world.shard().failures.len()), (None, 0));
+}
+
+#[test]
+fn a_shard_that_fails_everywhere_stops_after_16_workers() {
+    let workers: Vec<String> = (0..30).map(|number| format!("a{number}")).collect();
+    let workers: Vec<&str> = workers.iter().map(String::as_str).collect();
+    let mut world = World::new(r#"{"shards":{"s":1},"stateful":false}"#, &workers);
+    let attempts = world.wait_failing(|_, role| role == Role::Primary).len();
+    // The replicas that it has by then get their attempts too.
+    let tried = world.shard().failures.len();
+    assert!((16..24).contains(&tried) && attempts <= tried * 5, "{attempts} attempts on {tried} workers");
+    assert!(world.status().failed.unwrap().contains("conclave placement retry"));
+}
+
+#[test]
+fn a_failed_hand_over_goes_back_to_the_old_primary() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.store.put(Key::Spec, &one_shard_spec(2, r#","pin":{"s-0":["b1","a1"]}"#));
+    world.run();
+    world.answer("a1", SHARD, None);
+    world.run();
+    assert_eq!((world.role("b1"), world.status().health), (Some(Role::Primary), Health::Yellow));
+    world.fail("b1", SHARD);
+    world.run();
+    assert_eq!(world.primary().as_deref(), Some("a1"));
+    assert_eq!(world.wait_failing(|worker, role| (worker, role) == ("b1", Role::Primary)).len(), 4);
+    assert_eq!((world.primary().as_deref(), world.status().health), (Some("a1"), Health::Yellow));
+}
+
+#[test]
+fn a_wiped_worker_is_promoted_only_by_the_operator() {
+    let remedies: [fn(&mut World); 3] = [
+        |world| world.restart("a1", "1"),
+        |world| world.restart("b1", "1"),
+        |world| {
+            let field = format!(r#","promote":{{"s-0":{{"worker":"b1","epoch":{}}}}}"#, world.shard().epoch);
+            world.store.put(Key::Spec, &one_shard_spec(2, &field));
+        },
+    ];
+    for (remedy, primary) in remedies.into_iter().zip(["a1", "b1", "b1"]) {
+        let mut world = World::with_data_ids();
+        world.leave("a1");
+        world.restart("b1", "2");
+        world.elect();
+        world.settle();
+        assert!(world.primary().is_none() && world.why().contains("b1 has another data ID"), "{}", world.why());
+        remedy(&mut world);
+        world.run();
+        assert_eq!(world.primary().as_deref(), Some(primary));
+        assert_eq!(world.shard().in_sync.contains(&"b1".to_owned()), primary == "b1");
+    }
+}
+
+#[test]
+fn a_wiped_worker_is_in_sync_only_after_its_own_new_report() {
+    for (wiped, other) in [("a1", "b1"), ("b1", "a1")] {
+        let mut world = World::with_data_ids();
+        world.restart(wiped, "2");
+        world.run();
+        world.answer(other, SHARD, None);
+        world.run();
+        assert_eq!((world.primary().as_deref(), world.shard().in_sync), (Some(other), vec![other.to_owned()]));
+        world.settle();
+        assert_eq!((world.status().health, &*world.shard().data_ids[wiped]), (Health::Green, "2"));
+    }
+}
