@@ -104,11 +104,13 @@ impl Planner {
         for replica in &shard.replicas {
             let is_primary = shard.primary == Some(replica.node);
             // A replica without a source copies nothing, and must not hold back other shards for ever.
-            let is_filling = !replica.is_in_sync && !replica.is_failed && has_source;
+            // It keeps its room, because the source can return.
+            let lacks_data = !replica.is_in_sync && !replica.is_failed;
+            let is_filling = lacks_data && has_source;
             let (is_recovery, takes_bytes) = if self.rules.counts_all_moves {
-                (is_moving && (replica.is_leaving || is_filling), is_moving && is_filling && !replica.is_leaving)
+                (is_moving && (replica.is_leaving || is_filling), is_moving && lacks_data && !replica.is_leaving)
             } else {
-                (is_filling && !is_primary, is_filling)
+                (is_filling && !is_primary, lacks_data)
             };
             let counts = &mut self.nodes[replica.node.0 as usize].counts;
             sign.apply(&mut counts.replicas, true);

@@ -126,7 +126,7 @@ impl Swaps<'_> {
                 break;
             }
             if difference > self.most_difference(heavy, light)
-                || !self.survives_a_new_plan(draft, large, heavy, light)
+                || !self.survives_a_new_plan(draft, large, (heavy, light), sets)
                 || !self.may_move(draft, large, (heavy, light), sets)
                 || !self.may_move(draft, small, (light, heavy), sets)
             {
@@ -155,11 +155,13 @@ impl Swaps<'_> {
 
     /// The large replica moves first, and a new plan can come before the small one does. Then the uneven counts must
     /// complete the swap, or its first half must be a gain alone. Otherwise the next swap could take that half back.
-    fn survives_a_new_plan(&self, draft: &Draft, large: u32, heavy: u32, light: u32) -> bool {
+    /// Across sets, the counts can choose a third node instead, so only the gain counts.
+    fn survives_a_new_plan(&self, draft: &Draft, large: u32, (heavy, light): (u32, u32), sets: Sets) -> bool {
         let (shard, source, target) = (draft.shard(large), draft.node(heavy), draft.node(light));
         let is_alike = self.groups.class_of[heavy as usize] == self.groups.class_of[light as usize];
-        source.relief(source.total) < target.burden(target.total)
-            || is_alike && draft.count(shard.set, heavy) <= draft.count(shard.set, light)
+        let upsets_counts = source.relief(source.total) < target.burden(target.total)
+            || is_alike && draft.count(shard.set, heavy) <= draft.count(shard.set, light);
+        sets == Sets::Same && upsets_counts
             || shard.bytes.map_or(0, i128::from) < self.deviation(heavy) - self.deviation(light)
     }
 

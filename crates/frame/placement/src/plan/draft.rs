@@ -67,6 +67,8 @@ pub(super) enum Freedom {
     Fixed,
     /// Only the first primary may be placed.
     FirstPrimary,
+    /// Only empty slots may be placed, one of them as the new primary. The next plan moves the other replicas.
+    FreshStart,
     /// Repairs may be placed.
     Repair,
 }
@@ -88,7 +90,6 @@ pub(super) struct DraftShard {
     /// Whether a replica is not in sync, so that a move for balance would wait.
     pub(super) is_recovering: bool,
     pub(super) is_swapped_for_bytes: bool,
-    pub(super) seeks_fresh_start: bool,
     pub(super) extra: Option<Box<Extra>>,
 }
 
@@ -236,7 +237,7 @@ impl Draft {
             || self.balances_replicas
                 && shard.freedom == Freedom::Repair
                 && !shard.has_absent
-                && self.node(home).gives
+                && (self.node(home).gives || node != home && self.node(home).is_live)
                 && !(self.has_unplaced && self.members(shard).contains(&NONE))
     }
 

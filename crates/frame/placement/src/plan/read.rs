@@ -145,13 +145,12 @@ impl Reader<'_> {
             bytes: shard.bytes,
             primary,
             zone_limit: self.zone_limits[usize::from(shard.wanted)],
-            freedom: if seeks_fresh_start { Freedom::Repair } else { self.freedom(shard, primary != NONE) },
+            freedom: if seeks_fresh_start { Freedom::FreshStart } else { self.freedom(shard, primary != NONE) },
             is_frozen: shard.is_frozen,
             had_plan: entry.plan.is_some(),
             has_absent,
             is_recovering: shard.replicas.iter().any(|replica| !replica.is_in_sync),
             is_swapped_for_bytes: false,
-            seeks_fresh_start,
             extra: None,
         };
         if !outgoing.is_empty() || !shard.pin.is_empty() || !shard.avoided.is_empty() {

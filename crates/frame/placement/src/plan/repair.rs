@@ -65,11 +65,14 @@ pub(super) fn open_slots(shard: &DraftShard) -> impl Iterator<Item = u32> + use<
     shard.slots.clone().take(match shard.freedom {
         Freedom::Fixed => 0,
         Freedom::FirstPrimary => 1,
-        Freedom::Repair => usize::MAX,
+        Freedom::FreshStart | Freedom::Repair => usize::MAX,
     })
 }
 
 fn follow_pin(draft: &mut Draft, index: usize) {
+    if draft.shards[index].freedom == Freedom::FreshStart {
+        return;
+    }
     for pinned in 0..draft.shards[index].pin().len() {
         let shard = &draft.shards[index];
         let to = shard.pin()[pinned];

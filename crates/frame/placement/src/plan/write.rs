@@ -1,6 +1,6 @@
 //! Compares the draft with the present placement, and pairs each new replica with the one that it replaces.
 
-use super::draft::{Draft, DraftShard, NONE};
+use super::draft::{Draft, DraftShard, Freedom, NONE};
 use super::{PlannedMove, ShardPlan, repair};
 use crate::output::{Cause, Decider};
 
@@ -23,7 +23,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
         && shard.outgoing().is_empty()
         && !shard.is_frozen
         && !is_draining
-        && !shard.seeks_fresh_start
+        && shard.freedom != Freedom::FreshStart
     {
         return None;
     }
@@ -31,7 +31,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
         primary: (primary != NONE && primary != shard.primary).then(|| draft.node(primary).id),
         unplaced: u8::try_from(unplaced).unwrap_or(u8::MAX),
         was_frozen: shard.is_frozen,
-        sought_fresh_start: shard.seeks_fresh_start,
+        sought_fresh_start: shard.freedom == Freedom::FreshStart,
         awaits_repair: shard.is_frozen && (unplaced > 0 || !shard.pin().is_empty() || breaks_a_rule(draft, shard)),
         ..ShardPlan::default()
     });

@@ -2,7 +2,7 @@
 
 use conclave_placement::{Answer, Disk, Node, NodeId, NodeState, Replica, Rules, SetId, Shard, ShardId};
 
-use crate::cases::{self, Random, Size};
+use crate::cases::{self, Case, Random, Size};
 use crate::run::{Leadership, Run};
 use crate::safety::{explanations_are_true, play};
 use crate::shrink::for_seeds;
@@ -101,21 +101,32 @@ fn event(random: &mut Random, world: &World) -> Event {
     }
 }
 
+/// Few seeds have a fresh start beside a drain, or a copy whose source leaves and returns.
+#[test]
+fn rare_clusters_end_within_their_marks() {
+    for seed in [262, 605] {
+        let (world, events) = cluster(&mut Random::new(seed));
+        let case = Case { world, events, seed };
+        ends_or_names_its_obstacle(&case).and(keeps_low_marks(&case)).unwrap_or_else(|it| panic!("seed {seed}: {it}"));
+    }
+}
+
 #[test]
 fn each_plan_ends_or_names_its_true_obstacle() {
-    for_seeds(150, cluster, |case| {
-        let mut run = play(case, |_| Ok(()))?;
-        run.settle(Leadership::Stable)?;
-        explanations_are_true(&mut run, true)?;
-        let Run { world, leader, .. } = &run;
-        for (id, shard) in world.shards.iter().filter(|(_, it)| !it.is_frozen && world.primary(it).is_some()) {
-            let why = leader.planner.explain(leader.shard_id(*id), world.now_milliseconds).ok_or("no explanation")?;
-            let best = why.groups.iter().map(|group| group.answer).min().filter(|_| why.needs_node);
-            has_true_obstacle(world, shard, best)
-                .map_err(|error| format!("{error}: {:#?} in\n{world}", why.lines()))?;
-        }
-        Ok(())
-    });
+    for_seeds(150, cluster, ends_or_names_its_obstacle);
+}
+
+fn ends_or_names_its_obstacle(case: &Case) -> Checked {
+    let mut run = play(case, |_| Ok(()))?;
+    run.settle(Leadership::Stable)?;
+    explanations_are_true(&mut run, true)?;
+    let Run { world, leader, .. } = &run;
+    for (id, shard) in world.shards.iter().filter(|(_, it)| !it.is_frozen && world.primary(it).is_some()) {
+        let why = leader.planner.explain(leader.shard_id(*id), world.now_milliseconds).ok_or("no explanation")?;
+        let best = why.groups.iter().map(|group| group.answer).min().filter(|_| why.needs_node);
+        has_true_obstacle(world, shard, best).map_err(|error| format!("{error}: {:#?} in\n{world}", why.lines()))?;
+    }
+    Ok(())
 }
 
 /// Checks the best answer for a shard at rest. `None` says that it needs no node.
@@ -142,29 +153,31 @@ fn has_true_obstacle(world: &World, shard: &Shard, best: Option<Answer>) -> Chec
 
 #[test]
 fn no_copy_takes_a_disk_past_its_low_mark() {
+    for_seeds(60, cluster, keeps_low_marks);
+}
+
+fn keeps_low_marks(case: &Case) -> Checked {
     let used = |node: &Node| node.disk.map_or(0, |disk| disk.total_bytes - disk.free_bytes + node.uncounted_bytes);
-    for_seeds(60, cluster, |case| {
-        // The moves of other clients are not the planner's.
-        let mut most: Vec<u64> = case.world.nodes.iter().map(used).collect();
-        for shard in case.world.shards.values() {
-            let filling = shard.replicas.iter().filter(|it| !it.is_in_sync && !it.is_failed);
-            filling.for_each(|it| most[index(it.node)] += shard.bytes.unwrap_or(0));
-        }
-        let keeps_marks = |run: &mut Run| {
-            for (node, &most) in run.world.nodes.iter().zip(&most) {
-                let mark = node.disk.map_or(0, |disk| disk.total_bytes * 85 / 100);
-                ensure!(used(node) <= mark.max(most), "{} has {} bytes in\n{}", node.name, used(node), run.world);
-            }
-            Ok(())
-        };
-        let mut run = play(case, keeps_marks)?;
-        for _ in 0..20 {
-            run.change_leader();
-            run.round()?;
-            keeps_marks(&mut run)?;
+    // The moves of other clients are not the planner's.
+    let mut most: Vec<u64> = case.world.nodes.iter().map(used).collect();
+    for shard in case.world.shards.values() {
+        let filling = shard.replicas.iter().filter(|it| !it.is_in_sync && !it.is_failed);
+        filling.for_each(|it| most[index(it.node)] += shard.bytes.unwrap_or(0));
+    }
+    let keeps_marks = |run: &mut Run| {
+        for (node, &most) in run.world.nodes.iter().zip(&most) {
+            let mark = node.disk.map_or(0, |disk| disk.total_bytes * 85 / 100);
+            ensure!(used(node) <= mark.max(most), "{} has {} bytes in\n{}", node.name, used(node), run.world);
         }
         Ok(())
-    });
+    };
+    let mut run = play(case, keeps_marks)?;
+    for _ in 0..20 {
+        run.change_leader();
+        run.round()?;
+        keeps_marks(&mut run)?;
+    }
+    Ok(())
 }
 
 #[test]

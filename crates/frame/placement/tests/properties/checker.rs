@@ -147,7 +147,7 @@ pub(crate) fn may_take(world: &World, shard: &Shard, id: NodeId, replaces: Optio
     if let Some(disk) = node.disk {
         // If only moves count, a replica that merely lags has its bytes on the disk already.
         let is_copy = |shard: &Shard, it: &Replica| !world.rules.counts_all_moves || is_moving(shard) && !it.is_leaving;
-        let incoming = held().filter(|(shard, it)| world.is_filling(shard, it) && is_copy(shard, it));
+        let incoming = held().filter(|(shard, it)| !it.is_in_sync && !it.is_failed && is_copy(shard, it));
         let bytes: u64 = incoming.filter_map(|(shard, _)| shard.bytes).chain(shard.bytes).sum();
         let used = disk.total_bytes - disk.free_bytes + node.uncounted_bytes + bytes;
         ensure!(used * 100 <= disk.total_bytes * u64::from(world.rules.disk_low_percent), "disk_threshold");
