@@ -29,7 +29,7 @@ pub struct Planner {
     pub(crate) totals: Totals,
     pub(crate) queue: Queue,
     pub(crate) freshness: Freshness,
-    /// Whether the last plan lacked room, so that a dropped replica can allow a better one.
+    /// Whether the last plan lacked room or put off a swap, so that a dropped replica can allow a better one.
     pub(crate) lacked_room: bool,
     /// Whether the last plan left a replica without a legal node.
     pub(crate) has_unplaced: bool,

@@ -40,6 +40,7 @@ pub(super) fn run(draft: &mut Draft, threshold_percent: u8) -> Option<UnevenByte
         slots: Vec::new(),
         work_left: MOST_WORK + 16 * draft.node_of.len(),
         threshold_percent: threshold_percent.into(),
+        held_at_first: held.clone(),
         held,
     };
     let mut off = Vec::new();
@@ -70,6 +71,7 @@ struct Swaps<'a> {
     groups: &'a Groups,
     means: Means,
     held: Vec<i128>,
+    held_at_first: Vec<i128>,
     shares: Vec<i128>,
     /// The movable slots of known size on each node. They are listed when a node is first off its share.
     slots: Vec<Vec<u32>>,
@@ -161,8 +163,20 @@ impl Swaps<'_> {
         let is_alike = self.groups.class_of[heavy as usize] == self.groups.class_of[light as usize];
         let upsets_counts = source.relief(source.total) < target.burden(target.total)
             || is_alike && draft.count(shard.set, heavy) <= draft.count(shard.set, light);
-        sets == Sets::Same && upsets_counts
-            || shard.bytes.map_or(0, i128::from) < self.deviation(heavy) - self.deviation(light)
+        if sets == Sets::Same && upsets_counts {
+            return true;
+        }
+        let bytes = shard.bytes.map_or(0, i128::from);
+        if bytes >= self.deviation(heavy) - self.deviation(light) {
+            return false;
+        }
+        // The half can also start before earlier swaps. If it needs them, it is left to the plan after their drops.
+        let home = draft.home_of[large as usize];
+        let origin = if shard.is_swapped_for_bytes && home != NONE { home } else { heavy };
+        let at_first = |node: u32| self.held_at_first[node as usize] - self.shares[node as usize];
+        let is_gain = origin == light || bytes < at_first(origin) - at_first(light);
+        draft.lacked_room.set(draft.lacked_room.get() || !is_gain);
+        is_gain
     }
 
     /// Half of the gap would close it. A swap of nearly the whole gap would only exchange the two nodes' roles.

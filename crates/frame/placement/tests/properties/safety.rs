@@ -48,6 +48,18 @@ fn steps_end_although_the_leader_changes_in_each_round() {
     for_seeds(40, cases::any, |case| settled(case, Leadership::ChangesEachRound).map(drop));
 }
 
+/// Few seeds have a swap across sets that a new plan could take back, or a copy from a node with a refusal.
+#[test]
+fn rare_plans_for_bytes_end() {
+    for (seed, leadership) in [(545, Leadership::ChangesEachRound), (900, Leadership::Stable)] {
+        let (world, events) = cases::any(&mut Random::new(seed));
+        let mut run =
+            settled(&Case { world, events, seed }, leadership).unwrap_or_else(|it| panic!("seed {seed}: {it}"));
+        run.change_leader();
+        assert_eq!(run.leader.steps(usize::MAX), [], "seed {seed}");
+    }
+}
+
 #[test]
 fn plans_do_not_depend_on_the_order_of_insertion() {
     for_seeds(25, cases::any, |case| {
