@@ -127,6 +127,7 @@ fn python(root: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
             "target/clients/mypy-cache",
         ]);
         mypy.arg("--python-executable").arg(pinned::placement::python(root)?);
+        mypy.env("MYPYPATH", pinned::placement::LIBRARY);
         must_succeed(mypy.args(files.iter().filter(|file| file.parent() == Some(folder))).current_dir(root))?;
     }
     Ok(())

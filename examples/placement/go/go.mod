@@ -2,7 +2,9 @@ module worker
 
 go 1.26.0
 
-require go.etcd.io/etcd/client/v3 v3.6.17
+require github.com/conclave-server/conclave/workers/go v0.0.0
+
+replace github.com/conclave-server/conclave/workers/go => ../../../workers/go
 
 require (
 	github.com/coreos/go-semver v0.3.1 // indirect
@@ -12,6 +14,7 @@ require (
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.29.0 // indirect
 	go.etcd.io/etcd/api/v3 v3.6.17 // indirect
 	go.etcd.io/etcd/client/pkg/v3 v3.6.17 // indirect
+	go.etcd.io/etcd/client/v3 v3.6.17 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.27.0 // indirect
 	golang.org/x/net v0.62.0 // indirect

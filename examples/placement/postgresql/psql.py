@@ -2,19 +2,23 @@
 import os
 import sys
 
-from gateway import Gateway
+from conclave_worker import Keys
+from replica import address_of
 from server import PROGRAMS, connection
 
 if len(sys.argv) < 4:
     sys.exit("usage: psql.py HOST:PORT[,HOST:PORT...] GROUP SEGMENT [ARGUMENTS OF PSQL]")
 endpoints, group, segment, *arguments = sys.argv[1:]
-gateway = Gateway(endpoints, group)
-for _ in gateway.members:
+keys = Keys(endpoints, group)
+for _ in keys.members:
     try:
-        shard = gateway.get(f"shards/{segment}")
+        shard = keys.get(f"shards/{segment}")
         if shard is None or shard.value["primary"] is None:
             sys.exit(f"{segment} has no primary: see `conclave why placement/{group}/{segment}`")
-        primary = gateway.address(shard.value["primary"], segment)
+        host = keys.get(f"workers/{shard.value['primary']}")
+        if host is None:
+            raise OSError(f"the host {shard.value['primary']} is absent")
+        primary = address_of(host.value, segment)
         os.execv(PROGRAMS / "psql", ["psql", "-d", connection(primary), *arguments])
     except OSError as error:
         print(error, file=sys.stderr)

@@ -1,9 +1,13 @@
 """One PostgreSQL server and its data folder. This module knows nothing of Conclave."""
+import math
 import os
 import shutil
 import signal
 import subprocess
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from time import monotonic
 
 PROGRAMS = Path(os.environ.get("PGBIN", "/usr/lib/postgresql/15/bin"))
 
@@ -18,22 +22,52 @@ SETTINGS = {
     "wal_receiver_status_interval": "1s",
 }
 
+QUERY_SECONDS = 3
 
-def run(program: str, *arguments: str | Path, stdin: str = "") -> str:
-    """Runs a program of PostgreSQL and returns its output. Raises OSError if it fails."""
-    command = [*BOUND_TO_THREAD, PROGRAMS / program, *arguments]
-    result = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        raise OSError(f"{program} failed: {' '.join(result.stderr.split())}")
-    return result.stdout
+# A server on a disk with less room fails its clients' writes, and still answers.
+MIN_FREE_BYTES = 1 << 20
+
+# It is called while a program runs. An exception from it ends the program.
+Heartbeat = Callable[[], None]
+
+
+def kill(process: "subprocess.Popen[str]") -> None:
+    """Kills a process and its children, also stopped ones. Each child of a postmaster has its own process group."""
+    if process.poll() is None:
+        process.send_signal(signal.SIGSTOP)  # It starts no further child.
+        for status in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError, IndexError):
+                if int((status / "stat").read_bytes().rpartition(b")")[2].split()[1]) == process.pid:
+                    os.kill(int(status.name), signal.SIGKILL)
+        process.kill()
+        process.wait()
+
+
+def run(program: str, *arguments: str | Path, heartbeat: Heartbeat, seconds: float = math.inf, good: tuple[int, ...] = (0,)) -> str:
+    """Runs a program of PostgreSQL and returns its output. Raises OSError if it fails or takes longer than `seconds`."""
+    command, deadline = [*BOUND_TO_THREAD, PROGRAMS / program, *arguments], monotonic() + seconds
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            while monotonic() < deadline:
+                with suppress(subprocess.TimeoutExpired):
+                    output, errors = process.communicate(timeout=0.1)
+                    if process.returncode not in good:
+                        raise OSError(f"{program} failed: {' '.join(errors.split())}")
+                    return output
+                heartbeat()
+            raise TimeoutError(f"{program} timed out after {seconds} s")
+        finally:
+            kill(process)
 
 
 def connection(address: tuple[str, int]) -> str:
-    return f"host={address[0]} port={address[1]} user=postgres dbname=postgres connect_timeout=3"
+    timeouts = "connect_timeout=3 keepalives_idle=10 tcp_user_timeout=30000"
+    return f"host={address[0]} port={address[1]} user=postgres dbname=postgres {timeouts}"
 
 
-def query(address: tuple[str, int], sql: str) -> list[list[str]]:
-    return [line.split("|") for line in run("psql", "-XAtqw", connection(address), "-c", sql).splitlines()]
+def query(address: tuple[str, int], sql: str, heartbeat: Heartbeat, seconds: float = QUERY_SECONDS) -> list[list[str]]:
+    output = run("psql", "-XAtqw", connection(address), "-c", sql, heartbeat=heartbeat, seconds=seconds)
+    return [line.split("|") for line in output.splitlines()]
 
 
 def rename_durably(old: Path, new: Path) -> None:
@@ -49,7 +83,9 @@ class Server:
     def __init__(self, folder: Path, address: tuple[str, int]) -> None:
         self.folder = folder
         self.address = address
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: subprocess.Popen[str] | None = None
+        # It exists while a promoted server has a timeline that its mirrors lack. One of them could choose the same number.
+        self.fork_mark = folder / "forked"
 
     def generation(self) -> int:
         """The number of the data folder, or 0 without data."""
@@ -61,28 +97,42 @@ class Server:
     def is_running(self) -> bool:
         return self.process is not None and self.process.poll() is None
 
-    def create(self) -> None:
+    def check(self) -> None:
+        """Raises OSError if the server has ended, or its disk is full."""
+        if not self.is_running():
+            raise OSError(f"the server has ended: see {self.folder / 'log'}")
+        if (free := shutil.disk_usage(self.folder).free) < MIN_FREE_BYTES:
+            raise OSError(f"the disk of {self.folder} has {free} free bytes, and needs {MIN_FREE_BYTES}")
+
+    def answers(self, heartbeat: Heartbeat) -> bool:
+        """A mirror or a server in recovery answers by refusing the connection."""
+        try:
+            run("pg_isready", "-d", connection(self.address), heartbeat=heartbeat, seconds=QUERY_SECONDS, good=(0, 1))
+        except OSError:
+            return False
+        return True
+
+    def create(self, heartbeat: Heartbeat) -> None:
         """Makes an empty database. Every client needs the password."""
         new = self.empty_folder()
         password = self.folder / "password"
         password.write_text(os.environ["PGPASSWORD"])
-        run("initdb", "-D", new, "-U", "postgres", "-E", "UTF8", "--locale=C", "-A", "scram-sha-256", "--pwfile", password)
+        run("initdb", "-D", new, "-U", "postgres", "-E", "UTF8", "--locale=C", "-A", "scram-sha-256", "--pwfile", password, heartbeat=heartbeat)
         password.unlink()
         (new / "pg_hba.conf").write_text("host all,replication all all scram-sha-256\n")
         with (new / "postgresql.conf").open("a") as settings:
             settings.write("include 'placement.conf'\n")
         self.replace_data(new)
 
-    def copy(self, primary: tuple[str, int]) -> None:
+    def copy(self, primary: tuple[str, int], heartbeat: Heartbeat) -> None:
         """Copies the primary's data. The old data stay until the copy is complete. Those of another database stay for good."""
-        self.stop()
         if self.generation():
-            identifier = query(primary, "select system_identifier from pg_control_system()")[0][0]
-            if identifier not in run("pg_controldata", "-D", self.data()).split():
+            identifier = query(primary, "select system_identifier from pg_control_system()", heartbeat)[0][0]
+            if identifier not in run("pg_controldata", "-D", self.data(), heartbeat=heartbeat).split():
                 raise OSError(f"{self.folder} holds another database than the primary: move it away to get a copy")
         new = self.empty_folder()
         source = f"{connection(primary)} options='-c wal_sender_timeout=1min'"  # No commit waits for a copy.
-        run("pg_basebackup", "-w", "-D", new, "-d", source, "--checkpoint=fast")
+        run("pg_basebackup", "-w", "-D", new, "-d", source, "--checkpoint=fast", heartbeat=heartbeat)
         self.replace_data(new)
 
     def empty_folder(self) -> Path:
@@ -93,12 +143,12 @@ class Server:
     def replace_data(self, new: Path) -> None:
         old = list(self.folder.glob("[0-9]*"))
         rename_durably(new, self.folder / str(self.generation() + 1))
+        self.fork_mark.unlink(missing_ok=True)
         for path in old:
             shutil.rmtree(path)
 
     def delete(self) -> None:
         """The rename comes first, so a crash leaves no half of the data that could pass for a replica."""
-        self.stop()
         deleted = self.folder.with_name(f"{self.folder.name}.deleted")
         shutil.rmtree(deleted, ignore_errors=True)
         if self.folder.exists():
@@ -114,31 +164,44 @@ class Server:
         if self.process is not None:
             self.process.send_signal(signal.SIGHUP)
 
+    def configure_primary(self, mirrors: frozenset[str]) -> None:
+        names = ", ".join(f'"{name}"' for name in sorted(mirrors))
+        self.configure(synchronous_standby_names=f"FIRST {len(mirrors)} ({names})" if mirrors else "")
+
     def start(self) -> None:
         with (self.folder / "log").open("a") as log:
             command = [*BOUND_TO_THREAD, str(PROGRAMS / "postgres"), "-D", str(self.data())]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, text=True)
 
     def start_as_mirror(self, primary: tuple[str, int], name: str) -> None:
-        self.stop()
         self.configure(primary_conninfo=f"{connection(primary)} application_name={name}")
         (self.data() / "standby.signal").touch()
         self.start()
 
-    def start_as_primary(self) -> None:
-        """A former mirror also needs `promote`."""
-        self.stop()
-        self.configure()
+    def start_as_primary(self, mirrors: frozenset[str]) -> None:
+        """Commits wait for these mirrors from the start. A former mirror also needs `promote`."""
+        self.configure_primary(mirrors)
+        if (self.data() / "standby.signal").exists():
+            new = self.fork_mark.with_suffix(".new")
+            new.touch()
+            rename_durably(new, self.fork_mark)
         self.start()
 
-    def promote(self) -> None:
+    def promote(self, heartbeat: Heartbeat) -> None:
         """Makes a former mirror replay all WAL that it has received, and then take connections."""
         if (self.data() / "standby.signal").exists():
-            run("pg_ctl", "promote", "-D", self.data())
+            run("pg_ctl", "promote", "-D", self.data(), heartbeat=heartbeat, seconds=QUERY_SECONDS)
 
-    def stop(self) -> None:
-        """A fast shutdown: a primary ends its sessions, and sends the rest of its WAL to the mirrors."""
+    def stop(self, has_time: Callable[[], bool]) -> None:
+        """A fast shutdown: a primary ends its sessions, and sends the rest of its WAL to the mirrors. A late one is killed."""
         if self.process is not None:
             self.process.send_signal(signal.SIGINT)
-            self.process.wait()
+            while self.is_running() and has_time():
+                with suppress(subprocess.TimeoutExpired):
+                    self.process.wait(0.1)
+        self.kill()
+
+    def kill(self) -> None:
+        if self.process is not None:
+            kill(self.process)
             self.process = None

@@ -2,20 +2,29 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
+
 use super::{go_tool, python_with};
 use crate::long::must_succeed;
 
-const GO_WORKER: &str = "examples/placement/go";
+/// The folders of the workers in Go, with the names of their programs.
+const GO_WORKERS: [(&str, &str); 2] =
+    [("examples/placement/go", "placement-worker"), ("workers/go/internal/scripted", "placement-scripted")];
 const REQUIREMENTS: &str = "examples/placement/python/requirements.txt";
 
-/// Builds the worker in Go as `placement-worker` in the folder `programs`.
-pub(crate) fn build_go_worker(root: &Path, programs: &Path) -> anyhow::Result<()> {
-    must_succeed(
-        go_tool(root).current_dir(root.join(GO_WORKER)).args(["build", "-o"]).arg(programs.join("placement-worker")),
-    )
+/// The library for Python. Tests and linters use it in place.
+pub(crate) const LIBRARY: &str = "workers/python";
+
+/// Builds the workers in Go into the folder `programs`.
+pub(crate) fn build_go_workers(root: &Path, programs: &Path) -> anyhow::Result<()> {
+    GO_WORKERS.iter().try_for_each(|(folder, name)| {
+        must_succeed(go_tool(root).current_dir(root.join(folder)).args(["build", "-o"]).arg(programs.join(name)))
+    })
 }
 
-/// The Python interpreter with the one requirement of the worker in Python.
+/// The Python interpreter with the one pinned requirement of the worker in Python.
 pub(crate) fn python(root: &Path) -> anyhow::Result<PathBuf> {
-    python_with(root, std::fs::read_to_string(root.join(REQUIREMENTS))?.trim())
+    let requirements = std::fs::read_to_string(root.join(REQUIREMENTS))?;
+    let pinned = requirements.lines().find(|line| line.contains("=="));
+    python_with(root, pinned.with_context(|| format!("{REQUIREMENTS} pins no package"))?)
 }

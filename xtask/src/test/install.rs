@@ -15,7 +15,7 @@ struct Package {
     files: &'static [&'static str],
 }
 
-const PACKAGES: [Package; 24] = [
+const PACKAGES: [Package; 25] = [
     Package { name: "etcd-client", reason: "etcdctl", files: &["bin/etcdctl"] },
     Package { name: "etcd-server", reason: "the flags of the real etcd", files: &["bin/etcd"] },
     Package { name: "zookeeper", reason: "zkCli.sh", files: &["share/zookeeper/bin/zkCli.sh"] },
@@ -42,6 +42,7 @@ const PACKAGES: [Package; 24] = [
     Package { name: "redis-server", reason: "the failovers of Sentinel", files: &["bin/redis-server"] },
     Package { name: "postgresql-15", reason: "the example of placement", files: &["lib/postgresql/15/bin/postgres"] },
     Package { name: "util-linux", reason: "setpriv, for the example of placement", files: &["bin/setpriv"] },
+    Package { name: "procps", reason: "pgrep, for a PostgreSQL that hangs", files: &["bin/pgrep"] },
     Package { name: "chromium", reason: "the tests of the console", files: &["bin/chromium"] },
     Package { name: "chromium-driver", reason: "the tests of the console", files: &["bin/chromedriver"] },
     Package {

@@ -104,7 +104,7 @@ impl Run<'_> {
             if self.selection == Selection::Slow {
                 install::packages_named(&lint::PACKAGES).await?;
                 let (root, programs) = (self.root.to_owned(), go.clone());
-                tokio::task::spawn_blocking(move || pinned::placement::build_go_worker(&root, &programs)).await??;
+                tokio::task::spawn_blocking(move || pinned::placement::build_go_workers(&root, &programs)).await??;
             }
             clients = Some([python, go, kafka]);
             Ok(Count::default())

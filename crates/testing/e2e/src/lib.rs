@@ -51,6 +51,7 @@ pub mod rocketmq;
 pub mod small_disk;
 pub mod statistics;
 pub mod storm;
+pub mod workers;
 pub mod zookeeper;
 
 use std::path::{Path, PathBuf};

@@ -121,6 +121,7 @@ fn run_page(page: &Path, blocks: &[Block]) {
         let commands = localised(commands, &mut known).replace(SERVICES, &format!("{}/", services.display()));
         let mut sh = Command::new("sh");
         sh.args(["-euc", &commands]).current_dir(ensemble.data()).env("PATH", &path);
+        sh.env("PYTHONPATH", conclave_e2e::workers::library());
         sh.env("ETCDCTL_API", "3").env("ETCDCTL_DIAL_TIMEOUT", "20s").env("ETCDCTL_COMMAND_TIMEOUT", "20s");
         ensemble.leader_known_by("m1").unwrap();
         let printed = run(&mut sh, "").unwrap();

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::run;
-use conclave_e2e::python;
+use conclave_e2e::workers::python_job;
 use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, Permission};
 use serde_json::{Value, json};
 
@@ -177,18 +177,13 @@ async fn deleting_the_prefix_ends_a_group_and_epochs_rise_in_the_next_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_in_python_share_a_job() {
-    job::share_a_job(|| {
-        let mut command = Command::new(python());
-        command.arg(root().join("examples/placement/python/worker.py"));
-        command
-    })
-    .await;
+    job::share_a_job(python_job).await;
 }
 
 #[test]
-fn the_workers_of_the_job_have_fewer_than_80_lines() {
-    for file in ["python/worker.py", "go/main.go"] {
+fn the_workers_of_the_job_are_short() {
+    for (file, most_lines) in [("python/worker.py", 20), ("go/main.go", 35)] {
         let source = std::fs::read_to_string(root().join("examples/placement").join(file)).unwrap();
-        assert!(source.lines().count() < 80, "{file}");
+        assert!(source.lines().count() <= most_lines, "{file}");
     }
 }

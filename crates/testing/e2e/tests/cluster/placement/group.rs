@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use etcd_client::{Client, Compare, CompareOp, ConnectOptions, GetOptions, KeyValue, PutOptions, Txn, TxnOp};
+use etcd_client::{
+    Client, Compare, CompareOp, ConnectOptions, GetOptions, KeyValue, PutOptions, Txn, TxnOp, WatchOptions,
+};
 use serde_json::{Value, json};
-use test_kit::eventually;
+use test_kit::{WAIT_TIMEOUT, eventually};
 
 /// No lease of a played worker ends by itself.
 const TTL_SECONDS: i64 = 3600;
@@ -97,10 +99,28 @@ impl Group {
         self.client().lease_revoke(lease).await.unwrap().header().unwrap().revision()
     }
 
-    /// Does at once what the end of the worker's TTL would do. Waits until the status has considered it.
+    /// Ends the worker's key at once, unless its TTL has done that. Waits until the status has considered it.
     pub(super) async fn end_lease_of(&self, worker: &str) {
-        let revision = self.revoke(self.item(&format!("workers/{worker}")).await.unwrap().lease()).await;
-        self.status_at(revision).await;
+        let key = Group::key(&format!("workers/{worker}"));
+        let deleted = self.client().delete(key, None).await.unwrap();
+        if deleted.deleted() > 0 {
+            self.status_at(deleted.header().unwrap().revision()).await;
+        }
+    }
+
+    /// Waits for a report that has failed with this reason. It searches the history, because another report soon follows.
+    pub(super) async fn failure(&self, key: &str, reason: &str) -> Value {
+        let history = Some(WatchOptions::new().with_start_revision(1));
+        let mut watch = self.client().watch(Group::key(key), history).await.unwrap();
+        loop {
+            let reply = tokio::time::timeout(WAIT_TIMEOUT, watch.message()).await.unwrap().unwrap().unwrap();
+            let values =
+                reply.events().iter().filter_map(|event| serde_json::from_slice::<Value>(event.kv()?.value()).ok());
+            let mut failures = values.filter(|report| report["failed"].is_string());
+            if let Some(report) = failures.find(|report| report["failed"].to_string().contains(reason)) {
+                return report;
+            }
+        }
     }
 
     /// Waits until the worker has this role for `orders-0`, and reports it. Returns the revision of the report.

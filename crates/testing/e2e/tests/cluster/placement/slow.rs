@@ -1,5 +1,6 @@
 //! Tests of placement that take long, or need a download of Go modules.
 
+mod libraries;
 mod postgresql;
 
 use std::process::Command;
@@ -7,10 +8,25 @@ use std::process::Command;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::go_program;
 use conclave_e2e::load::Load;
+use conclave_e2e::process::send;
+use conclave_e2e::workers::python_worker;
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::group::{Group, primaries};
 use super::job;
+
+/// Signals two of three members.
+fn signal_quorum(ensemble: &Ensemble, signal: Signal) {
+    for member in &ensemble.members()[..2] {
+        send(member.pid, signal).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workers_without_a_library_share_a_job() {
+    job::share_a_job(|| python_worker("crates/testing/e2e/scripts/placement/plain_worker.py")).await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_in_go_share_a_job() {

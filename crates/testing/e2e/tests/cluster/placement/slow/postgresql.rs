@@ -1,9 +1,9 @@
-//! The example with real PostgreSQL: hosts are killed, return and hang while clients insert rows.
+//! The example with real PostgreSQL: hosts and servers fail while clients insert rows.
 
-use std::collections::BTreeSet;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
-use conclave_e2e::process::{CommandOutput, Process, run, wait_gone};
+use conclave_e2e::process::{CommandOutput, Process, run, send, wait_gone};
+use conclave_e2e::workers::{NOBODY, SYSTEM_PYTHON, copy_postgresql_example};
 use rustix::process::{Signal, geteuid};
 use serde_json::json;
 use tempfile::TempDir;
-use test_kit::wait_until;
+use test_kit::{eventually, wait_until};
 
-use crate::manual::root;
+use super::signal_quorum;
 use crate::placement::group::{Group, primaries};
 
 const SEGMENTS: usize = 3;
@@ -28,9 +29,6 @@ const PSQL: &str = "/usr/lib/postgresql/15/bin/psql";
 /// No lease ends because the machine is busy. The test ends that of a failed host itself.
 const TTL_SECONDS: &str = "600";
 
-/// The user `nobody`, as whom root runs the hosts.
-const NOBODY: u32 = 65534;
-
 /// The rows that one `psql` inserts, each in a transaction of its own.
 const BATCH: usize = 25;
 
@@ -38,25 +36,21 @@ const BATCH: usize = 25;
 struct Example {
     folder: TempDir,
     endpoints: String,
+    ttl_seconds: &'static str,
 }
 
 impl Example {
-    fn copy(endpoints: &[String]) -> Example {
+    fn copy(endpoints: &[String], ttl_seconds: &'static str) -> Example {
         let folder = tempfile::tempdir().unwrap();
-        std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
-        for entry in std::fs::read_dir(root().join("examples/placement/postgresql")).unwrap().map(Result::unwrap) {
-            if entry.path().is_file() {
-                std::fs::copy(entry.path(), folder.path().join(entry.file_name())).unwrap();
-            }
-        }
+        copy_postgresql_example(folder.path()).unwrap();
         if geteuid().is_root() {
             std::os::unix::fs::chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
         }
-        Example { folder, endpoints: endpoints.join(",") }
+        Example { folder, endpoints: endpoints.join(","), ttl_seconds }
     }
 
     fn script(&self, name: &str) -> Command {
-        let mut command = Command::new("/usr/bin/python3");
+        let mut command = Command::new(SYSTEM_PYTHON);
         command.args([name, &self.endpoints, Group::NAME]).current_dir(self.folder.path()).env("PGPASSWORD", PASSWORD);
         if geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY).env("HOME", self.folder.path());
@@ -66,7 +60,7 @@ impl Example {
 
     fn start_host(&self, name: &'static str, first_port: usize) -> Host<'_> {
         let mut command = self.script("host.py");
-        command.args([name, "--data", name, "--ttl", TTL_SECONDS, "--first-port", &first_port.to_string()]);
+        command.args([name, "--data", name, "--ttl", self.ttl_seconds, "--first-port", &first_port.to_string()]);
         Host { example: self, name, process: Process::start(name, &mut command).unwrap() }
     }
 
@@ -89,15 +83,25 @@ struct Host<'a> {
     process: Process,
 }
 
-impl Drop for Host<'_> {
-    fn drop(&mut self) {
+impl Host<'_> {
+    /// The data folder and the postmaster of each server that runs.
+    fn servers(&self) -> Vec<(PathBuf, u32)> {
         let children = |folder| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
         let folders = children(self.example.folder.path().join(self.name)).flat_map(children);
-        let files = folders.filter_map(|data| std::fs::read_to_string(data.join("postmaster.pid")).ok());
-        let servers: Vec<u32> = files.filter_map(|file| file.lines().next()?.parse().ok()).collect();
+        let server = |data: PathBuf| {
+            let postmaster = std::fs::read_to_string(data.join("postmaster.pid")).ok()?.lines().next()?.parse().ok()?;
+            Some((data, postmaster))
+        };
+        folders.filter_map(server).collect()
+    }
+}
+
+impl Drop for Host<'_> {
+    fn drop(&mut self) {
+        let servers = self.servers();
         // It fails only for a host that has ended by itself.
         let _ = self.process.signal(Signal::KILL);
-        for server in servers {
+        for (_, server) in servers {
             assert!(wait_gone(server).is_ok() || std::thread::panicking(), "a server has outlived {}", self.name);
         }
     }
@@ -184,15 +188,24 @@ async fn hang(host: &mut Host<'_>, group: &Group, segment: usize, port: usize) {
     let waits = "select 1 from pg_stat_activity where wait_event = 'SyncRep' and query like '%(-1)'";
     wait_until("a commit that waits for the mirror", || run(&mut psql(waits), "").unwrap().output == "1\n");
     host.process.signal(Signal::CONT).unwrap();
-    assert!(!host.process.ended().unwrap().0.success(), "a host ends once its lease has");
     assert!(!late.ended().unwrap().0.success(), "a deposed primary has acknowledged a commit");
+}
+
+/// Waits until each host has one primary, and all mirrors are in sync. Returns the shards.
+async fn balanced(group: &Group) -> BTreeMap<String, serde_json::Value> {
+    let is_served = |shard: &serde_json::Value| shard["primary"].is_string();
+    eventually("one primary on each host", async || {
+        Some(group.settled_with(3).await)
+            .filter(|shards| primaries(shards) == [1; SEGMENTS] && shards.values().all(is_served))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn postgresql_loses_no_committed_row_when_hosts_fail() {
     let ensemble = Ensemble::start(1).unwrap();
     let group = Group::connect(&ensemble.etcd(), None).await;
-    let example = Arc::new(Example::copy(&ensemble.etcd()));
+    let example = Arc::new(Example::copy(&ensemble.etcd(), TTL_SECONDS));
     let ports = [(); 3].map(|()| free_ports());
     let [first, mut second, _third] =
         [("h1", 0), ("h2", 1), ("h3", 2)].map(|(name, at)| example.start_host(name, ports[at]));
@@ -200,8 +213,11 @@ async fn postgresql_loses_no_committed_row_when_hosts_fail() {
         group.wait(&format!("workers/{host}"), |_| true).await;
     }
     let spec = std::fs::read_to_string(example.folder.path().join("spec.json")).unwrap();
-    assert_eq!(group.apply(&spec).await["error"], json!(null));
-    assert_eq!(primaries(&group.settled_with(3).await), [1; SEGMENTS]);
+    let mut spec: serde_json::Value = serde_json::from_str(&spec).unwrap();
+    // A host that returns gets a primary after half of this time.
+    spec["timeout"] = json!("10s");
+    assert_eq!(group.apply(&spec.to_string()).await["error"], json!(null));
+    balanced(&group).await;
     let writers: Vec<Writer> = (0..SEGMENTS).map(|segment| Writer::start(Arc::clone(&example), segment)).collect();
     advance(&writers);
 
@@ -212,18 +228,89 @@ async fn postgresql_loses_no_committed_row_when_hosts_fail() {
 
     // The old primary returns as a mirror. Then a hand-over gives the host a primary again.
     let _first = example.start_host("h1", ports[0]);
-    let shards = group.settled_with(3).await;
-    assert_eq!(primaries(&shards), [1; SEGMENTS]);
+    let shards = balanced(&group).await;
     advance(&writers);
 
     let segment = shards.values().position(|shard| shard["primary"] == "h2").unwrap();
     hang(&mut second, &group, segment, ports[1] + segment).await;
-    drop(second);
-    // This host has a commit that its successor lacks, so it needs a full copy.
-    let _second = example.start_host("h2", ports[1]);
-    assert_eq!(primaries(&group.settled_with(3).await), [1; SEGMENTS]);
+    // The host registers again. It has a commit that its successor lacks, so it needs a full copy.
+    balanced(&group).await;
     advance(&writers);
 
+    check_rows(&example, writers);
+}
+
+/// Waits for further commits, and for a mirror in sync. Returns the primary's host, then the mirror's.
+async fn recovered<'a>(group: &Group, writers: &[Writer], mut hosts: [Host<'a>; 2]) -> [Host<'a>; 2] {
+    advance(writers);
+    group.apply(&one_segment().to_string()).await;
+    let shards = group.settled_with(2).await;
+    hosts.sort_by_key(|host| shards["segment-0"]["primary"] != host.name);
+    hosts
+}
+
+fn one_segment() -> serde_json::Value {
+    json!({"shards": {"segment": 1}, "stateful": true, "replicas": 2, "delay": "1h", "rebalance": "none"})
+}
+
+/// Stops a postmaster and its children.
+fn freeze(postmaster: u32) {
+    send(postmaster, Signal::STOP).unwrap();
+    for child in run(Command::new("pgrep").args(["-P", &postmaster.to_string()]), "").unwrap().output.lines() {
+        // It fails only for a session that has just ended.
+        let _ = send(child.parse().unwrap(), Signal::STOP);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgresql_survives_a_hung_server_a_failed_hand_over_an_outage_and_a_wiped_host() {
+    let ensemble = Ensemble::start(3).unwrap();
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let example = Arc::new(Example::copy(&ensemble.etcd(), "10"));
+    let hosts = ["h1", "h2"].map(|name| example.start_host(name, free_ports()));
+    group.apply(&one_segment().to_string()).await;
+    let writers = vec![Writer::start(Arc::clone(&example), 0)];
+    let hosts = recovered(&group, &writers, hosts).await;
+
+    let (_, postmaster) = hosts[0].servers()[0];
+    freeze(postmaster);
+    group.failure(&format!("reports/{}/segment-0", hosts[0].name), "was silent").await;
+    wait_gone(postmaster).unwrap();
+    let hosts = recovered(&group, &writers, hosts).await;
+
+    // The mirror runs, and cannot start again.
+    let settings = hosts[1].servers()[0].0.join("postgresql.conf");
+    writeln!(std::fs::File::options().append(true).open(settings).unwrap(), "work_mem = lots").unwrap();
+    let mut pinned = one_segment();
+    pinned["pin"] = json!({"segment-0": [hosts[1].name, hosts[0].name]});
+    group.apply(&pinned.to_string()).await;
+    let report = group.failure(&format!("reports/{}/segment-0", hosts[1].name), "has ended").await;
+    assert!(report["in_sync"].as_array().unwrap().contains(&json!(hosts[0].name)), "{report}");
+    group.apply(&one_segment().to_string()).await;
+    let hosts = recovered(&group, &writers, hosts).await;
+
+    let (_, postmaster) = hosts[0].servers()[0];
+    signal_quorum(&ensemble, Signal::STOP);
+    let stopped = wait_gone(postmaster);
+    signal_quorum(&ensemble, Signal::CONT);
+    stopped.unwrap();
+    ensemble.leader_known_by("m1").unwrap();
+    let hosts = recovered(&group, &writers, hosts).await;
+
+    // Both hosts end, and the mirror's returns first, under its name and without its data.
+    let [primary, mirror] = hosts.each_ref().map(|host| host.name);
+    drop(hosts);
+    group.end_lease_of(mirror).await;
+    group.end_lease_of(primary).await;
+    std::fs::remove_dir_all(example.folder.path().join(mirror)).unwrap();
+    let wiped = example.start_host(mirror, free_ports());
+    let status = group.wait("status", |status| status["counts"]["workers"] == 1 && status["settled"] == true).await;
+    assert!(status["health"] == "red" && group.get("shards/segment-0").await["primary"].is_null(), "{status}");
+    let _hosts = recovered(&group, &writers, [wiped, example.start_host(primary, free_ports())]).await;
+    check_rows(&example, writers);
+}
+
+fn check_rows(example: &Example, writers: Vec<Writer>) {
     for (segment, writer) in writers.into_iter().enumerate() {
         let committed = writer.stop();
         let found = example.sql_when_ready(segment, "select id from rows;");

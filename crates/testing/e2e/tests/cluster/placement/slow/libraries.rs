@@ -1,0 +1,162 @@
+//! The libraries for Python and Go go through the same scenarios: failing callbacks, an outage, TLS and logins.
+
+use std::fs;
+use std::process::Command;
+
+use conclave_e2e::clients::etcdctl;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::go_program;
+use conclave_e2e::process::{Process, run};
+use conclave_e2e::workers::{python_job, python_worker};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::signal_quorum;
+use crate::etcd_clients::certified_member;
+use crate::placement::group::Group;
+
+fn go_job() -> Command {
+    Command::new(go_program("placement-worker"))
+}
+
+/// Its errors are heard as its output. The last argument is the zone of a job, or the data folder of a scripted worker.
+fn worker(program: &Command, endpoints: &str, name: &str, last: &str) -> Command {
+    let mut sh = Command::new("sh");
+    sh.args(["-c", "exec \"$0\" \"$@\" 2>&1"]).arg(program.get_program()).args(program.get_args());
+    sh.args([endpoints, Group::NAME, name, last]);
+    sh
+}
+
+/// An error and a missed deadline move the role. A primary that cannot be stopped ends its process, and its data are dropped later.
+async fn callbacks_fail(program: Command) {
+    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let start = |name: &str| {
+        let mut command = worker(&program, &ensemble.etcd()[0], name, name);
+        Process::start(name, command.current_dir(folder.path())).unwrap()
+    };
+    let spec = json!({"shards": {"orders": 1}, "stateful": true, "replicas": 2, "rebalance": "none", "delay": "0s"});
+    let primary = async || {
+        group.apply(&spec.to_string()).await;
+        group.settled_with(2).await["orders-0"]["primary"].as_str().unwrap().to_owned()
+    };
+    let mut workers = ["a", "b"].map(start);
+    for (file, reason) in [("fail", "the test asks for an error"), ("hang", "missed its deadline")] {
+        let name = primary().await;
+        let file = folder.path().join(&name).join(file);
+        fs::write(&file, "").unwrap();
+        let report = group.failure(&format!("reports/{name}/orders-0"), reason).await;
+        assert_eq!(report["in_sync"].as_array().unwrap().len(), 2, "{report}");
+        workers[usize::from(name == "b")].wait_for_line("the stop", |line| line == "stop orders-0").unwrap();
+        group.wait("shards/orders-0", |shard| shard["primary"].as_str().is_some_and(|next| next != name)).await;
+        fs::remove_file(file).unwrap();
+    }
+
+    let name = primary().await;
+    let data_id = group.get(&format!("workers/{name}")).await["data_id"].clone();
+    fs::write(folder.path().join(&name).join("block"), "").unwrap();
+    let (status, lines) = workers[usize::from(name == "b")].ended().unwrap();
+    assert!(!status.success() && lines.iter().any(|line| line.contains("has not returned")), "{lines:?}");
+    group.end_lease_of(&name).await;
+    let _third = start("c");
+    group.wait("shards/orders-0", |shard| shard["in_sync"].as_array().unwrap().contains(&json!("c"))).await;
+    primary().await;
+    let mut returned = start(&name);
+    returned.wait_for_line("the drop of data without an assignment", |line| line == "drop orders-0").unwrap();
+    assert!(data_id.is_string() && group.get(&format!("workers/{name}")).await["data_id"] == data_id);
+}
+
+/// The epoch of the next piece of work.
+fn next_epoch(worker: &mut Process) -> u64 {
+    let line = worker.wait_for_line("work", |line| line.contains(" works on ")).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+async fn the_quorum_is_paused(program: Command) {
+    let ensemble = Ensemble::start(3).unwrap();
+    Group::connect(&ensemble.etcd(), None).await.apply(r#"{"shards":{"orders":1},"stateful":false}"#).await;
+    let mut worker = Process::start("w1", &mut worker(&program, &ensemble.etcd().join(","), "w1", "zone")).unwrap();
+    let before = next_epoch(&mut worker);
+    signal_quorum(&ensemble, Signal::STOP);
+    let stopped = worker.wait_for_line("the end of the session", |line| line.contains("w1 cannot register"));
+    signal_quorum(&ensemble, Signal::CONT);
+    stopped.unwrap();
+    assert!(next_epoch(&mut worker) > before);
+}
+
+/// The worker has a client certificate, and only the permissions of the manual.
+fn the_port_is_secured(program: &Command) {
+    let folder = tempfile::tempdir().unwrap();
+    let ensemble = certified_member(folder.path());
+    let (endpoint, file) = (&ensemble.etcd()[0], |name: &str| folder.path().join(name).display().to_string());
+    let as_root = |words: &str, input: &str| {
+        let (authority, certificate, key) = (file("ca.crt"), file("root.crt"), file("root.key"));
+        let mut arguments = vec!["--cacert", &authority, "--cert", &certificate, "--key", &key];
+        arguments.extend(words.split(' '));
+        etcdctl(&format!("https://{endpoint}"), &arguments, input).unwrap();
+    };
+    for name in ["root", "alice"] {
+        as_root(&format!("user add {name}:secret"), "");
+        as_root(&format!("role add {name}"), "");
+        as_root(&format!("user grant-role {name} {name}"), "");
+    }
+    for (right, key) in
+        [("readwrite", "workers/w1"), ("--prefix read", "assignments/w1/"), ("--prefix write", "reports/w1/")]
+    {
+        as_root(&format!("role grant-permission alice {right} {}", Group::key(key)), "");
+    }
+    as_root("auth enable", "");
+    let login = |user: &str| {
+        let mut command = worker(program, endpoint, "w1", "zone");
+        command.env("ETCDCTL_CACERT", file("ca.crt")).env("ETCDCTL_USER", user);
+        command.env("ETCDCTL_CERT", file("alice.crt")).env("ETCDCTL_KEY", file("alice.key"));
+        command
+    };
+    let refused = run(&mut login("alice:wrong"), "").unwrap();
+    assert!(!refused.success && refused.output.contains("authentication failed"), "{refused:?}");
+
+    let apply = |shards: usize| {
+        as_root(
+            &format!("put {} {}", Group::key("spec"), json!({"shards": {"orders": shards}, "stateful": false})),
+            "",
+        );
+    };
+    let mut worker = Process::start("w1", &mut login("alice:secret")).unwrap();
+    apply(1);
+    next_epoch(&mut worker);
+    // A new password ends the token, as its expiry does. The reports then need several transactions.
+    as_root("user passwd --interactive=false alice", "secret\n");
+    apply(150);
+    let mut shards = std::collections::BTreeSet::new();
+    let has_all = |line: &str| {
+        shards.extend(line.split(' ').filter(|word| word.starts_with("orders-")).map(str::to_owned));
+        shards.len() == 150
+    };
+    worker.wait_for_line("work on all shards", has_all).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_python_library_reports_failures_and_drops_surplus_data() {
+    callbacks_fail(python_worker("crates/testing/e2e/scripts/placement/scripted_worker.py")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_go_library_reports_failures_and_drops_surplus_data() {
+    callbacks_fail(Command::new(go_program("placement-scripted"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_python_library_registers_again_after_an_outage() {
+    the_quorum_is_paused(python_job()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_go_library_registers_again_after_an_outage() {
+    the_quorum_is_paused(go_job()).await;
+}
+
+#[test]
+fn both_libraries_use_tls_and_log_in_again() {
+    the_port_is_secured(&python_job());
+    the_port_is_secured(&go_job());
+}
