@@ -259,7 +259,8 @@ impl Planner {
             Cause::Replaced(from)
         } else if self.rules.balances_primaries()
             && self.rules.is_balance_target(self.node(to))
-            && [from, to].iter().all(|&node| self.node(node).refusal.is_none())
+            // The counts of a shard follow only the nodes that hold it.
+            && [from, to].iter().all(|&node| self.node(node).refusal.is_none() || !entry.shard.has(node))
         {
             Cause::Primaries
         } else {

@@ -106,3 +106,15 @@ fn a_move_finds_another_node_if_the_shard_avoids_its_target() {
     assert!(!actions(&cluster.settle()).contains(&Action::HandOver { to: target }));
     assert_eq!(cluster.replicas(), [0, 0, 1]);
 }
+
+#[test]
+fn the_refusal_of_a_planned_primary_without_a_replica_keeps_the_counts_true() {
+    let mut cluster = Cluster::new(Rules::default(), "a1 b1");
+    for number in 0..4 {
+        let id = cluster.put(number, "a1");
+        cluster.change_shard(id, |shard| shard.wanted = 2);
+    }
+    assert_eq!(cluster.planner.dry_run(0).hand_overs.len(), 2);
+    silence(&mut cluster, "b1");
+    assert_eq!((cluster.steps().len(), cluster.planner.progress().hand_overs_planned), (0, 0));
+}
