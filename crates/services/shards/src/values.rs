@@ -174,6 +174,9 @@ pub struct Report {
     /// The reason why the worker cannot follow the assignment. It has stopped all work as primary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
+    /// `true` from a primary that does not serve yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub starting: Option<bool>,
 }
 
 /// The value of `shards/S`.
@@ -204,6 +207,9 @@ pub struct Shard {
     /// Whether a hand-over has made the primary.
     #[serde(default, skip_serializing_if = "is_default")]
     pub handed_over: bool,
+    /// Whether `promote` has chosen a worker without the replica's data, and that worker has yet to serve.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub starts_empty: bool,
     /// For each replica whose worker tells one, the ID of the data that hold the replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data_ids: BTreeMap<String, String>,
@@ -341,7 +347,7 @@ pub struct Counts {
     /// Shards without a primary.
     #[serde(skip_serializing_if = "is_default")]
     pub without_primary: u64,
-    /// Shards whose primary has not reported, and so does not serve.
+    /// Shards whose primary has not reported that it serves.
     #[serde(skip_serializing_if = "is_default")]
     pub unreported_primaries: u64,
     /// Replicas that have failed and wait for their next attempt, or have none left.

@@ -34,7 +34,15 @@ pub(super) async fn evict(remote: &mut Remote<'_>, group: &str, worker: &str) ->
     let stored = remote.get(group, Key::Evicted(worker), NEWEST).await?.0;
     let eviction =
         match stored.as_ref().and_then(|stored| Some((values::decode::<Eviction>(&stored.value)?, stored.lease))) {
-            Some((eviction, 0)) => eviction,
+            Some((eviction, 0)) => {
+                // The worker may have given its key the old lease again.
+                let (key, revision) = (Key::Worker(worker).path(group), eviction.create_revision);
+                let compares = vec![Compare::CreateRevision { key: key.clone(), revision }];
+                let mut transaction = store::request(Transaction { compares, ..Transaction::default() });
+                transaction.success.push(attach(key, 0));
+                remote.member.write(transaction).await?;
+                eviction
+            }
             Some(_) => bail!("an eviction of {worker} is under way: wait for the end of its TTL. Nothing was written"),
             None => begin(remote, group, worker).await?,
         };
@@ -121,8 +129,10 @@ mod tests {
             put("g", worker, id).await;
         }
         begin(&mut remote, "g", "interrupted").await.unwrap();
-        begin(&mut remote, "g", "racing").await.unwrap();
+        put("g", "interrupted", 2).await;
+        let racing = begin(&mut remote, "g", "racing").await.unwrap();
         put("g", "racing", 3).await;
+        leases().lease_revoke(LeaseRevokeRequest { id: racing.lease }).await.unwrap();
         for (id, worker) in [(1, "plain"), (2, "interrupted"), (3, "racing")] {
             assert_eq!(evict(&mut remote, "g", worker).await.unwrap(), 3600);
             let lease = remote.get("g", Key::Evicted(worker), NEWEST).await.unwrap().0.unwrap().lease;

@@ -21,6 +21,8 @@ const GATHERING_MILLISECONDS: [u64; 2] = [1_000, 5_000];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Duty {
     Serve,
+    /// The primary has reported `starting`. Its recovery may take any time.
+    Start,
     Release,
     Drop,
     Copy,
@@ -56,7 +58,9 @@ pub(super) struct Clock {
 /// The shards for which a worker is silent.
 #[derive(Clone, Debug, Default)]
 struct Silence {
+    /// Copies and drops. A worker that follows one assignment at a time may be busy with a long copy.
     doubtful: BTreeSet<ShardId>,
+    /// Shards that are not served.
     overdue: BTreeSet<ShardId>,
 }
 
@@ -108,9 +112,10 @@ impl Deadlines {
         (debt.create_revision == workers.create_revision(worker)).then_some(debt)
     }
 
-    /// Whether the worker has missed a deadline, and owes the report of a copy of this shard.
+    /// Whether the worker owes a copy of this shard, and has missed its deadline or left a shard unserved.
     pub(super) fn gives_up(&self, id: ShardId, worker: &str, workers: &Workers) -> bool {
-        self.is_overdue(worker) && self.debt(id, worker, workers).is_some_and(|debt| debt.duty == Duty::Copy)
+        let copy = self.debt(id, worker, workers).filter(|debt| debt.duty == Duty::Copy);
+        copy.is_some_and(|debt| debt.stage == Stage::Overdue || self.is_overdue(worker))
     }
 
     /// Returns the workers that have changed, each with whether the change concerns its shards.
@@ -122,15 +127,21 @@ impl Deadlines {
         let before: Vec<_> = concerned.map(|debt| (debt.worker.clone(), state(self, &debt.worker))).collect();
         for (worker, _) in &before {
             let silence = self.silent.entry(worker.clone()).or_default();
-            let stage = clock.debts.iter().find(|debt| debt.worker == *worker).map(|debt| debt.stage);
-            list(&mut silence.doubtful, id, stage == Some(Stage::Doubtful));
-            list(&mut silence.overdue, id, stage == Some(Stage::Overdue));
+            let debt = clock.debts.iter().filter(is_silent).find(|debt| debt.worker == *worker);
+            let is_unserved = debt.map(|debt| matches!(debt.duty, Duty::Serve | Duty::Release));
+            list(&mut silence.doubtful, id, is_unserved == Some(false));
+            list(&mut silence.overdue, id, is_unserved == Some(true));
             if silence.doubtful.is_empty() && silence.overdue.is_empty() {
                 self.silent.remove(worker);
             }
         }
-        let is_long = |debt: &Debt| matches!(debt.duty, Duty::Serve | Duty::Release) && debt.stage != Stage::InTime;
+        let is_long = |debt: &Debt| !matches!(debt.duty, Duty::Copy | Duty::Drop) && debt.stage != Stage::InTime;
         list(&mut self.long_pauses, id, clock.debts.iter().any(is_long));
+        let was_overdue =
+            |worker: &str| old.debts.iter().any(|debt| debt.worker == worker && debt.stage == Stage::Overdue);
+        let copies = clock.debts.iter().filter(|debt| (debt.duty, debt.stage) == (Duty::Copy, Stage::Overdue));
+        let given_up = copies.filter(|debt| !was_overdue(&debt.worker)).map(|debt| (debt.worker.clone(), true));
+        let mut changes: Vec<(String, bool)> = given_up.collect();
         if let Some(time) = old.next_milliseconds {
             self.times.remove(&(time, id));
         }
@@ -139,7 +150,8 @@ impl Deadlines {
             self.clocks.insert(id, clock);
         }
         let changed = before.into_iter().filter(|(worker, old)| *old != state(self, worker));
-        changed.map(|(worker, (_, was_overdue))| (worker.clone(), was_overdue != self.is_overdue(&worker))).collect()
+        changes.extend(changed.map(|(worker, (_, was))| (worker.clone(), was != self.is_overdue(&worker))));
+        changes
     }
 }
 
@@ -179,7 +191,7 @@ impl Group {
         let &id = silence.overdue.first().or(silence.doubtful.first())?;
         let (debt, shard) = (self.deadlines.debt(id, worker, &self.workers)?, self.shard_name(id));
         Some(match (debt.duty, debt.stage) {
-            (Duty::Serve, _) => format!("it has not reported as the primary of {shard} within `timeout`"),
+            (Duty::Serve | Duty::Start, _) => format!("it has not reported as the primary of {shard} within `timeout`"),
             (Duty::Release, _) => format!("it has not released {shard} within `timeout`"),
             (Duty::Drop, _) => format!("it has not reported the drop of {shard} within `timeout`"),
             (Duty::Copy, Stage::Overdue) => format!("it has not reported its copy of {shard} within `copy_timeout`"),
@@ -198,7 +210,7 @@ impl Group {
         for (worker, duty) in draft.duties() {
             // Another duty gives a silent worker no more time.
             let old = self.deadlines.debt(id, worker, &self.workers);
-            let old = old.filter(|debt| debt.duty == duty || debt.stage == Stage::Overdue);
+            let old = old.filter(|debt| debt.duty == duty || (debt.stage == Stage::Overdue && duty != Duty::Start));
             let since_milliseconds = match old {
                 Some(debt) => debt.since_milliseconds.min(now),
                 None if draft.outdated().any(|(other, _)| other == worker) => continue,
@@ -226,6 +238,7 @@ impl Group {
             Duty::Serve | Duty::Release => {
                 [Some((SHORT_PAUSE_MILLISECONDS.min(timeout), Stage::Late)), Some((timeout, Stage::Overdue))]
             }
+            Duty::Start => [Some((SHORT_PAUSE_MILLISECONDS.min(timeout), Stage::Late)), None],
             Duty::Drop => [None, Some((timeout, Stage::Overdue))],
             Duty::Copy => {
                 // A copy that was given up may only have been long, so each attempt gets twice the time.

@@ -90,6 +90,7 @@ impl<'a> Draft<'a> {
             (false, _) => {}
         }
         draft.shard.releasing = draft.shard.releasing.take().filter(|worker| !draft.has_released(worker));
+        draft.shard.starts_empty &= !(facts.has_reports && draft.is_served());
         draft.follow_failures();
         draft.check_primary();
         if facts.wanted == 0 {
@@ -144,7 +145,10 @@ impl<'a> Draft<'a> {
         let is_older_than_assignment =
             |holder: &Holder| mod_revision(holder.report.as_ref()) < mod_revision(holder.assignment.as_ref());
         let is_old = self.facts.entry.holder(primary).is_some_and(is_older_than_assignment);
+        let has_never_served =
+            |report: &Report| report.failed.is_some() && report.in_sync.as_ref().is_some_and(Vec::is_empty);
         let listed = match self.report(primary) {
+            Some(report) if self.shard.in_sync.is_empty() && has_never_served(report) => return,
             Some(report) if self.has_reported(primary, Role::Primary) => report.in_sync.as_deref().unwrap_or_default(),
             // A primary serves only after its report, so the set of its predecessor still has every write.
             Some(report) if report.epoch < self.shard.epoch && is_old => return,
@@ -210,6 +214,7 @@ impl<'a> Draft<'a> {
         } else if let Some(Promotion { worker, .. }) = self.facts.promotion
             && self.promotion_refusal().is_none()
         {
+            self.shard.starts_empty = !has(&self.shard.replicas, worker) || self.has_lost_data(worker);
             self.add(worker);
             self.shard.in_sync = vec![worker.clone()];
             self.shard.cause = format!("{worker} becomes primary: the spec promotes it and accepts data loss");
@@ -376,12 +381,19 @@ impl<'a> Draft<'a> {
     /// Whether the stored primary has reported, and so serves.
     pub(super) fn is_served(&self) -> bool {
         let serves = |primary| self.has_answered(primary, Role::Primary) && !self.reports_failure(primary);
-        !self.has_new_epoch() && self.shard.primary.as_deref().is_some_and(serves)
+        !self.has_new_epoch() && self.shard.primary.as_deref().is_some_and(serves) && self.starting().is_none()
+    }
+
+    /// The primary, if it has reported that it does not serve yet.
+    pub(super) fn starting(&self) -> Option<&str> {
+        let is_starting = |report: &Report| report.starting == Some(true) && report.failed.is_none();
+        let primary = self.shard.primary.as_deref()?;
+        (self.report(primary).is_some_and(is_starting) && self.has_answered(primary, Role::Primary)).then_some(primary)
     }
 
     /// The awaited reports that have a deadline. A secondary cannot catch up while no primary serves.
     pub(super) fn duties(&self) -> impl Iterator<Item = (&str, Duty)> {
-        self.awaited().filter_map(move |worker| {
+        let owed = self.awaited().filter_map(move |worker| {
             let duty = if self.shard.primary.as_deref() == Some(worker) {
                 Duty::Serve
             } else if self.shard.releasing.as_deref() == Some(worker) && self.facts.wanted > 0 {
@@ -392,7 +404,8 @@ impl<'a> Draft<'a> {
                 self.is_served().then_some(Duty::Copy)?
             };
             Some((worker, duty))
-        })
+        });
+        owed.chain(self.starting().map(|primary| (primary, Duty::Start)))
     }
 
     /// The workers that owe a report.

@@ -265,6 +265,7 @@ impl Group {
             lines.push(format!("{releasing} must report epoch {epoch}, or its worker key must end.{next}"));
         }
         lines.extend(draft.describe_failures(name));
+        lines.extend(draft.starting().map(|primary| format!("{primary} is starting, and does not serve yet.")));
         for worker in draft.shard.replicas.iter().filter(|worker| draft.has_lost_data(worker)) {
             lines.push(format!(
                 "{worker} has another data ID than its replica: bring its old data back, or use `promote`."

@@ -62,7 +62,7 @@ impl Tally {
             failed_replicas: small(draft.failed().count()),
             awaits_retry: draft.awaits_retry(),
             missing_replicas: facts.wanted.saturating_sub(small(in_sync)),
-            awaited_reports: small(draft.awaited().count().max(is_moving.into())),
+            awaited_reports: small(draft.awaited().count().max((is_moving || draft.starting().is_some()).into())),
             is_handing_over: is_wanted && (shard.releasing.is_some() || (lacks_primary && shard.handed_over)),
             is_damaged: false,
         }

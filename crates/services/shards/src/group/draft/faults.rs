@@ -109,17 +109,20 @@ impl<'a> Draft<'a> {
         counts && self.works_as(worker, Role::Secondary)
     }
 
-    /// Whether the replica works in the role in which it has failed, or in a higher one.
+    /// Whether the replica works in the role in which it has failed, or in a higher one, or has left the worker.
     fn is_well(&self, worker: &str, failure: &Failure) -> bool {
         let as_secondary = failure.role != Role::Primary && self.works_as(worker, Role::Secondary);
-        !failure.down && (as_secondary || self.works_as(worker, Role::Primary))
+        !failure.down && (!self.takes_part(worker) || as_secondary || self.works_as(worker, Role::Primary))
+    }
+
+    fn takes_part(&self, worker: &str) -> bool {
+        has(&self.shard.replicas, worker) || has(&self.shard.dropping, worker)
     }
 
     fn is_forgotten(&self, worker: &str, failure: &Failure) -> bool {
         let created = self.facts.workers.create_revision(worker);
-        let takes_part = has(&self.shard.replicas, worker) || has(&self.shard.dropping, worker);
         created.max(self.facts.retry_revision) > failure.revision
-            || (!takes_part && (created == 0 || failure.role == Role::Drop))
+            || (!self.takes_part(worker) && (created == 0 || failure.role == Role::Drop))
             || (self.is_well(worker, failure) && self.age(failure) >= MEMORY_MILLISECONDS)
     }
 

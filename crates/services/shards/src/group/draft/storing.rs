@@ -74,6 +74,8 @@ impl Draft<'_> {
         } else {
             transaction.puts.push((Key::Shard(shard).path(group), values::encode(&self.shard)));
         }
+        // An empty set allows the primary to create its data.
+        let in_sync = if self.shard.starts_empty { &Vec::new() } else { in_sync };
         for (worker, role) in self.outdated() {
             let value = Assignment {
                 role,

@@ -14,7 +14,7 @@ impl World {
         let Assignment { role, epoch, in_sync, .. } = self.store.read(Key::Assignment { worker, shard }).unwrap();
         let last = self.store.read::<Report>(Key::Report { worker, shard }).filter(|last| last.epoch == epoch);
         let in_sync = last.map_or(in_sync, |last| last.in_sync);
-        let report = Report { role, epoch, in_sync, bytes: None, failed: Some("no space".into()) };
+        let report = Report { role, epoch, in_sync, bytes: None, starting: None, failed: Some("no space".into()) };
         self.store.put(Key::Report { worker, shard }, &values::encode(&report));
     }
 
@@ -212,6 +212,14 @@ fn a_wiped_worker_is_promoted_only_by_the_operator() {
         world.run();
         assert_eq!(world.primary().as_deref(), Some(primary));
         assert_eq!(world.shard().in_sync.contains(&"b1".to_owned()), primary == "b1");
+        // A further replica rewrites the assignment before the primary has started.
+        world.join("c1");
+        world.now += 60_000;
+        world.run();
+        let assigned: Assignment = world.store.read(Key::Assignment { worker: primary, shard: SHARD }).unwrap();
+        assert_eq!(assigned.in_sync.unwrap().is_empty(), world.store.row(Key::Spec).unwrap().value.contains("promote"));
+        world.settle();
+        assert!(!world.shard().starts_empty);
     }
 }
 
@@ -227,4 +235,54 @@ fn a_wiped_worker_is_in_sync_only_after_its_own_new_report() {
         world.settle();
         assert_eq!((world.status().health, &*world.shard().data_ids[wiped]), (Health::Green, "2"));
     }
+}
+
+#[test]
+fn a_new_shard_that_has_never_served_starts_elsewhere_and_the_failure_is_forgotten() {
+    let mut world = World::new(&one_shard_spec(1, ""), &["a1"]);
+    world.run();
+    world.join("b1");
+    world.fail("a1", SHARD);
+    world.run();
+    assert_eq!((world.primary().as_deref(), world.shard().in_sync.len()), (Some("b1"), 0));
+    for _ in 0..2 {
+        world.settle();
+        assert_eq!(world.shard().failures.len(), 1);
+        world.now += 300_000;
+    }
+    world.settle();
+    assert_eq!((world.shard().replicas, world.shard().failures.len()), (vec!["b1".to_owned()], 0));
+}
+
+#[test]
+fn a_starting_primary_does_not_serve_and_is_never_silent() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.store.put(Key::Spec, &one_shard_spec(2, r#","pin":{"s-0":["b1","a1"]}"#));
+    world.settle_with(|world, worker, shard| {
+        world.answer(worker, shard, None);
+        let report = Report { starting: Some(true), ..world.store.read(Key::Report { worker, shard }).unwrap() };
+        world.store.put(Key::Report { worker, shard }, &values::encode(&report));
+    });
+    assert_eq!((world.primary().as_deref(), world.status().health), (Some("b1"), Health::Yellow));
+    world.now += 86_400_000;
+    world.run();
+    assert_eq!((world.status().health, world.status().settled, world.status().silent.len()), (Health::Red, false, 0));
+    world.answer("b1", SHARD, None);
+    world.run();
+    assert_eq!(world.status().health, Health::Green);
+}
+
+#[test]
+fn a_late_drop_does_not_cost_a_worker_its_long_copy() {
+    let spec = |sets| format!(r#"{{"shards":{sets},"stateful":true,"replicas":2,"accept_data_loss":["t-0"]}}"#);
+    let mut world = World::new(&spec(r#"{"t":1}"#), &["a1", "b1"]);
+    world.settle();
+    world.store.put(Key::Spec, &spec(r#"{"s":1}"#));
+    world.run();
+    let primary = world.primary().unwrap();
+    let busy = if primary == "a1" { "b1" } else { "a1" };
+    world.wait_without(busy, 0);
+    world.wait_without(busy, 60_000);
+    assert!(world.status().silent[busy].contains("the drop of t-0"));
+    assert_eq!((world.shard().replicas.len(), world.shard().failures.len()), (2, 0));
 }

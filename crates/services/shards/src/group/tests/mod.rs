@@ -91,8 +91,14 @@ impl World {
     fn answer(&mut self, worker: &str, shard: &str, in_sync: Option<&[&str]>) {
         let Assignment { role, epoch, replicas, .. } = self.store.read(Key::Assignment { worker, shard }).unwrap();
         let in_sync = in_sync.map_or(replicas, |workers| workers.iter().map(|&it| it.to_owned()).collect());
-        let report =
-            Report { role, epoch, in_sync: (role == Role::Primary).then_some(in_sync), bytes: None, failed: None };
+        let report = Report {
+            role,
+            epoch,
+            in_sync: (role == Role::Primary).then_some(in_sync),
+            bytes: None,
+            starting: None,
+            failed: None,
+        };
         self.store.put(Key::Report { worker, shard }, &values::encode(&report));
     }
 

@@ -259,7 +259,8 @@ impl Simulation {
         }
         if self.world.store.row(Key::Assignment { worker, shard }).is_some_and(|row| row.mod_revision == revision) {
             let failed = fails.then(|| "no".to_owned());
-            let report = Report { role: *role, epoch: *epoch, in_sync: in_sync.clone(), bytes: None, failed };
+            let report =
+                Report { role: *role, epoch: *epoch, in_sync: in_sync.clone(), bytes: None, starting: None, failed };
             self.world.store.put(Key::Report { worker, shard }, &values::encode(&report));
             if let Some(in_sync) = in_sync.filter(|_| !fails) {
                 self.processes[index].reported.insert(shard, (*epoch, in_sync.clone()));
