@@ -22,10 +22,11 @@ type assignment struct {
 }
 
 type report struct {
-	Role   string   `json:"role"`
-	Epoch  int64    `json:"epoch"`
-	InSync []string `json:"in_sync,omitempty"`
-	Failed string   `json:"failed,omitempty"`
+	Role     string   `json:"role"`
+	Epoch    int64    `json:"epoch"`
+	InSync   []string `json:"in_sync,omitzero"`
+	Starting bool     `json:"starting,omitempty"`
+	Failed   string   `json:"failed,omitempty"`
 }
 
 // Replica is one role for one shard in one epoch.
@@ -35,9 +36,10 @@ type Replica struct {
 	// Primary is empty while the shard has none.
 	Primary string
 
-	slot   *slot
-	ctx    context.Context
-	cancel context.CancelFunc
+	slot       *slot
+	ctx        context.Context
+	cancel     context.CancelFunc
+	isStarting bool
 }
 
 // Replicas returns the workers of the shard. They can change within an epoch.
@@ -52,7 +54,7 @@ func (r *Replica) Replicas() []string {
 // InSync returns the other workers that must have a write before the primary acknowledges it.
 func (r *Replica) InSync() []string {
 	defer r.slot.locked()()
-	return slices.Clone(r.slot.inSync)
+	return slices.Clone(r.slot.required)
 }
 
 // IsNew tells whether the shard has never taken a write, so that Start may create empty data.
@@ -60,8 +62,22 @@ func (r *Replica) IsNew() bool { return r.slot.isNew }
 
 // SetInSync returns once Conclave has the set. Add a worker after writes wait for it, and remove it before they stop waiting.
 func (r *Replica) SetInSync(workers []string) error {
-	r.slot.setInSync(workers)
-	return r.slot.reportAndWait(r)
+	s := r.slot
+	s.update(func() {
+		if r.ctx.Err() == nil {
+			s.inSync, s.required = s.others(workers), s.others(slices.Concat(s.required, workers))
+			s.setReportLocked(r, "")
+		}
+	})
+	return s.reportAndWait(r)
+}
+
+// SetServing is for a primary that needs time: it passes false in Start, and true once it serves. Its group is not green meanwhile.
+func (r *Replica) SetServing(isServing bool) {
+	defer r.slot.locked()()
+	if r.isStarting = !isServing; r.slot.report != nil {
+		r.slot.setReportLocked(r, "")
+	}
 }
 
 // Heartbeat starts the deadline of a long callback again. It fails if the role has ended.
@@ -103,10 +119,10 @@ func (r *Replica) follows(a *assignment) bool {
 // Invariants: Primary runs only after the report of its epoch is stored. Any other report follows the return of Stop.
 type slot struct {
 	*session
-	shard   string
-	changed chan struct{}
+	shard string
 
 	// The session's lock guards these fields.
+	changed    chan struct{}
 	assignment *assignment
 	replica    *Replica
 	report     *report // The report that is true now.
@@ -115,20 +131,19 @@ type slot struct {
 	failure    string
 	mayServe   bool
 	inSync     []string
+	required   []string // It also has the workers that Conclave may still count as in sync.
 
 	isRunning, isNew bool
 	inSyncEpoch      int64
 	retryAfter       time.Duration
 }
 
+// notify, assign, begin, cancel and checkDeadlines need the lock.
 func (s *slot) notify() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	close(s.changed)
+	s.changed = make(chan struct{})
 }
 
-// assign, begin, cancel and checkDeadlines need the lock.
 func (s *slot) assign(a *assignment) {
 	if a != nil && s.assignment != nil && a.revision == s.assignment.revision {
 		return
@@ -250,15 +265,15 @@ func (s *slot) inherit(r *Replica, stored []string) error {
 			stored = []string{s.Name}
 		}
 	}
-	s.setInSync(stored)
-	// The report of a failed Start has put this worker into the set.
-	s.inSyncEpoch, s.isNew = r.Epoch, len(stored) == 0 || s.isNew && len(s.inSync) == 0
+	others := s.others(stored)
+	s.update(func() { s.inSync, s.required = others, others })
+	// A leader of an older release puts this worker into the set after a failed Start.
+	s.inSyncEpoch, s.isNew = r.Epoch, len(stored) == 0 || s.isNew && len(others) == 0
 	return nil
 }
 
-func (s *slot) setInSync(workers []string) {
-	others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(workers))), func(name string) bool { return name == s.Name })
-	s.update(func() { s.inSync = others })
+func (s *slot) others(workers []string) []string {
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(workers))), func(name string) bool { return name == s.Name })
 }
 
 func (s *slot) mirror(r *Replica, a *assignment) error {
@@ -340,9 +355,16 @@ func (s *slot) call(ctx context.Context, callback Callback) (err error) {
 
 func (s *slot) setReport(r *Replica, failure string) {
 	defer s.locked()()
-	next := &report{Role: r.Role, Epoch: r.Epoch, Failed: failure}
+	s.setReportLocked(r, failure)
+}
+
+func (s *slot) setReportLocked(r *Replica, failure string) {
+	next := &report{Role: r.Role, Epoch: r.Epoch, Failed: failure, Starting: r.Role == "primary" && r.isStarting && failure == ""}
 	if r.Role == "primary" && s.Data != "" {
 		next.InSync = append([]string{s.Name}, s.inSync...)
+		if failure != "" && s.isNew { // An empty set keeps the shard new after a failed Start.
+			next.InSync = []string{}
+		}
 	}
 	if r.follows(s.assignment) && (failure != "" || r.ctx.Err() == nil) && encode(next) != encode(s.report) {
 		s.report, s.isStored = next, false
@@ -357,13 +379,14 @@ func (s *slot) reportAndWait(r *Replica) error {
 
 func (s *slot) waitFor(ctx context.Context, condition func() bool) error {
 	for isMet := false; ; {
-		if s.update(func() { isMet = condition() }); isMet {
+		var changed chan struct{}
+		if s.update(func() { isMet, changed = condition(), s.changed }); isMet {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-s.changed:
+		case <-changed:
 		}
 	}
 }

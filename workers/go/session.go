@@ -145,7 +145,7 @@ func (s *session) assignShard(shard string, a *assignment) {
 	if known := s.slots[shard]; known != nil {
 		known.assign(a)
 	} else if a != nil {
-		s.slots[shard] = &slot{session: s, shard: shard, changed: make(chan struct{}, 1), assignment: a, retryAfter: firstPause}
+		s.slots[shard] = &slot{session: s, shard: shard, changed: make(chan struct{}), assignment: a, retryAfter: firstPause}
 		s.slots[shard].begin(a)
 		go s.slots[shard].run()
 	}
@@ -309,7 +309,7 @@ func (s *session) sendReports(ctx context.Context) error {
 		if err != nil {
 			s.queue(slot)
 		} else if reply.Responses[index].GetResponseTxn().GetSucceeded() && slot.report == reports[index] {
-			slot.isStored = true
+			slot.isStored, slot.required = true, slot.inSync
 			slot.notify()
 		}
 	}

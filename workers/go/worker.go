@@ -192,7 +192,8 @@ func (c *connection) register() (_ *session, err error) {
 	if registered == 0 {
 		return nil, cmp.Or(err, inUse)
 	}
-	return newSession(*c, put, registered, granted), nil
+	// An eviction moves the key to another lease, and it must stay there.
+	return newSession(*c, etcd.OpPut(key, encode(fields), etcd.WithIgnoreLease()), registered, granted), nil
 }
 
 func (c *connection) revoke() error {

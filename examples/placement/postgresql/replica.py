@@ -58,6 +58,7 @@ class Segment:
         self.started_for = None
 
     def prepare(self, replica: Replica) -> None:
+        replica.set_serving(False)
         self.stop(replica)
         if not self.server.generation():
             if not replica.is_new:
@@ -109,6 +110,7 @@ class Segment:
             self.server.fork_mark.unlink(missing_ok=True)
         if mirrors != self.synchronous or (mirrors - in_sync and not self.synchronous_from):
             self.wait_for(mirrors, replica)
+        replica.set_serving(not self.awaited)
 
     def wait_for(self, mirrors: frozenset[str], replica: Replica) -> None:
         """Makes commits wait for all of these mirrors."""

@@ -131,9 +131,9 @@ class Keys:
     def created(self, key: str, create_revision: int) -> Json:
         return {"key": self.encode(key), "target": "CREATE", "create_revision": create_revision}
 
-    def put_if(self, comparison: Json, key: str, value: Json, lease: int = 0) -> Json:
+    def put_if(self, comparison: Json, key: str, value: Json, **options: int) -> Json:
         """A transaction that writes one key."""
-        put = {"key": self.encode(key), "value": b64encode(json.dumps(value).encode()).decode(), "lease": lease}
+        put = {"key": self.encode(key), "value": b64encode(json.dumps(value).encode()).decode(), **options}
         return {"compare": [comparison], "success": [{"request_put": put}]}
 
 

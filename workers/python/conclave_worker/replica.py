@@ -66,6 +66,7 @@ class Replica:
         self.epoch: int = assignment.value["epoch"]
         self.primary: str | None = assignment.value.get("primary")
         self.cancelled = threading.Event()
+        self._is_starting = False
 
     @property
     def replicas(self) -> frozenset[str]:
@@ -75,7 +76,7 @@ class Replica:
     @property
     def in_sync(self) -> frozenset[str]:
         """The other workers that must have a write before the primary acknowledges it."""
-        return self._slot.in_sync
+        return self._slot.required
 
     @property
     def is_new(self) -> bool:
@@ -84,8 +85,19 @@ class Replica:
 
     def set_in_sync(self, workers: Iterable[str]) -> None:
         """Returns once Conclave has the set. Add a worker after writes wait for it, and remove it before they stop waiting."""
-        self._slot.in_sync = frozenset(workers) - {self._slot.session.worker.name}
-        self._slot.report_and_wait(self)
+        slot, others = self._slot, frozenset(workers) - {self._slot.session.worker.name}
+        with slot.changed:
+            if self.cancelled.is_set():
+                raise Cancelled
+            slot.in_sync, slot.required = others, slot.required | others
+            slot.report_and_wait(self)
+
+    def set_serving(self, is_serving: bool) -> None:
+        """A primary that needs time passes False in `start`, and True once it serves. Its group is not green meanwhile."""
+        with self._slot.changed:
+            self._is_starting = not is_serving
+            if self._slot.report is not None:
+                self._slot.set_report(self)
 
     def heartbeat(self) -> None:
         """Starts the deadline of a long callback again. Raises Cancelled if the role has ended."""
@@ -126,6 +138,7 @@ class Slot:
         self.failure = ""
         self.is_running = self.may_serve = self.is_new = False
         self.in_sync, self.in_sync_epoch = frozenset[str](), 0
+        self.required = self.in_sync  # It also has the workers that Conclave may still count as in sync.
         self.pause_seconds = FIRST_PAUSE_SECONDS
 
     def assign(self, assignment: Item | None) -> None:
@@ -210,7 +223,8 @@ class Slot:
                 shard = {}
             stored = shard.get("in_sync", []) if shard.get("epoch") == replica.epoch else [name]
         self.in_sync, self.in_sync_epoch = frozenset(stored) - {name}, replica.epoch
-        # The report of a failed `start` has put this worker into the set.
+        self.required = self.in_sync
+        # A leader of an older release puts this worker into the set after a failed `start`.
         self.is_new = not stored or (self.is_new and not self.in_sync)
 
     def mirror(self, replica: Replica, assignment: Item) -> None:
@@ -267,11 +281,14 @@ class Slot:
 
     def set_report(self, replica: Replica, failure: str = "") -> None:
         report: Json = {"role": replica.role, "epoch": replica.epoch}
-        if replica.role == "primary" and self.session.folder:
-            report["in_sync"] = sorted({self.session.worker.name, *self.in_sync})
-        if failure:
-            report["failed"] = failure[:REASON_CHARACTERS].encode(errors="replace").decode()
         with self.changed:
+            if replica.role == "primary" and self.session.folder:
+                # An empty set keeps the shard new after a failed `start`.
+                report["in_sync"] = [] if failure and self.is_new else sorted({self.session.worker.name, *self.in_sync})
+            if failure:
+                report["failed"] = failure[:REASON_CHARACTERS].encode(errors="replace").decode()
+            elif replica.role == "primary" and replica._is_starting:
+                report["starting"] = True
             is_due = term(self.assignment) == (replica.role, replica.epoch) and (failure or not replica.cancelled.is_set())
             if is_due and report != self.report:
                 self.report, self.is_stored = report, False

@@ -157,7 +157,9 @@ class Session:
         if not self.has_queued.wait(1):
             return
         if not self.key_revision:
-            reply = self.keys.call("kv/txn", self.keys.put_if(self.keys.created(self.key, self.registered), self.key, self.value, self.lease))
+            # An eviction has moved the key to another lease, and it must stay there.
+            rewrite = self.keys.put_if(self.keys.created(self.key, self.registered), self.key, self.value, ignore_lease=True)
+            reply = self.keys.call("kv/txn", rewrite)
             if not reply.get("succeeded"):
                 raise OSError(f"the key of {self.worker.name} has ended")
             self.key_revision = int(reply["header"]["revision"])
@@ -193,5 +195,5 @@ class Session:
         with self.lock:
             for (slot, _, report), response in zip(batch, reply["responses"], strict=True):
                 if response["response_txn"].get("succeeded") and slot.report is report:
-                    slot.is_stored = True
+                    slot.is_stored, slot.required = True, slot.in_sync
                     slot.changed.notify_all()

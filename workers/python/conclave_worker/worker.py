@@ -83,7 +83,7 @@ class Worker:
         if self.keys.get(key) is None:
             granted = monotonic()
             self.lease = int(self.keys.call("lease/grant", {"TTL": self.ttl})["ID"])
-            reply = self.keys.call("kv/txn", self.keys.put_if(self.keys.created(key, 0), key, value, self.lease))
+            reply = self.keys.call("kv/txn", self.keys.put_if(self.keys.created(key, 0), key, value, lease=self.lease))
             if reply.get("succeeded"):
                 return Session(self, callbacks, value, int(reply["header"]["revision"]), granted)
         raise (OSError if waits else Refused)(f"the name {self.name} is in use; after a crash it is free within {self.ttl} s")

@@ -27,7 +27,19 @@ func main() {
 		}
 	}
 	w := worker.Worker{Endpoints: strings.Split(os.Args[1], ","), Group: os.Args[2], Name: os.Args[3], Data: data}
-	w.Interval, w.Timeout, w.Stop, w.Drop = 100*time.Millisecond, 3*time.Second, say("stop"), say("drop")
+	w.Interval, w.Timeout, w.Drop = 100*time.Millisecond, 3*time.Second, say("drop")
+	w.Start = func(_ context.Context, replica *worker.Replica) error {
+		if replica.SetServing(!has("starting")); has("cannot_start") {
+			return errors.New("the test forbids the start")
+		}
+		return nil
+	}
+	w.Stop = func(ctx context.Context, replica *worker.Replica) error {
+		if replica.Role == "primary" {
+			_ = replica.SetInSync(nil) // It must have no effect.
+		}
+		return say("stop")(ctx, replica)
+	}
 	w.Primary = func(ctx context.Context, replica *worker.Replica) error {
 		switch {
 		case has("fail"):
@@ -37,7 +49,12 @@ func main() {
 			return nil
 		case has("block"):
 			select {}
+		case has("shrink"):
+			go replica.SetInSync(nil)
+			_, err := fmt.Println("in sync:", len(replica.InSync()))
+			return err
 		}
+		replica.SetServing(!has("starting"))
 		return replica.SetInSync(replica.Replicas())
 	}
 	if err := w.Run(context.Background()); err != nil {

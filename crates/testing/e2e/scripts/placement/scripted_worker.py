@@ -1,9 +1,10 @@
-"""A stateful worker on the library. The files `fail`, `hang` and `block` in its data folder make its primaries fail."""
+"""A stateful worker on the library. Files in its data folder steer its primaries."""
 import sys
 import threading
+from contextlib import suppress
 from pathlib import Path
 
-from conclave_worker import Callbacks, Worker
+from conclave_worker import Callbacks, Cancelled, Worker
 
 endpoints, group, name, data = sys.argv[1:]
 
@@ -15,12 +16,34 @@ def primary(replica):
         replica.cancelled.wait()
     elif Path(data, "block").exists():
         threading.Event().wait()
+    elif Path(data, "shrink").exists():
+        threading.Thread(target=shrink, args=[replica], daemon=True).start()
+        say(f"in sync: {len(replica.in_sync)}")
     else:
+        replica.set_serving(not Path(data, "starting").exists())
         replica.set_in_sync(replica.replicas)
 
 
-def say(event):
-    return lambda replica: print(f"{event} {replica.shard}\n", end="", flush=True)
+def start(replica):
+    replica.set_serving(not Path(data, "starting").exists())
+    if Path(data, "cannot_start").exists():
+        raise RuntimeError("the test forbids the start")
 
 
-Worker(endpoints, group, name, data=Path(data), interval=0.1, timeout=3).run(Callbacks(primary, stop=say("stop"), drop=say("drop")))
+def stop(replica):
+    if replica.role == "primary":
+        shrink(replica)  # It must have no effect.
+    say(f"stop {replica.shard}")
+
+
+def shrink(replica):
+    with suppress(Cancelled):
+        replica.set_in_sync([])
+
+
+def say(line):
+    print(f"{line}\n", end="", flush=True)
+
+
+callbacks = Callbacks(primary, start, stop=stop, drop=lambda replica: say(f"drop {replica.shard}"))
+Worker(endpoints, group, name, data=Path(data), interval=0.1, timeout=3).run(callbacks)

@@ -231,7 +231,7 @@ impl Workers {
             let slow = self.rng.pick(&NAMES).filter(|slow| *slow != name);
             in_sync.retain(|worker| Some(worker.as_str()) != slow);
         }
-        let report = Report { role, epoch, in_sync, bytes: None, failed: None };
+        let report = Report { role, epoch, in_sync, bytes: None, failed: None, starting: None };
         if followed.reported.as_ref() != Some(&report) {
             (followed.is_waiting, followed.reported) = (true, None);
             let assignment = Key::Assignment { worker: name, shard }.path(GROUP);
