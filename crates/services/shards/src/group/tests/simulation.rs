@@ -388,7 +388,8 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         first.parse().unwrap()..end.parse().unwrap()
     });
     let (mut epochs, mut writes, mut faults) = (0, 0, BTreeSet::new());
-    for seed in seeds.clone() {
+    // With seed 112, a worker turns silent while a plan makes it the primary of a shard that it does not hold yet.
+    for seed in seeds.clone().chain((seeds == (0..SEEDS)).then_some(112)) {
         let run = std::panic::catch_unwind(|| {
             let mut simulation = Simulation::new(seed);
             for number in 0..EVENTS {
