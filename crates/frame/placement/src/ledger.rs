@@ -133,11 +133,13 @@ impl Planner {
         self.rules.limit_of_copy(is_repair, false) == Limit::Repairs
     }
 
-    /// Whether each replica that a move waits for has failed or is on a node with a refusal.
+    /// Whether each replica that a move waits for has failed or is on a node with a refusal. With `counts_all_moves`, a refusal
+    /// stops no copy under way.
     fn is_stalled(&self, shard: &Shard) -> bool {
         let mut awaited =
             shard.replicas.iter().filter(|it| !it.is_leaving && (it.is_failed || !it.is_in_sync)).peekable();
-        awaited.peek().is_some() && awaited.all(|it| it.is_failed || self.node(it.node).refusal.is_some())
+        let is_refused = |node| !self.rules.counts_all_moves && self.node(node).refusal.is_some();
+        awaited.peek().is_some() && awaited.all(|it| it.is_failed || is_refused(it.node))
     }
 
     /// A shard does not store why a replica leaves. One that leaves a live node counts as a move for balance.

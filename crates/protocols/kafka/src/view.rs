@@ -154,8 +154,9 @@ pub(crate) fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed:
         summary = summary.figure("moves", moves.len());
     }
     let mark = tables.balance().settings.disk_high_percent;
-    let full =
-        tables.brokers().into_iter().map(|broker| broker.broker_id).filter(|&id| observed.sizes.is_above(id, mark));
+    // The last answer of a fenced broker stays, however old it is.
+    let running = tables.brokers().into_iter().filter(|broker| !broker.fenced).map(|broker| broker.broker_id);
+    let full = running.filter(|&id| observed.sizes.is_above(id, mark));
     summary.problem(stalled).problem(without_sizes).problem(of_brokers(FULL_DISKS.warning().local(), full))
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use placement::{Action, Step};
 use uuid::Uuid;
 
-use super::model::Model;
+use super::model::{Background, Model};
 use super::sizes::Sizes;
 use crate::command::balance::{Advance, BalanceCommand, MOST_STEPS, PartitionAction, PartitionStep, Steps};
 use crate::records::{PartitionRecord, Record, decode_batch};
@@ -57,6 +57,7 @@ pub(super) struct Outlook {
     pub(super) planned_moves: u64,
     pub(super) planned_leader_changes: u64,
     pub(super) absent_since: BTreeMap<i32, u64>,
+    pub(super) background: Background,
     /// Sentences on what the balancer waits for.
     pub(super) notes: Vec<String>,
 }
@@ -86,6 +87,7 @@ impl Balancer {
             seen: position(tables),
             is_paused: obstacle.is_some(),
             absent_since: self.model.absent_since.clone(),
+            background: self.model.background(),
             notes: self.notes(obstacle.as_deref()),
             ..Outlook::default()
         };

@@ -1,5 +1,5 @@
-//! The deciders' answers for single partitions, for `conclave why`, the status and the console. Makes no plan. While balancing
-//! is on, it reads all partitions once.
+//! The deciders' answers for single partitions, for `conclave why`, the status and the console. Makes no plan. It reads all
+//! partitions only if balancing is on and no balancer of this member has ended a round.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,8 +27,10 @@ impl Explainer {
         let Observed { sizes, outlook, now_milliseconds } = observed.clone();
         let mut model = Model::with_absences(absences(tables, observed));
         model.put_brokers(tables.balance(), tables.brokers(), now_milliseconds);
-        if is_needed(tables) {
-            model.put_background(tables, &sizes);
+        if let Some(outlook) = &outlook {
+            model.put_background(&outlook.background, tables, &sizes);
+        } else if is_needed(tables) {
+            model.scan_background(tables, &sizes);
         }
         model.put_nodes(&sizes);
         model.put_rules(outlook.is_some_and(|outlook| outlook.is_paused));
@@ -73,6 +75,9 @@ impl Explainer {
             "Healing is off, so no replica is replaced. Use `conclave kafka balance set heal=on`, or `conclave kafka drain`."
         } else if balance.is_stopped {
             "No replica moves after `conclave kafka balance stop`."
+        } else if self.model.awaits_size(partition, &self.sizes) {
+            "No replica moves while the size is unknown: no broker in sync has answered DescribeLogDirs. \
+             Correct the error in `conclave kafka balance status`, or use kafka-reassign-partitions."
         } else {
             let obstacle = self.model.healing_obstacle().filter(|_| needs_healing)?;
             return Some(format!("Healing waits, because {obstacle}."));

@@ -28,9 +28,22 @@ pub(super) struct Model {
     exclusions: BTreeMap<Uuid, bool>,
     /// The replicas that the last answer of their broker lacks, in whole or in part.
     pub(super) uncounted: BTreeMap<ShardId, Vec<Uncounted>>,
+    /// The partitions that have a move or a client's reassignment.
+    reassigning: BTreeSet<ShardId>,
+    /// Brokers that have replicas, for a model that lacks most partitions.
+    pub(super) holders: BTreeSet<i32>,
     /// The brokers that take no replica, because only others have a rack.
     pub(super) without_rack: BTreeSet<i32>,
     pub(super) now_milliseconds: u64,
+}
+
+/// That on which the deciders' answers for any partition depend. With it, an explanation need not read all partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Background {
+    /// The partitions with a reassignment or with uncounted bytes.
+    partitions: Vec<(Uuid, i32)>,
+    /// The brokers that have replicas.
+    holders: BTreeSet<i32>,
 }
 
 /// Bytes of a replica that its broker's disk does not show yet.
@@ -81,6 +94,7 @@ impl Model {
         now_milliseconds: u64,
     ) -> bool {
         let mut has_changed = balance.draining != self.balance.draining
+            || balance.settings.heal != self.balance.settings.heal
             || balance.settings.exclude_topics != self.balance.settings.exclude_topics;
         if has_changed {
             self.exclusions.clear();
@@ -144,6 +158,17 @@ impl Model {
         })
     }
 
+    /// Whether the partition gets no move, because a copy of unknown size could fill a disk. A repair does not wait.
+    pub(super) fn awaits_size(&self, partition: &PartitionRecord, sizes: &Sizes) -> bool {
+        let is_repaired = |id: &i32| {
+            let is_lost = self.brokers.get(id).is_none_or(|broker| broker.is_absent() || broker.has_lost(partition));
+            is_lost && (self.balance.settings.heal || self.balance.is_draining(*id))
+        };
+        sizes.is_enabled
+            && !partition.isr.iter().any(|id| sizes.answers.contains_key(id))
+            && !partition.replicas.iter().any(is_repaired)
+    }
+
     /// Puts all partitions. `is_held` names those that get no step.
     pub(super) fn put_partitions(
         &mut self,
@@ -158,8 +183,27 @@ impl Model {
         }
     }
 
-    /// Puts only the partitions on which the deciders' answers for other partitions depend.
-    pub(super) fn put_background(&mut self, tables: Tables<'_>, sizes: &Sizes) {
+    pub(super) fn background(&self) -> Background {
+        let shards = self.reassigning.iter().chain(self.uncounted.keys());
+        Background {
+            partitions: shards.map(|&shard| self.partition_of(shard)).collect(),
+            holders: self.brokers.keys().copied().filter(|&id| self.replicas_of(id) > 0).collect(),
+        }
+    }
+
+    /// Puts the background of the balancer's last round, and the moves that have started since.
+    pub(super) fn put_background(&mut self, background: &Background, tables: Tables<'_>, sizes: &Sizes) {
+        self.holders.clone_from(&background.holders);
+        let moves = tables.moves().into_iter().map(|moving| (moving.topic_id, moving.partition));
+        for (topic, number) in moves.chain(background.partitions.iter().copied()) {
+            if let Some((name, partition)) = tables.topic_name(topic).zip(tables.partition(topic, number)) {
+                self.put_partition(&name, &partition, sizes, false);
+            }
+        }
+    }
+
+    /// Finds and puts the background without a balancer. Reads all partitions.
+    pub(super) fn scan_background(&mut self, tables: Tables<'_>, sizes: &Sizes) {
         for (name, topic) in tables.topics_from(&[]) {
             for partition in tables.partitions_from(topic, 0) {
                 // One replica tells an absent broker from a former one.
@@ -212,6 +256,7 @@ impl Model {
                 || wanted.is_none()
                 || is_reassigning(partition)
                 || partition.leader == NO_LEADER
+                || self.awaits_size(partition, sizes)
                 || *self.exclusions.entry(partition.topic_id).or_insert_with(|| self.balance.settings.excludes(name)),
             ..Shard::default()
         };
@@ -219,6 +264,11 @@ impl Model {
         self.topics.insert(set, partition.topic_id);
         let id = ShardId { set, number: partition.partition_id.cast_unsigned() };
         self.planner.put_shard(id, shard);
+        if is_reassigning(partition) {
+            self.reassigning.insert(id);
+        } else {
+            self.reassigning.remove(&id);
+        }
         let uncounted = self.uncounted_copies(name, partition, bytes.unwrap_or(0), sizes);
         if uncounted.is_empty() {
             self.uncounted.remove(&id);
@@ -252,6 +302,7 @@ impl Model {
             self.topics.remove(&set);
             self.exclusions.remove(&topic);
             self.uncounted.retain(|shard, _| shard.set != set);
+            self.reassigning.retain(|shard| shard.set != set);
             self.planner.remove_set(set);
         }
     }

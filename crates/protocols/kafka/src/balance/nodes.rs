@@ -15,6 +15,8 @@ const SMALLEST_WEIGHT: u128 = 10;
 
 const LARGEST_WEIGHT: u32 = 10_000;
 
+const NO_RACK: &str = "it has no broker.rack, and other brokers have one";
+
 /// The brokers without a rack, if others have one.
 pub(crate) fn brokers_without_rack<'b>(brokers: impl Iterator<Item = &'b RegisterBrokerRecord>) -> BTreeSet<i32> {
     let (without, with): (Vec<_>, Vec<_>) = brokers.partition(|broker| rack_of(broker).is_empty());
@@ -86,11 +88,11 @@ impl Model {
         let broker = &self.brokers[&id];
         match () {
             () if broker.is_absent() => None,
-            () if self.without_rack.contains(&id) => Some("it has no broker.rack, and other brokers have one"),
             () if broker.is_stopping() => Some("it is in controlled shutdown"),
-            () => sizes
-                .is_outdated(id, self.now_milliseconds)
-                .then_some("it has not answered DescribeLogDirs in the last 2 minutes"),
+            () if sizes.is_outdated(id, self.now_milliseconds) => {
+                Some("it has not answered DescribeLogDirs in the last 2 minutes")
+            }
+            () => self.without_rack.contains(&id).then_some(NO_RACK),
         }
     }
 
@@ -140,9 +142,7 @@ impl Model {
     pub(super) fn balance_obstacle(&self) -> Option<String> {
         let mut staying = self.brokers.iter().filter(|(id, _)| !self.balance.is_draining(**id));
         staying.find_map(|(id, broker)| match &self.planner.node(broker.node).refusal {
-            Some(refusal) if !self.without_rack.contains(id) => {
-                Some(format!("broker {id} takes no replica: {refusal}"))
-            }
+            Some(refusal) if refusal != NO_RACK => Some(format!("broker {id} takes no replica: {refusal}")),
             None if broker.is_absent() && self.replicas_of(*id) > 0 => {
                 Some(format!("broker {id} has replicas, and does not run"))
             }
@@ -151,7 +151,7 @@ impl Model {
     }
 
     fn is_former(&self, id: i32) -> bool {
-        self.brokers[&id].is_absent() && self.replicas_of(id) == 0
+        self.brokers[&id].is_absent() && self.replicas_of(id) == 0 && !self.holders.contains(&id)
     }
 
     /// The registered brokers that neither drain nor are former ones.

@@ -99,6 +99,7 @@ fn merge(shared: &Shared, outcomes: BTreeMap<i32, Result<LogDirs, String>>) -> S
     let view = shared.member.view();
     let tables = Tables(&view);
     sizes.answers.retain(|&broker, _| tables.broker(broker).is_some());
+    sizes.capacities.retain(|&broker, _| tables.broker(broker).is_some());
     sizes.errors.retain(|&broker, _| tables.broker(broker).is_some_and(|broker| !broker.fenced));
     let moves = moves_under_way(tables)
         .filter_map(|moving| Some((moving.topic, tables.partition(moving.topic_id, moving.partition)?, moving.to)));

@@ -1,7 +1,7 @@
 //! Sizes of replicas and disks from the brokers' answers to DescribeLogDirs, and the lag of moves. Knows no connection and no clock.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use placement::Disk;
@@ -16,6 +16,12 @@ const FRESH_MILLISECONDS: u64 = 120_000;
 /// A move is stalled if its lag has not fallen for this long.
 const STALL_MILLISECONDS: u64 = 300_000;
 
+/// A broker keeps its capacity until the answers differ by more than this. The size of a ZFS volume varies.
+const CAPACITY_TOLERANCE_PERCENT: u64 = 5;
+
+/// Bytes by topic and partition.
+type ReplicaBytes = BTreeMap<String, BTreeMap<i32, u64>>;
+
 /// All that the active controller has heard from the brokers. It stays in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sizes {
@@ -26,6 +32,10 @@ pub(crate) struct Sizes {
     pub(super) answers: BTreeMap<i32, Arc<LogDirs>>,
     /// The error of each broker whose last request has failed.
     pub(super) errors: BTreeMap<i32, String>,
+    /// The size of all volumes of each broker.
+    pub(super) capacities: BTreeMap<i32, u64>,
+    /// The largest replicas in all answers. The first partition that needs them computes them.
+    largest: Arc<OnceLock<ReplicaBytes>>,
     /// By topic, partition and new broker.
     lags: BTreeMap<(Uuid, i32, i32), Lag>,
 }
@@ -100,8 +110,15 @@ impl Sizes {
 
     /// Keeps the outcome of a request. After an error the last answer stays.
     pub(super) fn record(&mut self, broker: i32, outcome: Result<LogDirs, String>) {
+        self.largest = Arc::default();
         match outcome {
             Ok(answer) => {
+                if let Some(new) = answer.volumes.iter().map(|disk| disk.total_bytes).reduce(u64::saturating_add) {
+                    let known = self.capacities.entry(broker).or_insert(new);
+                    if known.abs_diff(new) > *known / 100 * CAPACITY_TOLERANCE_PERCENT {
+                        *known = new;
+                    }
+                }
                 self.version += 1;
                 self.answers.insert(broker, Arc::new(answer));
                 self.errors.remove(&broker);
@@ -139,7 +156,7 @@ impl Sizes {
 
     /// The size of all volumes of a broker.
     pub(super) fn capacity(&self, broker: i32) -> Option<u64> {
-        self.volumes(broker).map(|disk| disk.total_bytes).reduce(u64::saturating_add)
+        self.capacities.get(&broker).copied()
     }
 
     pub(super) fn has_several_volumes(&self, broker: i32) -> bool {
@@ -155,16 +172,14 @@ impl Sizes {
         })
     }
 
-    /// The brokers that new partitions avoid, first those above `disk_high`. A broker without an answer stays as the tables have it.
+    /// The brokers that new partitions avoid. A broker without an answer stays as the tables have it.
     pub(super) fn full_brokers(&self, tables: Tables<'_>) -> Vec<i32> {
         let balance = tables.balance();
         let is_full = |id: &i32| {
             let is_unknown = self.is_enabled && !self.answers.contains_key(id);
             self.is_above(*id, balance.settings.disk_low_percent) || is_unknown && balance.full.contains(id)
         };
-        let mut full: Vec<i32> = tables.brokers().iter().map(|broker| broker.broker_id).filter(is_full).collect();
-        full.sort_by_key(|&id| (!self.is_above(id, balance.settings.disk_high_percent), id));
-        full
+        tables.brokers().iter().map(|broker| broker.broker_id).filter(is_full).collect()
     }
 
     /// The used part of a broker's fullest volume, rounded down.
@@ -196,7 +211,21 @@ impl Sizes {
         let number = partition.partition_id;
         let bytes = |&broker: &i32| self.replica_bytes(broker, topic, number);
         let whole = partition.isr.iter().filter(|&&broker| !self.lacks(broker, topic, number));
-        whole.filter_map(bytes).max().or_else(|| self.answers.keys().filter_map(bytes).max())
+        whole.filter_map(bytes).max().or_else(|| self.largest().get(topic)?.get(&number).copied())
+    }
+
+    fn largest(&self) -> &ReplicaBytes {
+        self.largest.get_or_init(|| {
+            let mut largest = ReplicaBytes::new();
+            for (topic, sizes) in self.answers.values().flat_map(|answer| &answer.replicas) {
+                let of_topic = largest.entry(topic.clone()).or_default();
+                for (&number, &bytes) in sizes {
+                    let known = of_topic.entry(number).or_default();
+                    *known = bytes.max(*known);
+                }
+            }
+            largest
+        })
     }
 
     /// Measures the lag of these moves, and forgets all others. Each has its topic's name, its partition and its new broker.
@@ -264,6 +293,27 @@ mod tests {
         let limiting = [85, 95].map(|mark| sizes.disk(1, mark).unwrap().total_bytes);
         assert_eq!((limiting, sizes.capacity(1)), ([10_000, 1000], Some(11_000)));
         assert!(!sizes.is_outdated(1, 121_000) && sizes.is_outdated(1, 121_001));
+    }
+
+    #[test]
+    fn a_capacity_stays_until_it_changes_by_more_than_five_percent() {
+        let mut sizes = Sizes::new(true);
+        let capacities = [1000, 1050, 950, 1051, 1010].map(|total| {
+            sizes.record(1, answer(vec![directory(total, 0, &[])], 0));
+            sizes.capacity(1).unwrap()
+        });
+        assert_eq!(capacities, [1000, 1000, 1000, 1051, 1051]);
+    }
+
+    #[test]
+    fn the_former_brokers_of_a_partition_tell_its_size_by_their_last_answers() {
+        let partition = PartitionRecord { isr: vec![9], ..PartitionRecord::default() };
+        let mut sizes = Sizes::new(true);
+        assert_eq!(sizes.partition_bytes("orders", &partition), None);
+        for (broker, bytes, largest) in [(1, 7, 7), (2, 5, 7), (1, 3, 5)] {
+            sizes.record(broker, answer(vec![directory(1, 1, &[(0, bytes, false)])], 0));
+            assert_eq!(sizes.partition_bytes("orders", &partition), Some(largest));
+        }
     }
 
     #[test]

@@ -70,7 +70,7 @@ use self::sessions::SessionChange;
 use self::steps::Progress;
 use crate::command::{Command, Reply, Report, RequestOptions};
 use crate::error::{ApiError, ErrorResponse};
-use crate::records::{NoOpRecord, Record};
+use crate::records::{NoOpRecord, PartitionRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{PROTOCOL, SPECS, Tables};
 use crate::wire::decode_request;
@@ -271,9 +271,10 @@ impl Kafka {
         decision.writer = Some(LogWriter::new(transaction, quorum));
         let decided = decide(&mut decision);
         let cursor = decision.is_paused.then(|| decision.cursor());
-        let Decision { records, session, events, writer, .. } = decision;
+        let Decision { records, session, events, writer, reassigned, .. } = decision;
         let mut writer = writer.expect("the decision keeps its writer");
         records.iter().for_each(|record| writer.append(record));
+        balance::give_up_moves(context, &mut writer, &reassigned);
         if writer.concerns_moves {
             balance::reconcile(context, &mut writer);
         }
@@ -310,6 +311,8 @@ struct Decision<'s, 't> {
     writer: Option<LogWriter<'s, 't>>,
     /// The records that are not in the writer yet.
     records: Vec<Record>,
+    /// The partitions that a client has reassigned in this step, and that had a move.
+    reassigned: Vec<PartitionRecord>,
     session: Option<SessionChange>,
     /// The changes of brokers in this step, for the decision log.
     events: Vec<BrokerEvent>,
@@ -340,6 +343,7 @@ impl<'s, 't> Decision<'s, 't> {
             random: Random::new(progress.random),
             writer: None,
             records: Vec::new(),
+            reassigned: Vec::new(),
             session: None,
             events: Vec::new(),
             denied: RefCell::new(Some(progress.report.denied.clone()).filter(|denied| !denied.is_empty())),
@@ -424,6 +428,7 @@ impl<'s, 't> Decision<'s, 't> {
         });
         let answer = decided.unwrap_or_else(|refusal| {
             self.records.clear();
+            self.reassigned.clear();
             self.events.clear();
             self.session = None;
             A::refused(&message, &refusal)

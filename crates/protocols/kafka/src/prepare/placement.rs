@@ -5,7 +5,7 @@
 //! 1. The first replica is on an unfenced broker, so the partition has a leader at once.
 //! 2. The replicas of a partition are in as many racks as possible. Brokers without a rack count as one rack.
 //! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers that drain or shut down get none.
-//! 4. Brokers with a full disk get none, if enough unfenced brokers remain and no rack gets more replicas of a partition for it.
+//! 4. Brokers with a full disk get none, unless a partition needs them, or too few others would remain. See [`avoid_full`].
 //! 5. Leaders and followers rotate over racks and brokers.
 //!
 //! The racks form a ring, and so do the brokers of each rack. A partition takes one broker from each rack in turn, and the next
@@ -18,7 +18,7 @@
 //! After as many partitions as there are unfenced brokers, each rack is shuffled. Otherwise the same brokers would always share their
 //! partitions, and the load of a failed broker would fall on few others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::error::ResponseError;
 use state::Work;
@@ -130,21 +130,31 @@ pub(super) fn place(
     Ok(placed)
 }
 
-/// Takes out those of the `full` brokers that the partitions can do without, in that order.
+/// Takes out the `full` brokers of each rack, all or none, so that those that are needed share the replicas.
+///
+/// At least half of a rack's brokers and half of the racks remain, or the rest would be filled next.
 fn avoid_full(racks: &mut Vec<Rack>, full: &[i32], replicas: usize) {
     if full.is_empty() {
         return;
     }
+    let full: BTreeSet<i32> = full.iter().copied().collect();
     let places = |limit: usize| racks.iter().map(|rack| rack.unfenced.brokers.len().min(limit)).sum::<usize>();
     // The fewest replicas of a partition that the fullest rack can have.
     let Some(limit) = (1..=replicas).find(|&limit| places(limit) >= replicas) else { return };
-    let mut spare = places(limit) - replicas;
-    for broker in full {
-        let Some(rack) = racks.iter_mut().find(|rack| rack.unfenced.brokers.contains(broker)) else { continue };
-        if let Some(left) = spare.checked_sub(usize::from(rack.unfenced.brokers.len() <= limit)) {
-            spare = left;
-            rack.unfenced.brokers.retain(|other| other != broker);
-            // A fenced broker must not get the turns of the full one.
+    let remaining = |rack: &Rack| {
+        let all = rack.unfenced.brokers.len();
+        let free = rack.unfenced.brokers.iter().filter(|broker| !full.contains(*broker)).count();
+        let is_too_few = free < all.min(limit - 1) || (free > 0 && free * 2 < all);
+        if is_too_few { all } else { free }
+    };
+    let counts: Vec<usize> = racks.iter().map(remaining).collect();
+    let is_short = counts.iter().map(|&count| count.min(limit)).sum::<usize>() < replicas;
+    let has_few_racks = counts.iter().filter(|&&count| count > 0).count() * 2 < places(1);
+    for (rack, count) in racks.iter_mut().zip(counts) {
+        let is_needed = (is_short && count < limit) || (has_few_racks && count == 0);
+        if count < rack.unfenced.brokers.len() && !is_needed {
+            rack.unfenced.brokers.retain(|broker| !full.contains(broker));
+            // A fenced broker must not get the turns of a full one.
             rack.fenced.brokers.clear();
         }
     }
@@ -193,9 +203,17 @@ mod tests {
             racks.into_iter().flat_map(|rack| [rack.unfenced.brokers, rack.fenced.brokers].concat()).collect::<Vec<_>>()
         };
         let three = || vec![rack(&[1, 2], &[]), rack(&[3, 4], &[]), rack(&[5], &[6])];
-        assert_eq!(left(three(), &[2, 1, 5], 3), [1, 3, 4, 5, 6]);
+        assert_eq!(left(three(), &[2, 5], 3), [1, 3, 4, 5, 6]);
+        assert_eq!(left(three(), &[1, 2, 5], 2), [1, 2, 3, 4, 5, 6]);
+        assert_eq!(left(three(), &[5], 4), [1, 2, 3, 4, 5, 6]);
         assert_eq!(left(three(), &[5, 9], 2), [1, 2, 3, 4]);
-        assert_eq!(left(vec![rack(&[1, 2, 3], &[])], &[3, 2, 1], 2), [1, 2]);
+        assert_eq!(left(vec![rack(&[1, 2, 3], &[])], &[3, 2, 1], 2), [1, 2, 3]);
+        let thirty: Vec<i32> = (1..=30).collect();
+        for (full, first) in [(30, 0), (27, 0), (16, 0), (15, 15), (1, 1)] {
+            let own_racks = thirty.iter().map(|&broker| rack(&[broker], &[])).collect();
+            assert_eq!(left(vec![rack(&thirty, &[])], &thirty[..full], 3), thirty[first..]);
+            assert_eq!(left(own_racks, &thirty[..full], 3), thirty[first..]);
+        }
         assert_eq!(left(vec![rack(&[1], &[2])], &[1], 2), [1, 2]);
     }
 

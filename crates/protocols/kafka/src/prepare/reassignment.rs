@@ -48,7 +48,7 @@ impl Decision<'_, '_> {
     }
 
     fn reassign_partition(
-        &self,
+        &mut self,
         topic: &str,
         wanted: &ReassignablePartition,
         can_resize: bool,
@@ -74,7 +74,11 @@ impl Decision<'_, '_> {
                     );
                     return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
                 }
-                Ok(self.move_to(&partition, replicas))
+                let change = self.move_to(&partition, replicas);
+                if tables.move_of(&partition).is_some() {
+                    self.reassigned.push(partition);
+                }
+                Ok(change)
             }
         }
     }

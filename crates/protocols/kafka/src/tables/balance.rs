@@ -36,7 +36,7 @@ structure! {
     }
     // An older release skips these fields, and drops them when it writes the row.
     tagged {
-        /// The brokers above `disk_low`, which new partitions avoid. Those above `disk_high` come first.
+        /// The brokers above `disk_low`, which new partitions avoid.
         0 full: Vec<i32> = Vec::new();
         /// The last run has ended with the bytes of a broker beyond `threshold`.
         1 has_uneven_bytes: bool = false;

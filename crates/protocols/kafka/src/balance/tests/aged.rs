@@ -4,6 +4,7 @@ use super::disks::{Disks, GIB};
 use super::*;
 use crate::balance::Explainer;
 use crate::balance::json::Reassignment;
+use crate::balance::model::Model;
 use crate::settings::Rules;
 use crate::view::summary;
 
@@ -211,4 +212,43 @@ fn a_run_in_an_aged_cluster_ends_or_names_its_obstacle_and_fills_no_disk() {
         failed.is_empty(),
         "seeds {failed:?}: CONCLAVE_FUZZ_SEED=SEED CONCLAVE_FUZZ_ROUNDS=1 cargo test -p conclave-kafka aged_cluster"
     );
+}
+
+#[test]
+fn a_stop_leaves_a_reassignment_to_the_target_of_a_move() {
+    for target in [[2, 4, 3], [4, 3, 2]] {
+        let mut cluster = Cluster::new(&[""; 4], &[]);
+        cluster.create("orders", &[vec![2, 1, 3]]);
+        cluster.order(BalanceCommand::Drain(1));
+        cluster.plan();
+        cluster.ask(&reassign("orders", 0, Some(&target)));
+        assert!(!cluster.tables().has_moves() && cluster.tables().throttles().is_empty());
+        cluster.order(BalanceCommand::Stop);
+        cluster.settle();
+        assert_eq!(cluster.partition("orders", 0).replicas, target);
+    }
+}
+
+#[test]
+fn moves_for_balance_wait_for_a_stopping_broker_without_a_rack() {
+    let cluster = Cluster::new(&["a", "b", ""], &[]);
+    let (mut model, mut brokers) = (Model::default(), cluster.tables().brokers());
+    brokers[2].in_controlled_shutdown = true;
+    model.put_brokers(cluster.tables().balance(), brokers, cluster.now);
+    model.put_nodes(&cluster.sizes);
+    assert_eq!(model.balance_obstacle().unwrap(), "broker 3 takes no replica: it is in controlled shutdown");
+}
+
+#[test]
+fn an_explanation_takes_its_background_from_the_balancer() {
+    let mut cluster = Cluster::new(&[""; 3], &[]);
+    cluster.create("orders", &vec![vec![1, 2]; 5]);
+    cluster.create("theirs", &[vec![1]]);
+    cluster.ask(&reassign("theirs", 0, Some(&[3])));
+    cluster.set("heal=on");
+    cluster.plan();
+    cluster.leader.kill(2);
+    let model = Explainer::new(cluster.tables(), &cluster.observed()).model;
+    assert_eq!((model.replicas_of(2), model.replicas_of(3)), (0, 1));
+    assert!(model.holders.contains(&2));
 }

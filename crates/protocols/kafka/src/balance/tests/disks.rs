@@ -229,3 +229,52 @@ fn a_plan_counts_all_log_directories_and_the_drain_follows_it() {
     disks.settle();
     assert_eq!(disks.cluster.replicas(), [0, 48, 48]);
 }
+
+#[test]
+fn a_partition_of_unknown_size_waits_and_tells_why() {
+    let mut cluster = Cluster::new(&[""; 2], &[]);
+    cluster.create("orders", &[vec![1]]);
+    cluster.report_sizes(&[(2, 10)]);
+    cluster.order(BalanceCommand::Drain(1));
+    cluster.settle();
+    let status = cluster.status();
+    assert!(cluster.moves == 0 && status.settled && status.waiting[0].reason.contains("DescribeLogDirs"), "{status:?}");
+    cluster.report_sizes(&[(1, 10)]);
+    cluster.settle();
+    assert_eq!(cluster.replicas(), [0, 1]);
+}
+
+#[test]
+fn a_repair_does_not_wait_for_the_size() {
+    let mut cluster = Cluster::new(&[""; 3], &[]);
+    cluster.create("orders", &[vec![1, 2]]);
+    cluster.report_sizes(&[(3, 10)]);
+    cluster.leader.kill(2);
+    cluster.set("heal=on heal_delay=0s");
+    cluster.rounds(3);
+    assert_eq!(cluster.replicas(), [1, 0, 1]);
+}
+
+#[test]
+fn a_move_to_a_broker_without_sizes_still_counts_for_the_limit() {
+    let mut cluster = Cluster::new(&[""; 3], &[]);
+    cluster.create("orders", &vec![vec![1]; 4]);
+    cluster.report_sizes(&[(1, 10), (2, 10), (3, 10)]);
+    cluster.set("concurrent_moves=1");
+    cluster.order(BalanceCommand::Drain(1));
+    cluster.plan();
+    let other = if cluster.tables().moves()[0].to == 2 { 3 } else { 2 };
+    cluster.now += 3 * MINUTE;
+    cluster.report_sizes(&[(1, 10), (other, 10)]);
+    cluster.plan();
+    assert_eq!(cluster.moves, 1);
+}
+
+#[test]
+fn the_disk_of_a_fenced_broker_is_no_problem() {
+    let mut cluster = Cluster::new(&[""; 2], &[]);
+    cluster.report_sizes(&[(1, 95), (2, 95)]);
+    cluster.leader.kill(2);
+    let summary = with_balancing(frontend::view::Summary::default(), cluster.tables(), &cluster.observed());
+    assert_eq!(summary.count("full_disks"), 1);
+}

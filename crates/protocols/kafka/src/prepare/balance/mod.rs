@@ -15,7 +15,7 @@ use super::log_writer::LogWriter;
 use super::{Kafka, Request, Unfinished, epoch};
 use crate::command::Reply;
 use crate::command::balance::BalanceCommand;
-use crate::records::Record;
+use crate::records::{PartitionRecord, Record};
 use crate::tables::balance::Move;
 use crate::tables::{DECISIONS, Tables};
 
@@ -62,6 +62,19 @@ pub(super) fn concerns_moves(tables: Tables<'_>, record: &Record) -> bool {
         Record::Config(setting) => throttles::is_throttle(&setting.name) && tables.has_moves(),
         Record::RemoveTopic(_) | Record::RegisterBroker(_) | Record::UnregisterBroker(_) => tables.has_moves(),
         _ => false,
+    }
+}
+
+/// Ends the moves of partitions that a client has reassigned to the move's own target. No record tells that from the move.
+pub(super) fn give_up_moves(context: &Context, writer: &mut LogWriter<'_, '_>, reassigned: &[PartitionRecord]) {
+    for before in reassigned {
+        let tables = Tables(writer.transaction.state());
+        let partition = tables.partition(before.topic_id, before.partition_id);
+        if let Some(moving) = partition.and_then(|partition| tables.move_of(&partition)) {
+            let cause = "a client asked for the same replicas, and its reassignment goes on";
+            end_move(context, writer.transaction, &moving, &stopped(&moving), cause);
+            writer.concerns_moves = true;
+        }
     }
 }
 
