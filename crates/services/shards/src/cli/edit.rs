@@ -212,6 +212,11 @@ pub(super) fn promote(
     Ok(note(format!("{worker} becomes the primary of {name}. The writes that it lacks are lost."), Goal::Green))
 }
 
+/// Whether a file gives `replicas`. A lower number there is meant, while a missing field is often a slip.
+pub(super) fn names_replicas(file: &[u8]) -> bool {
+    json::object(file).is_ok_and(|object| json::fields(&object).any(|field| field.name() == "replicas"))
+}
+
 /// The sentence on the copies that a spec with fewer replicas drops. The error asks for consent if they hold data.
 pub(super) fn dropped_copies(accepted: &Spec, spec: &Spec, has_consent: bool) -> Result<Option<String>, String> {
     let kept =

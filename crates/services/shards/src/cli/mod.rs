@@ -63,7 +63,7 @@ enum Task {
         /// Print the plan for this spec, and write nothing
         #[arg(long, conflicts_with = "wait")]
         dry_run: bool,
-        /// Confirm that a stateful group gets fewer replicas of each shard
+        /// Confirm that a spec without `replicas` drops the secondaries of a stateful group
         #[arg(long)]
         drop_replicas: bool,
         #[command(flatten)]
@@ -303,8 +303,8 @@ impl Command {
         let stored = remote.specs(name).await?;
         let accepted = stored.accepted.as_deref().and_then(|accepted| Spec::parse(accepted).ok());
         accepted.iter().try_for_each(|accepted| spec.check_change(accepted)).map_err(refused)?;
-        let dropped =
-            accepted.as_ref().map(|accepted| edit::dropped_copies(accepted, &spec, drops_replicas || is_dry_run));
+        let has_consent = drops_replicas || is_dry_run || edit::names_replicas(&value);
+        let dropped = accepted.as_ref().map(|accepted| edit::dropped_copies(accepted, &spec, has_consent));
         let dropped = dropped.transpose().map_err(|error| anyhow!("{error}. Nothing was written"))?.flatten();
         if is_dry_run {
             let group = remote.load(name, stored.revision).await?;

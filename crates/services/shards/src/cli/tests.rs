@@ -125,6 +125,8 @@ fn a_spec_that_drops_copies_says_so_and_needs_consent_if_they_hold_data() {
     assert_eq!(dropped(true, one, false), Err(format!("{fact}: set `replicas` to 2, or add --drop-replicas")));
     assert_eq!([dropped(true, one, true), dropped(false, one, false)], [0; 2].map(|_| Ok(Some(format!("{fact}.")))));
     assert_eq!(dropped(true, r#""shards":{"s":6},"replicas":3"#, false), Ok(None));
+    let files = [r#"{"replicas":1}"#, r#"{"replicas":null}"#, "{}"];
+    assert_eq!(files.map(|file| edit::names_replicas(file.as_bytes())), [true, false, false]);
 }
 
 #[test]
