@@ -140,7 +140,8 @@ pub struct Rules {
     pub rebalance: Rebalance,
     /// The most secondaries that one node prepares at a time.
     pub recoveries_per_node: u32,
-    /// The most moves for balance at a time. A move does not count while its target has failed or has a refusal.
+    /// The most moves for balance at a time. A move does not count while its target has failed. Without
+    /// `counts_all_moves`, the same holds for a target with a refusal.
     pub concurrent_moves: u32,
     /// With [`counts_all_moves`](Self::counts_all_moves), the most repairs at a time. They then do not count for
     /// `concurrent_moves`, and wait only for other repairs, also on each node.

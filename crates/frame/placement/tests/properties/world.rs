@@ -102,10 +102,11 @@ impl World {
         self.node(node).refusal.is_some() || shard.avoided.contains(&node)
     }
 
-    /// Whether the shard moves, but each replica that it waits for has failed or is on a node with a refusal.
+    /// Whether the shard moves, but each replica that it waits for has failed or is on a node whose refusal stops copies.
     pub(crate) fn is_stalled(&self, shard: &Shard) -> bool {
         let awaited = || shard.replicas.iter().filter(|it| !it.is_leaving && !it.is_in_sync);
-        awaited().count() > 0 && awaited().all(|it| it.is_failed || self.node(it.node).refusal.is_some())
+        let is_refused = |node| !self.rules.counts_all_moves && self.node(node).refusal.is_some();
+        awaited().count() > 0 && awaited().all(|it| it.is_failed || is_refused(it.node))
     }
 
     /// Whether the shard's move replaces a replica that does not run.
