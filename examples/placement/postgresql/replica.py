@@ -5,6 +5,7 @@ before it enters the report, and leaves the report first. This also fences a dep
 its report, and confirms none of its commits.
 """
 import logging
+import math
 from collections.abc import Mapping
 from time import monotonic
 from typing import Any
@@ -14,7 +15,7 @@ from server import Heartbeat, Server, query
 
 log = logging.getLogger(__name__)
 
-# A server that answers no probe for this time is killed.
+# A server that answers no probe for this time is killed. A mirror that confirms no WAL for this time is out of sync.
 SILENT_SECONDS = 10
 
 # A primary may recover for this time before it takes its first write.
@@ -47,7 +48,7 @@ class Segment:
         self.awaited: frozenset[str] = frozenset()  # Primary: the mirrors of its predecessor that do not stream yet.
         self.synchronous: frozenset[str] = frozenset()  # Primary: the mirrors that commits wait for.
         self.synchronous_from: str | None = None  # Primary: all commits after this WAL position have waited for them.
-        self.first_sent: dict[str, int] = {}  # Primary: the WAL position at which each mirror was first seen.
+        self.goals: dict[str, tuple[int, float]] = {}  # Primary: the WAL position that a mirror owes, and the time when it reached the last.
         self.streamed_at = 0.0  # Mirror: the time of its start, or of the last proof that it streams.
         self.copy_after_seconds = COPY_AFTER_SECONDS
         self.may_have_diverged = True  # Mirror: it has neither streamed nor got a copy since its start.
@@ -68,7 +69,7 @@ class Segment:
     def lead(self, replica: Replica) -> None:
         if self.started_for is not replica:
             self.awaited = self.synchronous = replica.in_sync
-            self.writable_at, self.synchronous_from, self.first_sent = None, None, {}
+            self.writable_at, self.synchronous_from, self.goals = None, None, {}
             self.server.start_as_primary(self.synchronous)
             self.started_for, self.started_at, self.answered_at = replica, monotonic(), monotonic()
             log.info("%s: primary in epoch %d", replica.shard, replica.epoch)
@@ -92,13 +93,11 @@ class Segment:
         """The query is also the probe. It writes to the WAL, so the set shrinks only on a server that can take a write."""
         write = "set synchronous_commit = local; do $$ begin perform pg_logical_emit_message(true, 'probe', ''); end $$"
         has_all = f"sync_state = 'sync' and replay_lsn >= '{self.synchronous_from}'" if self.synchronous_from else "false"
-        positions = "sent_lsn - '0/0', coalesce(flush_lsn - '0/0', 0)"
+        positions = "pg_current_wal_flush_lsn() - '0/0', coalesce(flush_lsn - '0/0', 0)"
         sql = f"{write}; select application_name, {has_all}, {positions} from pg_stat_replication where state = 'streaming'"
         rows = query(self.server.address, sql, replica.heartbeat)
         self.writable_at = self.writable_at or monotonic()
-        # The state is also `streaming` while the network drops the WAL. So a mirror must first confirm some.
-        self.first_sent = {name: self.first_sent.get(name, int(sent)) for name, _, sent, _ in rows}
-        streaming = replica.replicas & {name for name, _, _, flushed in rows if int(flushed) >= self.first_sent[name]}
+        streaming = replica.replicas & self.confirming(rows)
         waiting = self.awaited - streaming if monotonic() < self.writable_at + RECONNECT_SECONDS else frozenset()
         self.awaited = frozenset(name for name in waiting if replica.read(f"workers/{name}") is not None)
         mirrors = streaming | self.awaited
@@ -111,6 +110,14 @@ class Segment:
         if mirrors != self.synchronous or (mirrors - in_sync and not self.synchronous_from):
             self.wait_for(mirrors, replica)
         replica.set_serving(not self.awaited)
+
+    def confirming(self, rows: list[list[str]]) -> set[str]:
+        """The mirrors that keep confirming WAL. The state is also `streaming` while the network drops it."""
+        self.goals = {name: self.goals.get(name, (int(written), -math.inf)) for name, _, written, _ in rows}
+        for name, _, written, flushed in rows:
+            if int(flushed) >= self.goals[name][0]:
+                self.goals[name] = int(written), monotonic()
+        return {name for name, (_, reached_at) in self.goals.items() if monotonic() < reached_at + SILENT_SECONDS}
 
     def wait_for(self, mirrors: frozenset[str], replica: Replica) -> None:
         """Makes commits wait for all of these mirrors."""

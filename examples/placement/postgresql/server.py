@@ -31,15 +31,21 @@ MIN_FREE_BYTES = 1 << 20
 Heartbeat = Callable[[], None]
 
 
+def kill_with_children(parent: int) -> None:
+    """It also ends stopped processes. Each child of a postmaster has its own process group."""
+    family = [parent]
+    for status in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError, IndexError):
+            if int((status / "stat").read_bytes().rpartition(b")")[2].split()[1]) == parent:
+                family.append(int(status.name))
+    for number in family:
+        with suppress(ProcessLookupError):
+            os.kill(number, signal.SIGKILL)
+
+
 def kill(process: "subprocess.Popen[str]") -> None:
-    """Kills a process and its children, also stopped ones. Each child of a postmaster has its own process group."""
     if process.poll() is None:
-        process.send_signal(signal.SIGSTOP)  # It starts no further child.
-        for status in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError, IndexError):
-                if int((status / "stat").read_bytes().rpartition(b")")[2].split()[1]) == process.pid:
-                    os.kill(int(status.name), signal.SIGKILL)
-        process.kill()
+        kill_with_children(process.pid)
         process.wait()
 
 
@@ -205,3 +211,8 @@ class Server:
         if self.process is not None:
             kill(self.process)
             self.process = None
+        # A server that hangs outlives its host's process, and keeps the data folder locked.
+        with suppress(OSError, ValueError):
+            status = Path("/proc", (self.data() / "postmaster.pid").read_text().partition("\n")[0])
+            if (status / "cwd").samefile(self.data()) and (status / "cmdline").read_bytes().startswith(bytes(PROGRAMS / "postgres")):
+                kill_with_children(int(status.name))

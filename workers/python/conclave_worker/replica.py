@@ -101,7 +101,7 @@ class Replica:
 
     def heartbeat(self) -> None:
         """Starts the deadline of a long callback again. Raises Cancelled if the role has ended."""
-        with self._slot.changed:
+        with self._slot.deadline_lock:
             if self.cancelled.is_set():
                 raise Cancelled
             if self._slot.deadline < math.inf:
@@ -135,6 +135,7 @@ class Slot:
         self.report: Json | None = None  # The report that is true now.
         self.is_stored = False  # Whether Conclave has that report.
         self.deadline = math.inf
+        self.deadline_lock = threading.Lock()  # With the session's lock, the calls of many shards would queue ahead of the keep-alive.
         self.failure = ""
         self.is_running = self.may_serve = self.is_new = False
         self.in_sync, self.in_sync_epoch = frozenset[str](), 0
@@ -155,9 +156,10 @@ class Slot:
         self.changed.notify_all()
 
     def cancel(self) -> None:
-        if not self.replica.cancelled.is_set() and self.deadline < math.inf:
-            self.deadline = monotonic() + self.session.worker.timeout
-        self.replica.cancelled.set()
+        with self.deadline_lock:
+            if not self.replica.cancelled.is_set() and self.deadline < math.inf:
+                self.deadline = monotonic() + self.session.worker.timeout
+            self.replica.cancelled.set()
         self.changed.notify_all()
 
     def check_deadlines(self, now: float) -> None:
@@ -267,12 +269,12 @@ class Slot:
         self.is_running = self.may_serve = False
 
     def call(self, callback: Callable[[Replica], T]) -> T:
-        with self.changed:
+        with self.deadline_lock:
             self.deadline = monotonic() + self.session.worker.timeout
         try:
             return callback(self.replica)
         finally:
-            with self.changed:
+            with self.deadline_lock:
                 self.deadline = math.inf
 
     def mark(self, assignment: Item) -> None:

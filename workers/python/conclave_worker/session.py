@@ -128,9 +128,11 @@ class Session:
                 return
             if shard in self.slots:
                 self.slots[shard].assign(assignment)
-            elif assignment is not None:
-                self.slots[shard] = Slot(self, assignment)
-                self.spawn(self.slots[shard].run)
+                return
+            if assignment is None:
+                return
+            slot = self.slots[shard] = Slot(self, assignment)
+        self.spawn(slot.run)
 
     def sweep(self) -> None:
         """Drops data that have no assignment, because the worker was away for longer than the delay."""

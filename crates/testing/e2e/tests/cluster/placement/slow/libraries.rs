@@ -6,7 +6,7 @@ use std::process::Command;
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::go_program;
-use conclave_e2e::process::{Process, run};
+use conclave_e2e::process::{Process, run, send};
 use conclave_e2e::workers::{python_job, python_worker};
 use rustix::process::Signal;
 use serde_json::json;
@@ -64,6 +64,37 @@ async fn callbacks_fail(program: Command) {
     let mut returned = start(&name);
     returned.wait_for_line("the drop of data without an assignment", |line| line == "drop orders-0").unwrap();
     assert!(data_id.is_string() && group.get(&format!("workers/{name}")).await["data_id"] == data_id);
+}
+
+/// A failed first start keeps the shard new, and a primary can say that it does not serve yet. Its set shrinks only once that is stored.
+async fn reports_stay_true(program: Command) {
+    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let start = |name: &str| {
+        let mut command = worker(&program, &ensemble.etcd()[0], name, name);
+        Process::start(name, command.current_dir(folder.path())).unwrap()
+    };
+    let file = |name: &str| folder.path().join("a").join(name);
+    fs::create_dir(folder.path().join("a")).unwrap();
+    for name in ["cannot_start", "starting"] {
+        fs::write(file(name), "").unwrap();
+    }
+    let mut primary = start("a");
+    group.apply(r#"{"shards":{"orders":1},"stateful":true,"replicas":2,"rebalance":"none"}"#).await;
+    assert_eq!(group.failure("reports/a/orders-0", "forbids the start").await["in_sync"], json!([]));
+    fs::remove_file(file("cannot_start")).unwrap();
+    group.wait("reports/a/orders-0", |report| report["starting"] == true).await;
+    fs::remove_file(file("starting")).unwrap();
+    let _secondary = start("b");
+    group.settled_with(2).await;
+
+    // The member is silent for longer than a request may take.
+    send(ensemble.member("m1").pid, Signal::STOP).unwrap();
+    fs::write(file("shrink"), "").unwrap();
+    let sets: Vec<_> = (0..25).map(|_| primary.wait_for_line("the set", |line| line.starts_with("in sync"))).collect();
+    send(ensemble.member("m1").pid, Signal::CONT).unwrap();
+    assert!(sets.iter().all(|line| line.as_ref().is_ok_and(|line| line == "in sync: 1")), "{sets:?}");
+    primary.wait_for_line("the smaller set", |line| line == "in sync: 0").unwrap();
 }
 
 /// The epoch of the next piece of work.
@@ -153,6 +184,12 @@ async fn the_python_library_registers_again_after_an_outage() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_go_library_registers_again_after_an_outage() {
     the_quorum_is_paused(go_job()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_reports_of_both_libraries_stay_true() {
+    reports_stay_true(python_worker("crates/testing/e2e/scripts/placement/scripted_worker.py")).await;
+    reports_stay_true(Command::new(go_program("placement-scripted"))).await;
 }
 
 #[test]
