@@ -3,7 +3,8 @@
 frontend::labels! {
     problems {
         WITHOUT_PRIMARY = "shards_without_primary": "shards without a primary", "没有主副本的分片";
-            advice: "Start the missing workers of the group.", "请启动该组缺失的工作节点。";
+            advice: "Start missing workers, or remove the cause that `conclave why` names.",
+                "请启动缺失的工作节点，或排除 `conclave why` 指出的原因。";
         UNREPORTED_PRIMARIES = "unreported_primaries": "shards whose primary has not reported", "主副本尚未报告的分片";
             advice: "If this lasts, restart or evict the worker that `conclave why` names.",
                 "如果持续如此，请重启或驱逐 `conclave why` 指出的工作节点。";

@@ -30,6 +30,12 @@ impl<'a> Survey<'a> {
         self.workers.get(worker).is_some_and(|worker| worker.state == WorkerState::Draining)
     }
 
+    /// Whether the worker runs with other data than those of its replica.
+    pub(crate) fn is_wiped(&self, shard: &Shard, worker: &str) -> bool {
+        let id = self.workers.get(worker).map(|worker| &worker.value.data_id).filter(|id| !id.is_empty());
+        self.is_running(worker) && id.zip(shard.data_ids.get(worker)).is_some_and(|(id, stored)| id != stored)
+    }
+
     /// The state of a worker in a few words.
     pub(crate) fn worker_state(&self, worker: &WorkerView) -> String {
         match &worker.state {

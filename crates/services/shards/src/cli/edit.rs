@@ -203,9 +203,16 @@ pub(super) fn promote(
     }
     check_replica(&shard, worker)?;
     check_running(survey, worker)?;
+    let intact: Vec<&str> =
+        shard.value.in_sync.iter().map(String::as_str).filter(|it| !survey.is_wiped(&shard.value, it)).collect();
+    let remedy = match intact.len() {
+        count if count == shard.value.in_sync.len() => "start one of those".to_owned(),
+        0 => "bring the old data back".to_owned(),
+        _ => format!("start {}", intact.join(" or ")),
+    };
     ensure!(
         accepts_data_loss,
-        "{worker} may lack acknowledged writes of {name}, which only {} had: start one of those, or add --accept-data-loss",
+        "{worker} may lack acknowledged writes of {name}, which only {} had: {remedy}, or add --accept-data-loss",
         shard.value.in_sync.join(", ")
     );
     draft.set("promote", name, Some(json!({ "worker": worker, "epoch": shard.value.epoch })));

@@ -116,6 +116,17 @@ fn a_promotion_needs_consent_and_names_the_epoch() {
 }
 
 #[test]
+fn a_refused_promotion_does_not_advise_to_start_a_wiped_worker() {
+    for (in_sync, remedy) in [(r#"["a"]"#, "bring the old data back, or"), (r#"["a","b"]"#, "start b, or")] {
+        let shard = format!(r#"{{"epoch":7,"replicas":["a","b"],"in_sync":{in_sync},"data_ids":{{"a":"1"}}}}"#);
+        let group = group(&[("accepted", SPEC), ("workers/a", r#"{"data_id":"2"}"#), ("shards/orders-0", &shard)]);
+        let mut draft = Draft::of(SPEC.as_bytes(), &group).unwrap();
+        let error = edit::promote(&mut draft, &Survey::of(&group, 0), "orders-0", "a", false).err().unwrap();
+        assert!(error.to_string().contains(remedy), "{error}");
+    }
+}
+
+#[test]
 fn a_spec_that_drops_copies_says_so_and_needs_consent_if_they_hold_data() {
     let dropped = |stateful: bool, fields: &str, has_consent| {
         let spec = |fields| Spec::parse(format!(r#"{{"stateful":{stateful},{fields}}}"#).as_bytes()).unwrap();

@@ -72,6 +72,11 @@ pub(super) fn has(workers: &[String], worker: &str) -> bool {
     workers.iter().any(|other| other == worker)
 }
 
+/// Only a failed first start reports an empty set.
+fn has_never_served(report: &Report) -> bool {
+    report.failed.is_some() && report.in_sync.as_ref().is_some_and(Vec::is_empty)
+}
+
 impl<'a> Draft<'a> {
     /// Follows the reports and the keys of the workers.
     ///
@@ -90,7 +95,7 @@ impl<'a> Draft<'a> {
             (false, _) => {}
         }
         draft.shard.releasing = draft.shard.releasing.take().filter(|worker| !draft.has_released(worker));
-        draft.shard.starts_empty &= !(facts.has_reports && draft.is_served());
+        draft.shard.starts_empty &= !draft.may_have_served();
         draft.follow_failures();
         draft.check_primary();
         if facts.wanted == 0 {
@@ -139,14 +144,19 @@ impl<'a> Draft<'a> {
         self.shard.primary.is_none() && self.shard.releasing.is_none()
     }
 
+    /// Whether the primary may have acknowledged a write in this epoch, even if it has failed or ended since.
+    /// The transaction that ends the epoch compares this report.
+    fn may_have_served(&self) -> bool {
+        let Some(primary) = self.shard.primary.as_deref() else { return false };
+        self.has_reported(primary, Role::Primary) && !self.report(primary).is_some_and(has_never_served)
+    }
+
     /// Takes a stateful shard's in-sync set from its primary. A secondary cannot know that it is in sync.
     fn follow_primary_report(&mut self) {
         let Some(primary) = self.shard.primary.as_deref() else { return };
         let is_older_than_assignment =
             |holder: &Holder| mod_revision(holder.report.as_ref()) < mod_revision(holder.assignment.as_ref());
         let is_old = self.facts.entry.holder(primary).is_some_and(is_older_than_assignment);
-        let has_never_served =
-            |report: &Report| report.failed.is_some() && report.in_sync.as_ref().is_some_and(Vec::is_empty);
         let listed = match self.report(primary) {
             Some(report) if self.shard.in_sync.is_empty() && has_never_served(report) => return,
             Some(report) if self.has_reported(primary, Role::Primary) => report.in_sync.as_deref().unwrap_or_default(),
@@ -198,8 +208,14 @@ impl<'a> Draft<'a> {
             }
             // The key of an ignored worker has not ended, so its process may be serving.
             (false, false) => {
-                let state = if self.is_registered(&primary) { "has another data ID" } else { "is ignored" };
-                self.shard.cause = format!("{primary} is no longer primary: its worker key {state}");
+                let state = if self.facts.workers.is_evicted(&primary) {
+                    "it is evicted"
+                } else if self.is_registered(&primary) {
+                    "its worker key has another data ID"
+                } else {
+                    "its worker key is ignored"
+                };
+                self.shard.cause = format!("{primary} is no longer primary: {state}");
                 self.release();
             }
         }

@@ -243,7 +243,9 @@ impl Group {
             .first()
             .filter(|_| draft.shard.releasing.is_some() || (!draft.is_served() && draft.failed().next().is_some()))
             .cloned();
-        let summary = summary.unwrap_or_else(|| explanation.summary());
+        // The next attempt may need no further worker.
+        explanation.advice.take_if(|advice| draft.awaits_retry() && advice.starts_with("Add a"));
+        let summary = summary.or_else(|| draft.describe_lost_data().next()).unwrap_or_else(|| explanation.summary());
         explanation.notes.splice(0..0, waits);
         let mut lines = explanation.lines();
         lines.extend((!stored.cause.is_empty()).then(|| format!("Last step: {}.", stored.cause)));
@@ -266,11 +268,7 @@ impl Group {
         }
         lines.extend(draft.describe_failures(name));
         lines.extend(draft.starting().map(|primary| format!("{primary} is starting, and does not serve yet.")));
-        for worker in draft.shard.replicas.iter().filter(|worker| draft.has_lost_data(worker)) {
-            lines.push(format!(
-                "{worker} has another data ID than its replica: bring its old data back, or use `promote`."
-            ));
-        }
+        lines.extend(draft.describe_lost_data());
         for worker in draft.shard.replicas.iter().chain(&draft.shard.dropping) {
             lines.extend(self.silence(worker).map(|reason| format!("{worker} is silent: {reason}.")));
         }

@@ -158,10 +158,12 @@ impl<'a> Draft<'a> {
         self.shard.failures.len() >= MAX_WORKERS
     }
 
-    /// The failures that the operator should know.
+    /// The failures that the operator should know. A failed primary that works as a secondary is one of them.
     pub(in crate::group) fn failed(&self) -> impl Iterator<Item = (&String, &Failure)> {
         let is_given_up = self.is_given_up();
-        self.shard.failures.iter().filter(move |(_, failure)| failure.down || is_given_up)
+        self.shard.failures.iter().filter(move |(worker, failure)| {
+            failure.down || is_given_up || (failure.role == Role::Primary && !self.is_well(worker, failure))
+        })
     }
 
     /// A sentence for each of those.
@@ -180,6 +182,14 @@ impl<'a> Draft<'a> {
     pub(in crate::group) fn has_lost_data(&self, worker: &str) -> bool {
         let is_other = |stored| self.facts.workers.data_id(worker).is_some_and(|id| id != stored);
         self.shard.data_ids.get(worker).is_some_and(is_other) && self.needs_replica_in_sync()
+    }
+
+    /// A sentence for each such worker.
+    pub(in crate::group) fn describe_lost_data(&self) -> impl Iterator<Item = String> {
+        let wiped = self.shard.replicas.iter().filter(|worker| self.has_lost_data(worker));
+        wiped.map(|worker| {
+            format!("{worker} has another data ID than its replica: bring its old data back, or use `promote`.")
+        })
     }
 
     /// Whether this draft starts the replica again on other data. Its earlier report then says nothing.

@@ -224,6 +224,77 @@ fn a_wiped_worker_is_promoted_only_by_the_operator() {
 }
 
 #[test]
+fn only_a_primary_that_has_never_served_may_create_its_data_again() {
+    let ends: [fn(&mut World); 3] = [
+        |world| world.fail("a1", SHARD),
+        |world| world.restart("a1", "2"),
+        |world| {
+            world.leave("a1");
+            world.run();
+            world.restart("a1", "2");
+        },
+    ];
+    for (index, end) in ends.into_iter().enumerate() {
+        for (is_promoted, has_served) in [(true, true), (true, false), (false, true), (false, false)] {
+            let mut world = World::new(&one_shard_spec(1, ""), &["a1"]);
+            world.run();
+            if is_promoted {
+                world.restart("a1", "1");
+                world.settle();
+            }
+            world.restart("a1", "2");
+            world.run();
+            if is_promoted {
+                let summary = world.reader().explain(SHARD, world.now).unwrap().summary;
+                assert!(summary.starts_with("a1 has another data ID"), "{summary}");
+                let field = format!(r#","promote":{{"s-0":{{"worker":"a1","epoch":{}}}}}"#, world.shard().epoch);
+                world.store.put(Key::Spec, &one_shard_spec(1, &field));
+                world.run();
+            }
+            let epoch = world.shard().epoch;
+            if has_served {
+                world.answer("a1", SHARD, None);
+            }
+            end(&mut world);
+            world.run();
+            world.now += 1_000;
+            world.run();
+            let next: Assignment = world.store.read(Key::Assignment { worker: "a1", shard: SHARD }).unwrap();
+            assert!(next.role == Role::Primary && next.epoch > epoch, "{index} {is_promoted} {has_served}");
+            assert_eq!(next.in_sync.unwrap().is_empty(), !has_served, "{index} {is_promoted}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_hand_over_is_named_while_its_target_works_as_a_secondary() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.store.put(Key::Spec, &one_shard_spec(2, r#","pin":{"s-0":["b1","a1"]}"#));
+    world.settle_with(|world, worker, shard| match (worker, world.role(worker)) {
+        ("b1", Some(Role::Primary)) => world.fail(worker, shard),
+        _ => world.answer(worker, shard, None),
+    });
+    let sentence = "s-0 has failed on b1 as primary (attempt 1 of 5)";
+    assert!(!world.shard().failures["b1"].down && world.why().contains(sentence), "{}", world.why());
+    assert!(world.status().failed.unwrap().contains(sentence));
+    assert_eq!((world.status().counts.failed_replicas, world.reader().counts().failed_replicas), (1, 1));
+    world.now += 1_000;
+    world.settle();
+    assert_eq!((world.primary().as_deref(), world.status().failed), (Some("b1"), None));
+}
+
+#[test]
+fn no_further_worker_is_advised_while_attempts_are_left() {
+    let mut world = World::new(r#"{"shards":{"s":1},"stateful":false}"#, &["a1"]);
+    world.run();
+    world.fail("a1", SHARD);
+    world.run();
+    assert!(!world.why().contains("Add a worker"), "{}", world.why());
+    world.wait_failing(|_, role| role == Role::Primary);
+    assert!(world.why().contains("Add a worker"), "{}", world.why());
+}
+
+#[test]
 fn a_wiped_worker_is_in_sync_only_after_its_own_new_report() {
     for (wiped, other) in [("a1", "b1"), ("b1", "a1")] {
         let mut world = World::with_data_ids();

@@ -188,11 +188,12 @@ fn a_restart_between_two_looks_gives_a_new_epoch_and_a_new_value_does_not() {
 
 #[test]
 fn an_ignored_primary_must_release_its_shard() {
-    for key in [Key::Worker("a1"), Key::Evicted("a1")] {
+    for (key, cause) in [(Key::Worker("a1"), "its worker key is ignored"), (Key::Evicted("a1"), "it is evicted")] {
         let mut world = World::one_shard(&["a1", "b1"]);
         world.store.put_with_lease(key, "{}", false);
         world.run();
         assert_eq!((world.primary(), world.shard().releasing.as_deref()), (None, Some("a1")));
+        assert!(world.shard().cause.ends_with(cause), "{}", world.shard().cause);
         world.settle();
         assert_eq!(world.primary().as_deref(), Some("b1"));
     }
