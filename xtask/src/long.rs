@@ -142,10 +142,19 @@ fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
         "bench ranges" => &["etcd-server"],
         "bench redis" => &["redis-server"],
-        "faults" | "soak" => {
-            &["iproute2", "nftables", "redis-server", "strace", "util-linux", "maven", "default-jdk-headless"]
-        }
-        "clients" => &["etcd-client"],
+        "faults" | "soak" => &[
+            "iproute2",
+            "nftables",
+            "redis-server",
+            "strace",
+            "util-linux",
+            "maven",
+            "default-jdk-headless",
+            "postgresql-15",
+            "etcd-client",
+            "python3-venv",
+        ],
+        "clients" | "bench workers" => &["etcd-client"],
         "bench console" => &["chromium", "chromium-driver"],
         "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
         _ => &[],
@@ -161,6 +170,11 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
         "oracle zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
         "bench footprint" if arguments.iter().all(|argument| argument != "--guards") => {
             run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?)
+        }
+        "bench workers" => {
+            let programs = root.join("target/clients/programs");
+            pinned::placement::build_go_workers(root, &programs)?;
+            run_it.env("CONCLAVE_GO", programs).env("CONCLAVE_PYTHON", pinned::placement::python(root)?)
         }
         "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
@@ -216,6 +230,7 @@ pub(crate) fn faults(root: &Path, commit: Option<&str>, arguments: &[OsString]) 
     if let Some(commit) = commit {
         run_it.env("CONCLAVE_BINARY", built_at(root, commit, "dev")?);
     }
+    run_it.env("CONCLAVE_PYTHON", pinned::placement::python(root)?);
     run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?);
     run(root, run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?).args(arguments))
 }

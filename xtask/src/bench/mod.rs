@@ -93,6 +93,12 @@ pub(crate) enum Benchmark {
         #[arg(value_parser = ["peers", "scale"])]
         tables: Vec<String>,
     },
+    /// The time in which 1,000 shards of the example job spread from one worker to four, with each worker library
+    Workers {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Routes and elections beside a real name server and a real controller of RocketMQ
     Rocketmq,
     /// A million leases that are kept alive: time and memory of each, entries of the log; a number is how many leases
@@ -125,6 +131,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Neighbours { arguments } => long::trial(root, "bench neighbours", arguments),
         Benchmark::Footprint { arguments } => long::trial(root, "bench footprint", arguments),
         Benchmark::Placement { tables } => placement::run(root, tables),
+        Benchmark::Workers { arguments } => long::trial(root, "bench workers", arguments),
         Benchmark::Rocketmq => long::trial(root, "bench rocketmq", &[]),
         Benchmark::Leases { arguments } => leases::run(root, arguments),
         Benchmark::State { arguments } => state::run(root, arguments),

@@ -36,6 +36,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("bench rocketmq", || bench::rocketmq::main().report()),
     ("bench storage", || bench::storage::main().report()),
     ("bench watchers", || bench::watchers::main().report()),
+    ("bench workers", || bench::workers::main().report()),
     ("clickhouse", || clickhouse::main().report()),
     ("clients", || clients::main().report()),
     ("compare", || compare::main().report()),

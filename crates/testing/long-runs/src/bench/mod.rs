@@ -12,3 +12,4 @@ pub(crate) mod rocketmq;
 mod rounds;
 pub(crate) mod storage;
 pub(crate) mod watchers;
+pub(crate) mod workers;

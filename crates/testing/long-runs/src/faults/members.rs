@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::lab::Lab;
 use super::network::{Host, MEMBERS, OPERATOR, run};
 use super::system::System;
+use super::systems::port_key;
 
 pub(crate) const ADMIN_PORT: u16 = 7281;
 
@@ -23,7 +24,7 @@ pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyho
     for host in MEMBERS {
         shared.push(format!("[[members]]\nid = {}\nname = \"{host}\"", host.id()));
         let ports =
-            systems.iter().map(|system| (system.name, system.port)).chain([("peer", 7271), ("admin", ADMIN_PORT)]);
+            systems.iter().map(|system| (port_key(system), system.port)).chain([("peer", 7271), ("admin", ADMIN_PORT)]);
         shared.extend(ports.map(|(name, port)| format!("{name} = \"{}\"", host.address(port))));
     }
     for host in MEMBERS {

@@ -103,10 +103,10 @@ pub(crate) fn main() -> anyhow::Result<()> {
 
 /// The protocols with their scenarios that the command line chooses.
 fn plan(arguments: &Arguments) -> anyhow::Result<Vec<(&'static System, Vec<Scenario>)>> {
-    let mut plan: Vec<_> = systems::ALL.iter().map(|system| (*system, scenario::of(system))).collect();
+    let mut plan: Vec<_> = systems::with_applications().map(|system| (system, scenario::of(system))).collect();
     let names = arguments.names.iter().map(String::as_str);
     let (protocols, faults): (Vec<&str>, Vec<&str>) =
-        names.partition(|name| systems::ALL.iter().any(|it| it.name == *name));
+        names.partition(|name| systems::with_applications().any(|it| it.name == *name));
     plan.retain(|(system, _)| protocols.is_empty() || protocols.contains(&system.name));
     let known: std::collections::BTreeSet<&str> = plan.iter().flat_map(|(_, all)| all).map(|it| it.name).collect();
     for name in &faults {

@@ -13,8 +13,11 @@ const CAUSES: [(&str, &[&str]); 7] = [
     ("quorum-lost", &["no_quorum"]),
     ("disk-full", &["disk"]),
     ("sync-stalled", &["stalled"]),
-    ("primary", &["sets_", "master", "broker", "partitions", "stalled_followers", "leader_cannot_reach"]),
-    ("engines", &["sets_", "broker", "partitions", "clients_unreachable"]),
+    (
+        "primary",
+        &["sets_", "master", "replicas", "primar", "broker", "partitions", "stalled_followers", "leader_cannot_reach"],
+    ),
+    ("engines", &["sets_", "primar", "broker", "partitions", "clients_unreachable"]),
     ("", &["_links", "_members", "cannot_join", "lost_entries", "clock_skew", "leader_cannot_reach"]),
 ];
 
@@ -51,7 +54,9 @@ impl Results<'_> {
         if scenario.must_serve {
             bar.missing.clear();
         }
-        own.worse_than(&bar).into_iter().chain(wrong_cause(scenario, &own)).collect()
+        let missed = scenario.longest_gap_seconds.filter(|limit| own.gap_seconds > f64::from(*limit));
+        let late = missed.map(|limit| format!("{:.0} s without service, and the limit is {limit}", own.gap_seconds));
+        own.worse_than(&bar).into_iter().chain(wrong_cause(scenario, &own)).chain(late).collect()
     }
 
     /// A row for each scenario, and a column for each protocol. The original's outcome stands in brackets.

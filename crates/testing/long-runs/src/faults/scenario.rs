@@ -32,6 +32,7 @@ pub(crate) struct Scenario {
     pub(super) hold: Option<Duration>,
     pub(super) is_guard: bool,
     pub(super) must_serve: bool,
+    pub(super) longest_gap_seconds: Option<u32>,
     pub(super) destroys_data: bool,
     pub(super) restarts_members: bool,
 }
@@ -44,6 +45,7 @@ impl Scenario {
             hold: None,
             is_guard: false,
             must_serve: false,
+            longest_gap_seconds: None,
             destroys_data: false,
             restarts_members: false,
         }
@@ -62,6 +64,11 @@ impl Scenario {
     /// Conclave must serve all clients while the fault lasts. The lab prolongs the fault for a slow machine.
     pub(crate) const fn must_serve(self) -> Scenario {
         Scenario { must_serve: true, ..self }
+    }
+
+    /// Conclave must serve all clients again within this time.
+    pub(crate) const fn serves_within(self, seconds: u32) -> Scenario {
+        Scenario { longest_gap_seconds: Some(seconds), ..self.must_serve() }
     }
 
     /// A server may stay out until an operator replaces it. So the next scenario gets a new lab, and the soak leaves this one out.

@@ -5,6 +5,7 @@ mod eureka;
 mod fleet;
 mod kafka;
 mod nacos;
+mod postgresql;
 mod redis;
 mod rocketmq;
 mod sentinel;
@@ -23,3 +24,13 @@ pub(super) const ALL: &[&System] = &[
     &redis::SYSTEM,
     &sentinel::SYSTEM,
 ];
+
+/// The protocols, and the applications that use the etcd port. The soak has only the protocols.
+pub(super) fn with_applications() -> impl Iterator<Item = &'static System> {
+    ALL.iter().copied().chain([&postgresql::SYSTEM])
+}
+
+/// The key of a system's port under `[[members]]`.
+pub(super) fn port_key(system: &System) -> &'static str {
+    if ALL.iter().any(|protocol| protocol.name == system.name) { system.name } else { etcd::SYSTEM.name }
+}
