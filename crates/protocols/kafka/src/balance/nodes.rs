@@ -23,6 +23,13 @@ pub(crate) fn brokers_without_rack<'b>(brokers: impl Iterator<Item = &'b Registe
     without.iter().filter(|_| !with.is_empty()).map(|broker| broker.broker_id).collect()
 }
 
+/// Those of them that take no replica: all, if they are a minority. Otherwise they count as one rack, or the others would get every repair.
+pub(super) fn refused_for_rack<'b>(brokers: impl Iterator<Item = &'b RegisterBrokerRecord>) -> BTreeSet<i32> {
+    let brokers: Vec<_> = brokers.collect();
+    let without = brokers_without_rack(brokers.iter().copied());
+    if without.len() * 2 < brokers.len() { without } else { BTreeSet::new() }
+}
+
 fn rack_of(broker: &RegisterBrokerRecord) -> &str {
     broker.rack.as_deref().unwrap_or_default()
 }
@@ -47,7 +54,7 @@ fn weight(capacity: Option<u64>, classes: &[u64]) -> u32 {
 impl Model {
     /// Gives the engine all brokers. Call it after the partitions are put, because a node depends on its replicas.
     pub(super) fn put_nodes(&mut self, sizes: &Sizes) {
-        self.without_rack = brokers_without_rack(self.staying());
+        self.without_rack = refused_for_rack(self.staying());
         let classes = classes(self.staying().filter_map(|record| sizes.capacity(record.broker_id)));
         let mut uncounted: BTreeMap<i32, u64> = BTreeMap::new();
         for copy in self.uncounted.values().flatten() {

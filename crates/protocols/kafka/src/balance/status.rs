@@ -7,7 +7,7 @@ use super::balancer::{is_needed, position};
 use super::explainer::Explainer;
 use super::json::{BrokerStatus, MoveStatus, Reassignment, Status, Waiting};
 use super::model::is_reassigning;
-use super::nodes::brokers_without_rack;
+use super::nodes::refused_for_rack;
 use super::sizes::Sizes;
 use super::text::counted;
 use crate::explain::broker_state;
@@ -52,7 +52,7 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
     };
     let mut staying = tables.brokers();
     staying.retain(|one| !(balance.is_draining(one.broker_id) || one.fenced && is_empty(one.broker_id)));
-    notes.extend(note_on_racks(&brokers_without_rack(staying.iter())));
+    notes.extend(note_on_racks(&refused_for_rack(staying.iter())));
     notes.extend(balance.has_uneven_bytes.then(|| note_on_bytes("The last run has ended")));
     if scanned.reassignment_count > 0 && is_needed(tables) {
         let partitions = counted(scanned.reassignment_count, "partition");

@@ -36,6 +36,16 @@ fn a_broker_without_a_rack_gets_nothing_and_can_be_drained() {
 }
 
 #[test]
+fn the_first_broker_with_a_rack_stops_no_drain_among_the_others() {
+    let mut cluster = Cluster::new(&["", "", "", "", "", "a"], &[]);
+    cluster.create("orders", &vec![vec![1, 2, 6]; 6]);
+    cluster.order(BalanceCommand::Drain(1));
+    cluster.settle();
+    let warned = summary(cluster.tables(), &Rules::default()).count("brokers_without_rack");
+    assert_eq!((cluster.replicas()[0], cluster.moves, warned), (0, 6, 4));
+}
+
+#[test]
 fn a_rack_is_replaced_by_draining_its_brokers() {
     let mut cluster = Cluster::new(&["a", "a", "b", "b", "c", "c"], &[]);
     cluster.create("orders", &[vec![vec![1, 3, 2]; 3], vec![vec![3, 1, 4]; 3]].concat());
