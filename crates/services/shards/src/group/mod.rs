@@ -9,6 +9,7 @@
 //! | `entry`, `workers`, `acceptance` | the keys of a shard, of the workers, and `spec` with `accepted` |
 //! | `draft` | the next value of a shard, with all rules that safety depends on |
 //! | `deadlines` | the reports that workers owe, silent workers, and the times at which a shard changes by itself |
+//! | `failure_index` | the shards that have failed on each worker |
 //! | `refresh` | gives changed workers and drafts to the planner, and queues the shards that need a write |
 //! | `writes`, `status` | the order and the size of transactions, and the key `status` |
 //! | `read` | lists, explanations and dry runs |
@@ -17,6 +18,7 @@ mod acceptance;
 mod deadlines;
 mod draft;
 mod entry;
+mod failure_index;
 mod read;
 mod refresh;
 mod status;
@@ -33,6 +35,7 @@ use placement::{Planner, Rules, ShardId};
 use self::acceptance::Specs;
 use self::deadlines::{Deadlines, Gathering};
 use self::entry::{Entry, Stored};
+use self::failure_index::FailureIndex;
 pub use self::read::{Answer, Explanation, Load, Move, Plan, ShardView, WhatIf, WorkerChange, WorkerState, WorkerView};
 use self::status::Totals;
 pub use self::transaction::{Compare, KeyValue, Outcome, Transaction};
@@ -101,6 +104,7 @@ pub struct Group {
     /// Workers that may have neither a registration nor a shard left.
     retiring: BTreeSet<String>,
     totals: Totals,
+    failures: FailureIndex,
     planner: Planner,
     writer: Writer,
 }
@@ -128,6 +132,7 @@ impl Group {
             changed: BTreeSet::new(),
             retiring: BTreeSet::new(),
             totals: Totals::default(),
+            failures: FailureIndex::default(),
             planner: Planner::new(Rules::default()),
             writer: Writer::default(),
         }
@@ -193,7 +198,7 @@ impl Group {
             }
             Some(Key::Retry) => {
                 self.retry_revision = key.map_or(0, |key| key.mod_revision);
-                self.changed.extend(&self.totals.with_failures);
+                self.changed.extend(self.failures.all());
             }
             Some(Key::Worker(worker)) => {
                 let status = self.status.as_ref().and_then(|status| status.value.as_ref());

@@ -50,6 +50,9 @@ impl Group {
             self.change_named_shards();
         }
         for (name, concerns_shards) in changes {
+            if concerns_shards {
+                self.changed.extend(self.failures.of(&name));
+            }
             let Some(record) = self.workers.get(&name) else { continue };
             if concerns_shards {
                 self.changed.extend(&record.shards);
@@ -62,7 +65,6 @@ impl Group {
     fn change_named_shards(&mut self) {
         let named = self.spec().map(|spec| self.named_shards(spec));
         self.changed.extend(named.unwrap_or_default());
-        self.changed.extend(&self.totals.with_failures);
     }
 
     fn put_node(&mut self, name: &str) {
@@ -139,8 +141,11 @@ impl Group {
             holder.is_filling && draft.as_ref().is_some_and(|it| has(&it.shard.in_sync, &holder.worker))
         };
         let filled: Vec<String> = entry.holders.iter().filter(is_filled).map(|holder| holder.worker.clone()).collect();
+        let failed_on = draft.iter().flat_map(|it| it.shard.failures.keys().chain(it.before.failures.keys()));
+        let failed_on = failed_on.cloned().collect();
         let planned = draft.filter(|_| facts.wanted > 0).map(|draft| self.for_planner(id, facts, &draft));
         self.totals.replace(id, entry.tally, tally);
+        self.failures.set(id, failed_on);
         self.writer.queue(id, urgency);
         for (worker, concerns_shards) in self.deadlines.replace(id, clock) {
             self.workers.touch(&worker, concerns_shards);

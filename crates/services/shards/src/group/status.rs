@@ -32,7 +32,6 @@ pub(super) struct Tally {
     is_unreported: bool,
     /// The shard is between the start of a planned hand-over and the successor's report.
     is_pausing: bool,
-    has_failures: bool,
     failed_replicas: u8,
     awaits_retry: bool,
 }
@@ -58,7 +57,6 @@ impl Tally {
             lacks_primary,
             is_unreported: is_unserved && !lacks_primary,
             is_pausing: is_unserved && (shard.successor.is_some() || shard.handed_over),
-            has_failures: !shard.failures.is_empty() || !draft.before.failures.is_empty(),
             failed_replicas: small(draft.failed().count()),
             awaits_retry: draft.awaits_retry(),
             missing_replicas: facts.wanted.saturating_sub(small(in_sync)),
@@ -98,8 +96,6 @@ pub(super) struct Totals {
     failed_replicas: u64,
     retries: u64,
     failed: BTreeSet<ShardId>,
-    /// Shards that remember a failure. They depend on workers that may hold none of their replicas.
-    pub(super) with_failures: BTreeSet<ShardId>,
     pub(super) awaiting: BTreeSet<ShardId>,
     damaged: BTreeSet<ShardId>,
 }
@@ -120,7 +116,6 @@ impl Totals {
             (&mut self.awaiting, new.awaited_reports > 0),
             (&mut self.damaged, new.is_damaged),
             (&mut self.failed, new.failed_replicas > 0),
-            (&mut self.with_failures, new.has_failures),
         ] {
             if is_listed {
                 shards.insert(id);
