@@ -163,8 +163,10 @@ class Segment:
         if is_started and monotonic() < self.streamed_at + self.copy_after_seconds:
             return
         self.stop(replica)
-        self.may_have_diverged = not (is_started or not self.server.generation() or self.server.fork_mark.exists())
-        if not self.may_have_diverged:
+        needs_copy = is_started or not self.server.generation() or self.server.fork_mark.exists()
+        needs_copy = needs_copy or self.server.has_diverged(primary, replica.heartbeat)
+        self.may_have_diverged = not needs_copy
+        if needs_copy:
             self.server.copy(primary, replica.heartbeat)
             log.info("%s: copied all data from %s", replica.shard, replica.primary)
             self.copy_after_seconds *= 2

@@ -52,7 +52,8 @@ def kill(process: "subprocess.Popen[str]") -> None:
 def run(program: str, *arguments: str | Path, heartbeat: Heartbeat, seconds: float = math.inf, good: tuple[int, ...] = (0,)) -> str:
     """Runs a program of PostgreSQL and returns its output. Raises OSError if it fails or takes longer than `seconds`."""
     command, deadline = [*BOUND_TO_THREAD, PROGRAMS / program, *arguments], monotonic() + seconds
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    english = os.environ | {"LC_ALL": "C"}
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=english) as process:
         try:
             while monotonic() < deadline:
                 with suppress(subprocess.TimeoutExpired):
@@ -74,6 +75,19 @@ def connection(address: tuple[str, int]) -> str:
 def query(address: tuple[str, int], sql: str, heartbeat: Heartbeat, seconds: float = QUERY_SECONDS) -> list[list[str]]:
     output = run("psql", "-XAtqw", connection(address), "-c", sql, heartbeat=heartbeat, seconds=seconds)
     return [line.split("|") for line in output.splitlines()]
+
+
+def wal_position(text: str) -> int:
+    high, low = text.split("/")
+    return int(high, 16) << 32 | int(low, 16)
+
+
+def timelines(primary: tuple[str, int], heartbeat: Heartbeat) -> dict[int, float]:
+    """The timelines in the history of a primary, each with the WAL position at which it ends."""
+    name = query(primary, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)", heartbeat)[0][0]
+    history = query(primary, f"select pg_read_file('pg_wal/{name}.history', 0, 1048576, true)", heartbeat)
+    switches = [fields for row in history if len(fields := row[0].split()) > 1]
+    return {int(name, 16): math.inf} | {int(fields[0]): wal_position(fields[1]) for fields in switches}
 
 
 def rename_durably(old: Path, new: Path) -> None:
@@ -141,6 +155,18 @@ class Server:
         run("pg_basebackup", "-w", "-D", new, "-d", source, "--checkpoint=fast", heartbeat=heartbeat)
         self.replace_data(new)
 
+    def has_diverged(self, primary: tuple[str, int], heartbeat: Heartbeat) -> bool:
+        """Whether the stopped server may have WAL that the primary lacks. As a mirror it would confirm commits that it does not have."""
+        lines = run("pg_controldata", "-D", self.data(), heartbeat=heartbeat).splitlines()
+        control = {key: value.strip() for key, _, value in (line.partition(":") for line in lines)}
+        ends, timeline = timelines(primary, heartbeat), int(control["Min recovery ending loc's timeline"])
+        if (self.data() / "standby.signal").exists():
+            position = wal_position(control["Minimum recovery ending location"])
+            return timeline != 0 and position > ends.get(timeline, 0)
+        # The last record of a primary that has shut down is its checkpoint. After a crash, the end of its WAL is unknown.
+        end = ends.get(int(control["Latest checkpoint's TimeLineID"]), 0)
+        return control["Database cluster state"] != "shut down" or wal_position(control["Latest checkpoint location"]) >= end
+
     def empty_folder(self) -> Path:
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         shutil.rmtree(self.folder / "new", ignore_errors=True)
@@ -175,9 +201,13 @@ class Server:
         self.configure(synchronous_standby_names=f"FIRST {len(mirrors)} ({names})" if mirrors else "")
 
     def start(self) -> None:
+        # `kill` has ended any server on these data. After a power cut, the number in the lock file can belong to another process.
+        environment = dict(os.environ)
+        with suppress(OSError):
+            environment["PG_GRANDPARENT_PID"] = (self.data() / "postmaster.pid").read_text().partition("\n")[0]
         with (self.folder / "log").open("a") as log:
             command = [*BOUND_TO_THREAD, str(PROGRAMS / "postgres"), "-D", str(self.data())]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, text=True)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, text=True, env=environment)
 
     def start_as_mirror(self, primary: tuple[str, int], name: str) -> None:
         self.configure(primary_conninfo=f"{connection(primary)} application_name={name}")

@@ -310,6 +310,15 @@ async fn postgresql_survives_a_hung_server_a_failed_hand_over_an_outage_and_a_wi
     check_rows(&example, writers);
 }
 
+#[test]
+fn postgresql_knows_diverged_data_and_starts_beside_a_stale_lock_file() {
+    let example = Example::copy(&[], "10");
+    let script = include_str!("../../../../scripts/placement/postgresql_restarts.py");
+    std::fs::write(example.folder.path().join("restarts.py"), script).unwrap();
+    let output = run(example.script("restarts.py").arg(free_ports().to_string()), "").unwrap();
+    assert!(output.success, "{output:?}");
+}
+
 fn check_rows(example: &Example, writers: Vec<Writer>) {
     for (segment, writer) in writers.into_iter().enumerate() {
         let committed = writer.stop();
