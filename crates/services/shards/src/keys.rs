@@ -51,6 +51,8 @@ pub enum Key<'a> {
     Spec,
     /// `accepted`: the last good spec.
     Accepted,
+    /// `accepted_extension`: its fields that older releases refuse.
+    Extension,
     /// `status`: health, progress and errors.
     Status,
     /// `workers/W`. The name may break [`is_name`], so that the status can list the worker as ignored.
@@ -88,6 +90,7 @@ impl<'a> Key<'a> {
         let key = match path.split_once('/') {
             None if path == "spec" => Key::Spec,
             None if path == "accepted" => Key::Accepted,
+            None if path == "accepted_extension" => Key::Extension,
             None if path == "status" => Key::Status,
             None if path == "retry" => Key::Retry,
             Some(("evicted", worker)) if is_name(worker) => Key::Evicted(worker),
@@ -105,6 +108,7 @@ impl<'a> Key<'a> {
         match self {
             Key::Spec => format!("{ROOT}{group}/spec"),
             Key::Accepted => format!("{ROOT}{group}/accepted"),
+            Key::Extension => format!("{ROOT}{group}/accepted_extension"),
             Key::Status => format!("{ROOT}{group}/status"),
             Key::Retry => format!("{ROOT}{group}/retry"),
             Key::Evicted(worker) => format!("{ROOT}{group}/evicted/{worker}"),

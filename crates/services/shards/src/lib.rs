@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `service`, `settings` | the description for the program ([`SERVICE`]), and the configuration keys |
-//! | [`keys`], [`spec`], [`values`], `json` | the keys under `/conclave/placement/`, and their values |
+//! | [`keys`], [`spec`], [`values`], `json`, `extension` | the keys under `/conclave/placement/`, and their values |
 //! | [`group`] | the decisions for one group, as a plain value |
 //! | [`store`] | groups as keys of a state, and their transactions as etcd's requests |
 //! | `driver` | the leader's tasks, which list, watch and write, and the limits of all groups |
@@ -18,6 +18,7 @@ mod browser;
 mod cli;
 mod driver;
 mod explain;
+mod extension;
 pub mod group;
 mod json;
 pub mod keys;

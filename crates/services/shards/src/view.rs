@@ -77,8 +77,11 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
         for ((_, sum), count) in figures.iter_mut().zip([1, counts.workers, counts.shards, counts.moves]) {
             *sum = sum.saturating_add(count);
         }
-        // A hand-over is planned, and lacks no worker.
-        let unserved = counts.without_primary.saturating_sub(counts.hand_overs);
+        // A hand-over is planned, and lacks no worker. It counts if it is the reason why the group is red: it hangs.
+        let unserved = match counts.without_primary.saturating_sub(counts.hand_overs) {
+            0 if health == Health::Red && unreported == 0 => counts.without_primary,
+            unserved => unserved,
+        };
         let cases = [
             unserved,
             counts.hand_overs,
@@ -177,5 +180,14 @@ mod tests {
         let group = ("a".to_owned(), Status { counts, ..Status::default() });
         let found = summary([group].into_iter(), &Stalls::default());
         assert_eq!([found.count(WITHOUT_PRIMARY.kind), found.count(HAND_OVERS.kind)], [1, 2]);
+    }
+
+    #[test]
+    fn a_hand_over_that_hangs_is_critical() {
+        for (health, critical) in [(Health::Yellow, 0), (Health::Red, 1)] {
+            let counts = Counts { without_primary: 1, hand_overs: 1, ..Counts::default() };
+            let group = ("a".to_owned(), Status { health, counts, ..Status::default() });
+            assert_eq!(summary([group].into_iter(), &Stalls::default()).count(WITHOUT_PRIMARY.kind), critical);
+        }
     }
 }

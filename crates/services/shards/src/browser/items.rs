@@ -103,7 +103,10 @@ fn shard_row(row: Row, shard: &Shard) -> Row {
 
 /// A group without its grid. Its value is its spec.
 pub(super) fn group(state: &State, name: &str) -> Option<Entry> {
-    let value = store::exists(state, name).then(|| spec(state, name))??.to_vec();
+    let value = store::exists(state, name).then(|| spec(state, name))??;
+    let accepted_revision = store::get(state, name, Key::Accepted).map_or(0, state::Row::modified);
+    let extension = store::get(state, name, Key::Extension).map(|row| (row.value(), row.modified()));
+    let value = crate::extension::join((value, accepted_revision), extension);
     let status = store::status(state, name).unwrap_or_default();
     let entry = Entry { value: Some(value), ..Entry::of(group_row(name, &status)) };
     let counts = status.counts;

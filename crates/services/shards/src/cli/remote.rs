@@ -121,7 +121,10 @@ impl<'a> Remote<'a> {
         let (spec, revision) = self.get(group, Key::Spec, NEWEST).await?;
         let (accepted, _) = self.get(group, Key::Accepted, revision).await?;
         let spec_revision = spec.as_ref().map_or(0, |spec| unsigned(spec.mod_revision));
-        let [spec, accepted] = [spec, accepted].map(|stored| stored.map(|stored| stored.value.to_vec()));
+        let (extension, _) = self.get(group, Key::Extension, revision).await?;
+        let extension = extension.as_ref().map(|stored| (&stored.value[..], unsigned(stored.mod_revision)));
+        let accepted = accepted.map(|it| crate::extension::join((&it.value, unsigned(it.mod_revision)), extension));
+        let spec = spec.map(|stored| stored.value.to_vec());
         Ok(Specs { revision, spec, spec_revision, accepted })
     }
 

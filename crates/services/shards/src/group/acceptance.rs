@@ -4,9 +4,9 @@
 use placement::ShardId;
 
 use super::{Compare, Group, KeyValue, Transaction};
-use crate::json;
 use crate::keys::{self, Key};
 use crate::spec::Spec;
+use crate::{extension, json};
 
 /// A key with its bytes.
 #[derive(Clone, Debug, Default)]
@@ -29,8 +29,8 @@ enum Verdict {
     Unexamined,
     /// `spec` is missing, or equals `accepted`.
     Unchanged,
-    /// The next value of `accepted`.
-    Good(String),
+    /// The next values of `accepted` and of its extension.
+    Good(String, Option<String>),
     Bad(String),
 }
 
@@ -39,6 +39,7 @@ enum Verdict {
 pub(super) struct Specs {
     spec: Text,
     accepted: Text,
+    extension: Text,
     is_accepted_new: bool,
     verdict: Verdict,
     pub(super) in_force: Option<Spec>,
@@ -53,6 +54,16 @@ impl Specs {
 
     pub(super) fn set_accepted(&mut self, key: Option<KeyValue<'_>>) {
         (self.accepted, self.is_accepted_new, self.verdict) = (Text::new(key), true, Verdict::Unexamined);
+    }
+
+    pub(super) fn set_extension(&mut self, key: Option<KeyValue<'_>>) {
+        (self.extension, self.is_accepted_new, self.verdict) = (Text::new(key), true, Verdict::Unexamined);
+    }
+
+    /// The accepted spec with its extension.
+    fn joined(&self) -> Vec<u8> {
+        let Specs { accepted, extension, .. } = self;
+        extension::join((&accepted.bytes, accepted.mod_revision), Some((&extension.bytes, extension.mod_revision)))
     }
 
     pub(super) fn limits_changed(&mut self) {
@@ -93,7 +104,7 @@ impl Group {
     /// Puts a changed `accepted` in force. The limits do not apply to it: a leader has already admitted it.
     pub(super) fn follow_accepted(&mut self) {
         if std::mem::take(&mut self.specs.is_accepted_new) {
-            self.put_in_force(Spec::parse(&self.specs.accepted.bytes).ok());
+            self.put_in_force(Spec::parse(&self.specs.joined()).ok());
         }
     }
 
@@ -156,17 +167,18 @@ impl Group {
     }
 
     fn examine(&self) -> Result<Verdict, String> {
-        let Specs { spec, accepted, .. } = &self.specs;
+        let Specs { spec, accepted, extension: stored, .. } = &self.specs;
         if spec.mod_revision == 0 {
             return Ok(Verdict::Unchanged);
         }
         let parsed = Spec::parse(&spec.bytes)?;
-        let text = String::from_utf8_lossy(json::trim(&spec.bytes));
-        if text.as_bytes() == accepted.bytes {
+        let (text, extension) = extension::split(&String::from_utf8_lossy(json::trim(&spec.bytes)));
+        let stored = (stored.mod_revision == accepted.mod_revision).then_some(&stored.bytes[..]);
+        if text.as_bytes() == accepted.bytes && extension.as_ref().map(String::as_bytes) == stored {
             return Ok(Verdict::Unchanged);
         }
         self.check_spec(&parsed)?;
-        Ok(Verdict::Good(text.into_owned()))
+        Ok(Verdict::Good(text, extension))
     }
 
     /// The transaction that accepts a new spec, if there is one.
@@ -174,8 +186,14 @@ impl Group {
         if self.specs.verdict == Verdict::Unexamined {
             self.specs.verdict = self.examine().unwrap_or_else(Verdict::Bad);
         }
-        let Verdict::Good(text) = &self.specs.verdict else { return None };
-        let puts = vec![(Key::Accepted.path(&self.name), text.clone())];
-        Some(Transaction { compares: self.specs.compares(&self.name), puts, deletes: Vec::new() })
+        let Verdict::Good(text, extension) = &self.specs.verdict else { return None };
+        let (mut puts, mut deletes) = (vec![(Key::Accepted.path(&self.name), text.clone())], Vec::new());
+        let key = Key::Extension.path(&self.name);
+        match extension {
+            Some(extension) => puts.push((key, extension.clone())),
+            None if self.specs.extension.mod_revision > 0 => deletes.push(key),
+            None => {}
+        }
+        Some(Transaction { compares: self.specs.compares(&self.name), puts, deletes })
     }
 }

@@ -148,7 +148,13 @@ impl<'a> Draft<'a> {
     /// The transaction that ends the epoch compares this report.
     fn may_have_served(&self) -> bool {
         let Some(primary) = self.shard.primary.as_deref() else { return false };
-        self.has_reported(primary, Role::Primary) && !self.report(primary).is_some_and(has_never_served)
+        if self.has_reported(primary, Role::Primary) {
+            return !self.report(primary).is_some_and(has_never_served);
+        }
+        // Any other report after the assignment is damaged or deleted, and may have been a good one.
+        let holder = self.facts.entry.holder(primary);
+        holder
+            .is_some_and(|it| it.assignment.as_ref().is_some_and(|assigned| it.report_revision > assigned.mod_revision))
     }
 
     /// Takes a stateful shard's in-sync set from its primary. A secondary cannot know that it is in sync.
@@ -162,7 +168,7 @@ impl<'a> Draft<'a> {
             Some(report) if self.has_reported(primary, Role::Primary) => report.in_sync.as_deref().unwrap_or_default(),
             // A primary serves only after its report, so the set of its predecessor still has every write.
             Some(report) if report.epoch < self.shard.epoch && is_old => return,
-            _ if self.shard.in_sync.is_empty() => return,
+            _ if self.shard.in_sync.is_empty() && !self.may_have_served() => return,
             // The report is bad or deleted. It may have replaced one with a smaller set.
             _ => &[],
         };

@@ -50,6 +50,8 @@ pub(super) struct Holder {
     pub(super) worker: String,
     pub(super) assignment: Option<Stored<Assigned>>,
     pub(super) report: Option<Stored<Report>>,
+    /// The `mod_revision` of the last report, also if that is deleted. A list of keys does not show deleted ones.
+    pub(super) report_revision: u64,
     /// Whether the shard stands in the worker's list of shards.
     pub(super) is_listed: bool,
     /// Whether the replica is new, and has not been in sync yet.
@@ -112,7 +114,9 @@ impl Entry {
     }
 
     pub(super) fn set_report(&mut self, worker: &str, key: Option<KeyValue<'_>>) {
-        self.holder_mut(worker).report = key.map(|key| Stored {
+        let holder = self.holder_mut(worker);
+        holder.report_revision = key.map_or(holder.report_revision, |key| key.mod_revision);
+        holder.report = key.map(|key| Stored {
             value: values::decode(key.value).filter(is_small).map(shorten),
             mod_revision: key.mod_revision,
         });
@@ -146,6 +150,7 @@ impl Entry {
                 worker: worker.to_owned(),
                 assignment: None,
                 report: None,
+                report_revision: 0,
                 is_listed: false,
                 is_filling: false,
             };

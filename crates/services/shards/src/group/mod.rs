@@ -193,6 +193,7 @@ impl Group {
         match meaning {
             Some(Key::Spec) => self.specs.set_spec(key),
             Some(Key::Accepted) => self.specs.set_accepted(key),
+            Some(Key::Extension) => self.specs.set_extension(key),
             Some(Key::Status) => {
                 self.status = key.map(|key| Stored { value: values::decode(key.value), mod_revision: revision });
             }

@@ -115,6 +115,11 @@ impl<'a> Draft<'a> {
         !failure.down && (!self.takes_part(worker) || as_secondary || self.works_as(worker, Role::Primary))
     }
 
+    /// A failed primary that works as a secondary of a served shard may never be primary again. Its failure ends too.
+    fn is_fading(&self, worker: &str, failure: &Failure) -> bool {
+        self.is_well(worker, failure) || (!failure.down && self.works_as(worker, Role::Secondary) && self.is_served())
+    }
+
     fn takes_part(&self, worker: &str) -> bool {
         has(&self.shard.replicas, worker) || has(&self.shard.dropping, worker)
     }
@@ -123,7 +128,7 @@ impl<'a> Draft<'a> {
         let created = self.facts.workers.create_revision(worker);
         created.max(self.facts.retry_revision) > failure.revision
             || (!self.takes_part(worker) && (created == 0 || failure.role == Role::Drop))
-            || (self.is_well(worker, failure) && self.age(failure) >= MEMORY_MILLISECONDS)
+            || (self.is_fading(worker, failure) && self.age(failure) >= MEMORY_MILLISECONDS)
     }
 
     /// The next time at which a failure changes by itself.
@@ -132,7 +137,7 @@ impl<'a> Draft<'a> {
             let time = self
                 .pause(worker, failure)
                 .or(self.hand_over_pause(failure))
-                .or(self.is_well(worker, failure).then_some(MEMORY_MILLISECONDS))?;
+                .or(self.is_fading(worker, failure).then_some(MEMORY_MILLISECONDS))?;
             Some(failure.unix_milliseconds.saturating_add(time))
         });
         times.filter(|&time| time > self.facts.now_milliseconds).min()
@@ -158,7 +163,7 @@ impl<'a> Draft<'a> {
         self.shard.failures.len() >= MAX_WORKERS
     }
 
-    /// The failures that the operator should know. A failed primary that works as a secondary is one of them.
+    /// The failures that the operator should know. A failed primary that works as a secondary is one of them, for 10 minutes.
     pub(in crate::group) fn failed(&self) -> impl Iterator<Item = (&String, &Failure)> {
         let is_given_up = self.is_given_up();
         self.shard.failures.iter().filter(move |(worker, failure)| {

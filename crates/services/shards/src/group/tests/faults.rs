@@ -357,3 +357,76 @@ fn a_late_drop_does_not_cost_a_worker_its_long_copy() {
     assert!(world.status().silent[busy].contains("the drop of t-0"));
     assert_eq!((world.shard().replicas.len(), world.shard().failures.len()), (2, 0));
 }
+
+#[test]
+fn a_failed_primary_that_stays_a_good_secondary_is_forgotten() {
+    let mut world = World::one_shard(&["a1", "b1"]);
+    world.fail("a1", SHARD);
+    world.settle();
+    world.now += 599_000;
+    world.settle();
+    assert_eq!((world.role("a1"), world.status().counts.failed_replicas), (Some(Role::Secondary), 1));
+    world.now += 1_000;
+    world.run();
+    assert_eq!((world.status().health, world.status().failed, world.shard().failures.len()), (Health::Green, None, 0));
+}
+
+#[test]
+fn a_first_report_that_is_damaged_or_deleted_lets_no_shard_start_empty() {
+    const REPORT: Key<'static> = Key::Report { worker: "a1", shard: SHARD };
+    let damages: [fn(&mut World); 2] = [
+        |world| world.store.delete(REPORT),
+        |world| {
+            world.store.put(REPORT, "junk");
+            world.elect();
+        },
+    ];
+    for (damage, is_promoted) in damages.into_iter().flat_map(|damage| [(damage, false), (damage, true)]) {
+        let mut world = World::new(&one_shard_spec(1, r#","delay":"0s""#), &["a1"]);
+        world.run();
+        if is_promoted {
+            world.restart("a1", "1");
+            world.settle();
+            world.restart("a1", "2");
+            world.run();
+            let field = format!(r#","promote":{{"s-0":{{"worker":"a1","epoch":{}}}}}"#, world.shard().epoch);
+            world.store.put(Key::Spec, &one_shard_spec(1, &field));
+            world.run();
+            assert!(world.shard().starts_empty);
+        }
+        world.answer("a1", SHARD, None);
+        damage(&mut world);
+        world.leave("a1");
+        world.join("b1");
+        world.run();
+        let shard = world.shard();
+        assert_eq!((shard.primary, shard.in_sync, shard.starts_empty), (None, vec!["a1".to_owned()], false));
+    }
+}
+
+#[test]
+fn accepted_has_no_field_that_an_older_leader_refuses() {
+    let timeout = |world: &World| world.reader().spec().unwrap().timeout_milliseconds;
+    let mut world = World::one_shard(&["a1", "b1"]);
+    let mut texts = Vec::new();
+    for seconds in [5, 7] {
+        let fields = format!(r#","timeout":"{seconds}s","copy_timeout":"9h","concurrent_hand_overs":3"#);
+        world.store.put(Key::Spec, &one_shard_spec(2, &fields));
+        world.run();
+        assert_eq!(timeout(&world), seconds * 1_000);
+        texts.push(crate::json::object(world.store.row(Key::Accepted).unwrap().value.as_bytes()));
+    }
+    assert!(texts.iter().all(|text| *text == crate::json::object(one_shard_spec(2, "").as_bytes())), "{texts:?}");
+    world.elect();
+    assert_eq!(world.run(), []);
+    world.store.put(Key::Spec, "bad");
+    world.run();
+    assert_eq!(timeout(&world), 7_000, "the last good spec stays in force");
+
+    // An older leader accepts another spec, and leaves the extension.
+    [Key::Spec, Key::Accepted].into_iter().for_each(|key| world.store.put(key, &one_shard_spec(2, "")));
+    assert_eq!(timeout(&world), 60_000);
+    world.store.put(Key::Spec, &one_shard_spec(3, ""));
+    world.run();
+    assert!(world.store.row(Key::Extension).is_none());
+}
