@@ -13,7 +13,7 @@ use crate::log::Sequence;
 use crate::storage::Storage;
 use crate::tail::{Outline, SegmentScan, verdict};
 use crate::unreadable::Lost;
-use crate::walk::Stop;
+use crate::walk::{Stop, purged_before};
 
 /// Something that was found, in the order of the files and of the places in them.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ pub enum Finding<'a> {
         header: &'a RecordHeader,
         /// Its content.
         body: &'a [u8],
+        /// For a purge, the oldest generation that stays. After a crash, the files of older ones may still be there.
+        purged_before: Option<u64>,
     },
     /// The chain of a segment ends.
     End {
@@ -242,7 +244,8 @@ fn tell_segment(
             summary.records += 1;
             summary.bytes += link.body.len() as u64;
         }
-        tell(Finding::Record { file, offset: link.offset as u64, header: &link.header, body: link.body });
+        let (offset, purged_before) = (link.offset as u64, purged_before(link));
+        tell(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
     });
     let end = End {
         offset: outline.position as u64,

@@ -29,6 +29,9 @@ pub struct LogLine {
     pub what: &'static str,
     /// The same in words.
     pub text: String,
+    /// For a release, the generation of the oldest segment that stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_generation: Option<u64>,
     /// The entries that it appends.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<EntryLine>,
@@ -117,10 +120,11 @@ fn describe(finding: Finding<'_>, tables: &[TableSpec]) -> LogLine {
             text: format!("generation {}, {} bytes, from record {}", header.generation, header.size, header.first),
             ..LogLine::default()
         },
-        Finding::Record { file, offset, header, body } => LogLine {
+        Finding::Record { file, offset, header, body, purged_before } => LogLine {
             file: file.to_owned(),
             offset: Some(offset),
             sequence: Some(header.sequence),
+            oldest_generation: purged_before,
             ..describe_record(header, body, tables)
         },
         Finding::End { file, end } => {

@@ -108,6 +108,8 @@ enum Before {
     DamagedLog,
     /// The same, and it has died between two segments: nothing was written to the newest.
     DamagedLogAndUnusedSegment,
+    /// The same, but it has died in the middle of a purge: the files of purged segments are still there.
+    DamagedLogDuringPurge,
     /// A byte in its newest snapshot has changed.
     DamagedSnapshot,
     /// It has forgotten whom it met.
@@ -139,7 +141,7 @@ const STARTING: [(Before, &str); 36] = [
     (Before::DamagedSnapshot, "snapshot.set-aside.after-rename"),
     (Before::DamagedLog, "salvage.before-write"),
     (Before::DamagedLog, "salvage.before-sync"),
-    (Before::DamagedLog, "salvage.before-rename"),
+    (Before::DamagedLogDuringPurge, "salvage.before-rename"),
     (Before::DamagedLog, "salvage.after-rename"),
     (Before::DamagedLog, "salvage.after-folder-sync"),
     (Before::DamagedLog, "salvage.after-remove"),
@@ -356,16 +358,19 @@ struct Record {
     write: bool,
 }
 
-/// The records of a member's log, in order.
+/// The records of a member's log, in order. A member that dies during a purge leaves older segments, which no start looks at.
 fn records(member: &Member) -> Vec<Record> {
     let dumped = run(&["log", "dump", "--json", "--data", text(&member.data)], None);
     let lines = String::from_utf8_lossy(&dumped.stdout).into_owned();
     let lines = lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("it is JSON"));
-    let records = lines.filter(|line| line["sequence"].is_u64()).map(|line| {
+    let lines: Vec<serde_json::Value> = lines.collect();
+    let oldest = lines.iter().filter_map(|line| line["oldest_generation"].as_u64()).max().unwrap_or(0);
+    let oldest = format!("{oldest:020}.segment");
+    let records = lines.iter().filter(|line| line["sequence"].is_u64()).map(|line| {
         let file = line["file"].as_str()?.to_owned();
         Some(Record { file, offset: line["offset"].as_u64()?, write: line["what"] == "write" })
     });
-    records.flatten().collect()
+    records.flatten().filter(|record| record.file >= oldest).collect()
 }
 
 /// How many spares a member keeps, the one in reserve for a full disk among them.
@@ -396,16 +401,24 @@ fn prepare(scenario: &mut Scenario, place: usize, before: Before) {
             // It was a record without a body.
             scenario.ensemble.restart(place);
         },
-        Before::DamagedLog => {
+        Before::DamagedLog | Before::DamagedLogAndUnusedSegment | Before::DamagedLogDuringPurge => loop {
             wait_for_segments(scenario, place);
-            scenario.ensemble.kill(place);
-            spoil(&scenario.ensemble.members()[place], before);
-        }
-        Before::DamagedLogAndUnusedSegment => {
-            wait_for_segments(scenario, place);
-            scenario.dies(place, "log.roll.after-seal");
-            spoil(&scenario.ensemble.members()[place], before);
-        }
+            match before {
+                Before::DamagedLogAndUnusedSegment => scenario.dies(place, "log.roll.after-seal"),
+                Before::DamagedLogDuringPurge => scenario.dies(place, "log.release.after-record"),
+                _ => scenario.ensemble.kill(place),
+            }
+            let member = &scenario.ensemble.members()[place];
+            let mut writes = records(member);
+            writes.retain(|record| record.write);
+            let in_oldest = writes.partition_point(|record| record.file == writes[0].file);
+            if in_oldest < writes.len() {
+                let Record { file, offset, .. } = &writes[in_oldest / 2];
+                break flip(&member.data.join("log").join(file), offset + HEADER_BYTES);
+            }
+            // A purge came before the death, and has left no segment behind the one to damage.
+            scenario.ensemble.restart(place);
+        },
         _ => {
             scenario.ensemble.kill(place);
             spoil(&scenario.ensemble.members()[place], before);
@@ -427,13 +440,6 @@ fn spoil(member: &Member, what: Before) {
             let file = member.data.join("snapshots").join(format!("snapshot-{newest:020}"));
             flip(&file, std::fs::metadata(&file).expect("it is there").len() / 2);
         }
-        Before::DamagedLog | Before::DamagedLogAndUnusedSegment => {
-            let mut writes = records(member);
-            let oldest = writes[0].file.clone();
-            writes.retain(|record| record.file == oldest && record.write);
-            let Record { file, offset, .. } = &writes[writes.len() / 2];
-            flip(&member.data.join("log").join(file), offset + HEADER_BYTES);
-        }
         Before::NoAcquaintances => std::fs::remove_dir_all(member.data.join("peers")).expect("it has that folder"),
         Before::FullDiary => {
             let file = member.data.join("diary/diary.jsonl");
@@ -441,7 +447,8 @@ fn spoil(member: &Member, what: Before) {
             content.resize((1 << 20) - 10, b'x');
             std::fs::write(&file, content).expect("it can be written");
         }
-        Before::Killed | Before::At(_) | Before::ManySpares | Before::TornTail => {}
+        // `prepare` does all that the others need.
+        _ => {}
     }
 }
 
@@ -473,7 +480,13 @@ fn a_member_alone_has_what_it_acknowledged_whatever_step_it_died_at() {
     }
     // The others need peers: to be healed by, or to be met.
     let needs_peers = |before: &Before| {
-        matches!(before, Before::DamagedLog | Before::DamagedLogAndUnusedSegment | Before::NoAcquaintances)
+        matches!(
+            before,
+            Before::DamagedLog
+                | Before::DamagedLogAndUnusedSegment
+                | Before::DamagedLogDuringPurge
+                | Before::NoAcquaintances
+        )
     };
     for (before, site) in STARTING.iter().filter(|(before, _)| !needs_peers(before)) {
         dies_starting(&mut scenario, 0, *before, site);

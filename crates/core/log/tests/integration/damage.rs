@@ -54,7 +54,7 @@ struct Extent {
 fn extents(storage: &MemoryStorage) -> Vec<Extent> {
     let mut extents = Vec::new();
     let summary = inspect(&mut storage.kill(), |finding| {
-        if let Finding::Record { file, offset, header, body } = finding {
+        if let Finding::Record { file, offset, header, body, .. } = finding {
             let begin = usize::try_from(offset).unwrap();
             let end = begin + 48 + body.len().next_multiple_of(8);
             extents.push(Extent { file: file.to_owned(), begin, end, sequence: header.sequence });

@@ -63,7 +63,7 @@ fn segments(storage: &MemoryStorage) -> Vec<String> {
 fn last_record(storage: &MemoryStorage) -> (String, usize, usize) {
     let mut last = None;
     inspect(&mut storage.kill(), |finding| {
-        if let Finding::Record { file, offset, header, body } = finding
+        if let Finding::Record { file, offset, header, body, .. } = finding
             && header.kind == RecordKind::Data
         {
             let begin = usize::try_from(offset).unwrap();
