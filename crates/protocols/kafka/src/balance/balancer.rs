@@ -24,6 +24,8 @@ const FENCED_TARGET_TIMEOUT: Duration = Duration::from_secs(300);
 
 const AWAITS_SIZES: &str = "The next DescribeLogDirs tells in which log directories the new replicas lie.";
 
+const EXPECTS_SIZE: &str = "Partitions of unknown size wait for the next DescribeLogDirs.";
+
 /// A topic, and the number of a partition.
 type PartitionKey = (Uuid, i32);
 
@@ -101,7 +103,10 @@ impl Balancer {
             (progress.copies_planned, progress.hand_overs_planned);
         let awaits_sizes = self.model.awaits_sizes(sizes);
         outlook.notes.extend(awaits_sizes.then(|| AWAITS_SIZES.to_owned()));
+        let expects_size = self.model.expects_size() && (self.model.balances() || self.is_draining());
+        outlook.notes.extend(expects_size.then(|| EXPECTS_SIZE.to_owned()));
         let is_waiting = !self.holds.is_empty()
+            || expects_size
             || awaits_sizes
             || (outlook.is_paused && (self.model.balances() || self.is_draining()))
             || self.model.planner.next_deadline(now).is_some();

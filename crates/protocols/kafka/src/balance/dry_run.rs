@@ -55,6 +55,9 @@ pub(super) fn plan(tables: Tables<'_>, observed: &Observed, request: &PlanReques
         (run.stranded > 0)
             .then(|| format!("The plan leaves {stranded} on draining brokers. The lower bound omits them.")),
     );
+    notes.extend(model.expects_size().then(|| {
+        "The plan only repairs partitions of unknown size. Repeat it after the next DescribeLogDirs.".to_owned()
+    }));
     notes.extend(note_on_racks(&model.without_rack));
     notes.extend(note_on_directories(&model, &run, &sizes));
     notes.extend((run.uneven_bytes && obstacle.is_none()).then(|| note_on_bytes("The plan ends")));

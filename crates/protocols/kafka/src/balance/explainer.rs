@@ -75,9 +75,15 @@ impl Explainer {
             "Healing is off, so no replica is replaced. Use `conclave kafka balance set heal=on`, or `conclave kafka drain`."
         } else if balance.is_stopped {
             "No replica moves after `conclave kafka balance stop`."
-        } else if self.model.awaits_size(partition, &self.sizes) {
-            "No replica moves while the size is unknown: no broker in sync has answered DescribeLogDirs. \
-             Correct the error in `conclave kafka balance status`, or use kafka-reassign-partitions."
+        } else if self.model.awaits_size(topic, partition, &self.sizes) {
+            if partition.isr.iter().all(|id| self.sizes.errors.contains_key(id) || !self.sizes.answers.contains_key(id))
+            {
+                "No replica moves while the size is unknown: no broker in sync has answered DescribeLogDirs. \
+                 Correct the error in `conclave kafka balance status`, or use kafka-reassign-partitions."
+            } else {
+                "No replica moves while the size is unknown: the last answers to DescribeLogDirs lack the partition. \
+                 Wait for the next answer, or use kafka-reassign-partitions."
+            }
         } else {
             let obstacle = self.model.healing_obstacle().filter(|_| needs_healing)?;
             return Some(format!("Healing waits, because {obstacle}."));

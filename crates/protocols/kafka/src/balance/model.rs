@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use placement::{NodeId, Planner, Replica, SetId, Shard, ShardId};
 use uuid::Uuid;
 
-use super::sizes::Sizes;
+use super::sizes::{FRESH_MILLISECONDS, Sizes, room_below};
 use crate::prepare::has_replica_directory;
 use crate::records::{NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::tables::Tables;
@@ -28,6 +28,8 @@ pub(super) struct Model {
     exclusions: BTreeMap<Uuid, bool>,
     /// The replicas that the last answer of their broker lacks, in whole or in part.
     pub(super) uncounted: BTreeMap<ShardId, Vec<Uncounted>>,
+    /// The partitions whose size the next answer should tell, each with the time since which that is so.
+    unmeasured: BTreeMap<ShardId, u64>,
     /// The partitions that have a move or a client's reassignment.
     reassigning: BTreeSet<ShardId>,
     /// Brokers that have replicas, for a model that lacks most partitions.
@@ -159,14 +161,54 @@ impl Model {
     }
 
     /// Whether the partition gets no move, because a copy of unknown size could fill a disk. A repair does not wait.
-    pub(super) fn awaits_size(&self, partition: &PartitionRecord, sizes: &Sizes) -> bool {
-        let is_repaired = |id: &i32| {
+    pub(super) fn awaits_size(&self, name: &str, partition: &PartitionRecord, sizes: &Sizes) -> bool {
+        sizes.is_enabled
+            && !(partition.isr.iter().any(|id| sizes.answers.contains_key(id)) && sizes.knows(name, partition))
+            && !self.is_repaired(partition)
+    }
+
+    /// Whether the next answer should tell the size of a partition. A broker that keeps omitting one holds up no run for long.
+    pub(super) fn expects_size(&self) -> bool {
+        self.unmeasured.values().any(|since| self.now_milliseconds.saturating_sub(*since) <= FRESH_MILLISECONDS)
+    }
+
+    /// The bytes that a copy of unknown size counts with: those of the largest partition of its topic.
+    /// A guess must not stop a repair, so it is at most the room of the best broker in each rack that has room.
+    fn estimate(&self, name: &str, partition: &PartitionRecord, sizes: &Sizes) -> Option<u64> {
+        let (largest, settings) = (sizes.largest_partition(name)?, &self.balance.settings);
+        let mark = settings.disk_low_percent.min(settings.disk_high_percent);
+        let mut rooms: BTreeMap<Option<&str>, u64> = BTreeMap::new();
+        for (&id, broker) in &self.brokers {
+            let has_replica = partition.replicas.contains(&id) && !partition.adding_replicas.contains(&id);
+            let is_closed =
+                broker.is_absent() || self.balance.is_draining(id) || sizes.is_outdated(id, self.now_milliseconds);
+            let room = sizes.disk(id, mark).and_then(|disk| u64::try_from(room_below(disk, mark)).ok());
+            if let Some(room) = room.filter(|_| !has_replica && !is_closed) {
+                let best = rooms.entry(broker.record.as_ref().and_then(|record| record.rack.as_deref())).or_default();
+                *best = room.max(*best);
+            }
+        }
+        Some(rooms.into_values().fold(largest, u64::min))
+    }
+
+    /// The bytes of a partition for the engine, and those for the copies that an answer lacks.
+    fn bytes(&self, name: &str, partition: &PartitionRecord, sizes: &Sizes) -> (Option<u64>, u64) {
+        let told = sizes.partition_bytes(name, partition);
+        let is_copied = is_reassigning(partition) || self.is_repaired(partition);
+        // The end of a move raises the leader epoch. A new partition has epoch 0, and a guess for it would only block disks.
+        let was_copied = || {
+            partition.leader_epoch > 0 && partition.isr.iter().any(|&id| sizes.lacks(id, name, partition.partition_id))
+        };
+        let is_guessed = sizes.is_enabled && !sizes.knows(name, partition) && (is_copied || was_copied());
+        let bytes = if is_guessed { told.max(self.estimate(name, partition, sizes)) } else { told };
+        (if is_copied { bytes } else { told }, bytes.unwrap_or(0))
+    }
+
+    fn is_repaired(&self, partition: &PartitionRecord) -> bool {
+        partition.replicas.iter().any(|id| {
             let is_lost = self.brokers.get(id).is_none_or(|broker| broker.is_absent() || broker.has_lost(partition));
             is_lost && (self.balance.settings.heal || self.balance.is_draining(*id))
-        };
-        sizes.is_enabled
-            && !partition.isr.iter().any(|id| sizes.answers.contains_key(id))
-            && !partition.replicas.iter().any(is_repaired)
+        })
     }
 
     /// Puts all partitions. `is_held` names those that get no step.
@@ -244,7 +286,7 @@ impl Model {
         let is_repair = !is_reassigning(partition) && self.has_replica_to_replace(partition);
         let primary = if is_first_behind && is_repair { leader } else { Some(0) };
         let wanted = u8::try_from(replicas.iter().filter(|replica| !replica.is_leaving).count()).ok();
-        let bytes = sizes.partition_bytes(name, partition);
+        let (bytes, copy_bytes) = self.bytes(name, partition, sizes);
         let shard = Shard {
             wanted: wanted.unwrap_or(u8::MAX),
             primary: primary.and_then(|place| replicas.get(place)).map(|replica| replica.node),
@@ -256,7 +298,7 @@ impl Model {
                 || wanted.is_none()
                 || is_reassigning(partition)
                 || partition.leader == NO_LEADER
-                || self.awaits_size(partition, sizes)
+                || self.awaits_size(name, partition, sizes)
                 || *self.exclusions.entry(partition.topic_id).or_insert_with(|| self.balance.settings.excludes(name)),
             ..Shard::default()
         };
@@ -264,18 +306,28 @@ impl Model {
         self.topics.insert(set, partition.topic_id);
         let id = ShardId { set, number: partition.partition_id.cast_unsigned() };
         self.planner.put_shard(id, shard);
+        self.note_partition(id, name, partition, copy_bytes, sizes);
+        id
+    }
+
+    fn note_partition(&mut self, id: ShardId, name: &str, partition: &PartitionRecord, bytes: u64, sizes: &Sizes) {
+        let is_answering = |broker: &i32| sizes.answers.contains_key(broker);
+        if partition.isr.iter().any(is_answering) && !sizes.knows(name, partition) {
+            self.unmeasured.entry(id).or_insert(self.now_milliseconds);
+        } else {
+            self.unmeasured.remove(&id);
+        }
         if is_reassigning(partition) {
             self.reassigning.insert(id);
         } else {
             self.reassigning.remove(&id);
         }
-        let uncounted = self.uncounted_copies(name, partition, bytes.unwrap_or(0), sizes);
+        let uncounted = self.uncounted_copies(name, partition, bytes, sizes);
         if uncounted.is_empty() {
             self.uncounted.remove(&id);
         } else {
             self.uncounted.insert(id, uncounted);
         }
-        id
     }
 
     /// Invariant: each byte of a copy counts for its disk, as incoming, as uncounted, or in the broker's answer.
@@ -302,6 +354,7 @@ impl Model {
             self.topics.remove(&set);
             self.exclusions.remove(&topic);
             self.uncounted.retain(|shard, _| shard.set != set);
+            self.unmeasured.retain(|shard, _| shard.set != set);
             self.reassigning.retain(|shard| shard.set != set);
             self.planner.remove_set(set);
         }

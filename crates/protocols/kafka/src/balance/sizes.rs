@@ -11,7 +11,7 @@ use crate::records::PartitionRecord;
 use crate::tables::Tables;
 
 /// A broker takes no replica if its last answer is older than this.
-const FRESH_MILLISECONDS: u64 = 120_000;
+pub(super) const FRESH_MILLISECONDS: u64 = 120_000;
 
 /// A move is stalled if its lag has not fallen for this long.
 const STALL_MILLISECONDS: u64 = 300_000;
@@ -19,8 +19,13 @@ const STALL_MILLISECONDS: u64 = 300_000;
 /// A broker keeps its capacity until the answers differ by more than this. The size of a ZFS volume varies.
 const CAPACITY_TOLERANCE_PERCENT: u64 = 5;
 
-/// Bytes by topic and partition.
-type ReplicaBytes = BTreeMap<String, BTreeMap<i32, u64>>;
+/// The bytes of the largest replicas in all answers.
+#[derive(Debug, Default)]
+struct Largest {
+    of_partition: BTreeMap<String, BTreeMap<i32, u64>>,
+    of_topic: BTreeMap<String, u64>,
+    of_all: Option<u64>,
+}
 
 /// All that the active controller has heard from the brokers. It stays in memory.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +40,7 @@ pub(crate) struct Sizes {
     /// The size of all volumes of each broker.
     pub(super) capacities: BTreeMap<i32, u64>,
     /// The largest replicas in all answers. The first partition that needs them computes them.
-    largest: Arc<OnceLock<ReplicaBytes>>,
+    largest: Arc<OnceLock<Largest>>,
     /// By topic, partition and new broker.
     lags: BTreeMap<(Uuid, i32, i32), Lag>,
 }
@@ -211,12 +216,25 @@ impl Sizes {
         let number = partition.partition_id;
         let bytes = |&broker: &i32| self.replica_bytes(broker, topic, number);
         let whole = partition.isr.iter().filter(|&&broker| !self.lacks(broker, topic, number));
-        whole.filter_map(bytes).max().or_else(|| self.largest().get(topic)?.get(&number).copied())
+        whole.filter_map(bytes).max().or_else(|| self.largest().of_partition.get(topic)?.get(&number).copied())
     }
 
-    fn largest(&self) -> &ReplicaBytes {
+    /// Whether an answer has a whole replica of the partition.
+    pub(super) fn knows(&self, topic: &str, partition: &PartitionRecord) -> bool {
+        let number = partition.partition_id;
+        let has_whole = |&broker: &i32| self.answers.contains_key(&broker) && !self.lacks(broker, topic, number);
+        partition.isr.iter().any(has_whole)
+            || self.partition_bytes(topic, partition).is_some() && self.answers.keys().any(has_whole)
+    }
+
+    /// The size of the largest partition of the topic. For a topic that no answer has, it is that of any topic.
+    pub(super) fn largest_partition(&self, topic: &str) -> Option<u64> {
+        self.largest().of_topic.get(topic).copied().or(self.largest().of_all)
+    }
+
+    fn largest(&self) -> &Largest {
         self.largest.get_or_init(|| {
-            let mut largest = ReplicaBytes::new();
+            let mut largest = BTreeMap::<String, BTreeMap<i32, u64>>::new();
             for (topic, sizes) in self.answers.values().flat_map(|answer| &answer.replicas) {
                 let of_topic = largest.entry(topic.clone()).or_default();
                 for (&number, &bytes) in sizes {
@@ -224,7 +242,9 @@ impl Sizes {
                     *known = bytes.max(*known);
                 }
             }
-            largest
+            let of_topic = largest.iter().filter_map(|(topic, sizes)| Some((topic.clone(), *sizes.values().max()?)));
+            let of_topic: BTreeMap<String, u64> = of_topic.collect();
+            Largest { of_all: of_topic.values().copied().max(), of_topic, of_partition: largest }
         })
     }
 

@@ -20,6 +20,10 @@ pub(super) struct Disks {
     pub(super) directories: BTreeMap<i32, Vec<u64>>,
     /// The size of each partition of a topic.
     pub(super) bytes: BTreeMap<String, u64>,
+    /// The brokers that answer no DescribeLogDirs.
+    mute: Vec<i32>,
+    /// The brokers that have two log directories on each volume.
+    doubled: Vec<i32>,
     /// The directory of each replica, by broker, topic and partition.
     places: BTreeMap<(i32, String, i32), usize>,
 }
@@ -29,7 +33,8 @@ impl Disks {
     pub(super) fn new(racks: &[&str], directories: &[&[u64]]) -> Disks {
         let directories = directories.iter().map(|sizes| sizes.iter().map(|size| size * GIB).collect());
         let (bytes, places) = (BTreeMap::new(), BTreeMap::new());
-        Disks { cluster: Cluster::new(racks, &[]), directories: (1..).zip(directories).collect(), bytes, places }
+        let (cluster, directories) = (Cluster::new(racks, &[]), (1..).zip(directories).collect());
+        Disks { cluster, directories, bytes, mute: Vec::new(), doubled: Vec::new(), places }
     }
 
     pub(super) fn create(&mut self, topic: &str, partitions: &[Vec<i32>], bytes: u64) {
@@ -85,6 +90,9 @@ impl Disks {
         self.follow_replicas();
         self.cluster.sizes.is_enabled = true;
         for broker in self.cluster.tables().brokers().iter().filter(|one| !one.fenced).map(|one| one.broker_id) {
+            if self.mute.contains(&broker) {
+                continue;
+            }
             let mut answer = LogDirs { time_milliseconds: self.cluster.now, ..LogDirs::default() };
             for (directory, &total_bytes) in self.directories[&broker].iter().enumerate() {
                 let mut free_bytes = total_bytes;
@@ -94,7 +102,9 @@ impl Disks {
                     answer.replicas.entry(topic.clone()).or_default().insert(number, bytes);
                     free_bytes = free_bytes.saturating_sub(bytes);
                 }
-                answer.volumes.push(Disk { total_bytes, free_bytes });
+                answer
+                    .volumes
+                    .extend(vec![Disk { total_bytes, free_bytes }; 1 + usize::from(self.doubled.contains(&broker))]);
             }
             let answer = answer.with_partial(broker, self.cluster.tables());
             self.cluster.sizes.record(broker, Ok(answer));
@@ -242,6 +252,76 @@ fn a_partition_of_unknown_size_waits_and_tells_why() {
     cluster.report_sizes(&[(1, 10)]);
     cluster.settle();
     assert_eq!(cluster.replicas(), [0, 1]);
+}
+
+#[test]
+fn a_partition_that_is_newer_than_the_answers_moves_after_the_next_one() {
+    for order in [BalanceCommand::Drain(1), BalanceCommand::Run] {
+        let mut disks = Disks::new(&["", ""], &[&[20], &[10]]);
+        disks.answer();
+        disks.create("orders", &vec![vec![1]; 6], 5 * GIB);
+        disks.cluster.order(order);
+        disks.cluster.rounds(3);
+        assert!(
+            disks.cluster.moves == 0 && !disks.cluster.status().settled && disks.has_note("Partitions of unknown size")
+        );
+        disks.settle();
+        assert_eq!(disks.cluster.replicas(), [5, 1]);
+    }
+}
+
+#[test]
+fn a_drain_names_a_partition_that_the_answers_keep_omitting() {
+    let mut disks = Disks::new(&["", ""], &[&[10], &[10]]);
+    disks.answer();
+    disks.create("orders", &[vec![1]], GIB);
+    disks.cluster.order(BalanceCommand::Drain(1));
+    for _ in 0..4 {
+        disks.cluster.rounds(2);
+        disks.cluster.now += MINUTE;
+        for broker in [1, 2] {
+            disks.cluster.sizes.assume_empty(broker, disks.cluster.now);
+        }
+    }
+    let status = disks.cluster.status();
+    assert!(status.settled && status.waiting[0].reason.contains("lack the partition"), "{status:?}");
+}
+
+/// Broker 2 is lost, and broker 1 tells no sizes. Broker 3 has a partition of 3 GiB, and room for one more.
+fn with_repairs_of_unknown_size(count: usize, bytes: u64) -> Disks {
+    let mut disks = Disks::new(&[""; 3], &[&[100], &[100], &[10]]);
+    disks.mute = vec![1, 2];
+    disks.create("known", &[vec![3]], 3 * GIB);
+    disks.create("orders", &vec![vec![1, 2]; count], bytes);
+    disks.cluster.leader.kill(2);
+    disks.cluster.set("heal=on heal_delay=0s");
+    disks
+}
+
+#[test]
+fn repairs_of_unknown_size_fill_no_disk() {
+    let mut disks = with_repairs_of_unknown_size(4, 3 * GIB);
+    disks.run(100);
+    assert_eq!(disks.cluster.replicas(), [4, 3, 2]);
+}
+
+#[test]
+fn an_estimate_that_fits_nowhere_stops_no_repair() {
+    let mut disks = with_repairs_of_unknown_size(4, GIB / 8);
+    disks.bytes.insert("known".to_owned(), 7 * GIB);
+    disks.cluster.order(BalanceCommand::Drain(2));
+    disks.run(100);
+    assert_eq!(disks.cluster.replicas(), [4, 0, 5]);
+}
+
+#[test]
+fn two_log_directories_on_one_volume_do_not_double_its_room() {
+    let mut disks = Disks::new(&["", ""], &[&[100], &[10]]);
+    disks.doubled.push(2);
+    disks.create("orders", &vec![vec![1]; 20], GIB);
+    disks.cluster.order(BalanceCommand::Drain(1));
+    disks.settle();
+    assert_eq!(disks.cluster.replicas(), [12, 8]);
 }
 
 #[test]
