@@ -25,6 +25,7 @@ type report struct {
 	Role     string   `json:"role"`
 	Epoch    int64    `json:"epoch"`
 	InSync   []string `json:"in_sync,omitzero"`
+	Bytes    *int64   `json:"bytes,omitempty"`
 	Starting bool     `json:"starting,omitempty"`
 	Failed   string   `json:"failed,omitempty"`
 }
@@ -132,7 +133,9 @@ type slot struct {
 	mayServe   bool
 	inSync     []string
 	required   []string // It also has the workers that Conclave may still count as in sync.
+	bytes      *int64
 
+	measured         time.Time
 	isRunning, isNew bool
 	inSyncEpoch      int64
 	retryAfter       time.Duration
@@ -162,7 +165,7 @@ func (s *slot) assign(a *assignment) {
 func (s *slot) begin(a *assignment) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.replica = &Replica{Shard: s.shard, Role: a.Role, Epoch: a.Epoch, Primary: a.Primary, slot: s, ctx: ctx, cancel: cancel}
-	s.report, s.failure = nil, ""
+	s.report, s.failure, s.measured = nil, "", time.Time{}
 }
 
 func (s *slot) cancel() {
@@ -246,9 +249,14 @@ func (s *slot) lead(r *Replica, a *assignment) error {
 		return err
 	}
 	s.isNew = false
+	s.measure(r) // The first report lets copies start, so it needs the size.
 	err := s.reportAndWait(r)
 	for err == nil && s.isValid() && r.ctx.Err() == nil {
 		if err = s.call(r.ctx, s.Primary); err == nil {
+			if s.Size != nil {
+				s.measure(r)
+				s.setReport(r, "")
+			}
 			pause(r.ctx, s.Interval)
 		}
 	}
@@ -296,6 +304,7 @@ func (s *slot) mirror(r *Replica, a *assignment) error {
 		case err != nil:
 			return err
 		case hasCaughtUp || r.Primary == "":
+			s.measure(r)
 			s.setReport(r, "")
 		default:
 			s.update(func() { s.report = nil })
@@ -318,6 +327,7 @@ func (s *slot) drop(r *Replica, a *assignment) error {
 		return err
 	}
 	s.update(func() {
+		s.bytes = nil
 		if a.revision == 0 && s.assignment == a { // Nobody waits for the drop of surplus data.
 			s.assign(nil)
 		}
@@ -359,7 +369,7 @@ func (s *slot) setReport(r *Replica, failure string) {
 }
 
 func (s *slot) setReportLocked(r *Replica, failure string) {
-	next := &report{Role: r.Role, Epoch: r.Epoch, Failed: failure, Starting: r.Role == "primary" && r.isStarting && failure == ""}
+	next := &report{Role: r.Role, Epoch: r.Epoch, Bytes: s.bytes, Failed: failure, Starting: r.Role == "primary" && r.isStarting && failure == ""}
 	if r.Role == "primary" && s.Data != "" {
 		next.InSync = append([]string{s.Name}, s.inSync...)
 		if failure != "" && s.isNew { // An empty set keeps the shard new after a failed Start.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,7 +40,6 @@ const (
 // written again after a request whose outcome is unknown.
 type session struct {
 	connection
-	putKey      etcd.Op
 	registered  int64
 	keyRevision int64 // 0: a report may still be under way.
 	batchSize   int
@@ -50,10 +50,13 @@ type session struct {
 	queued                map[*slot]bool
 	validUntil, leaseEnd  time.Time
 	isEnding, hasKeyEnded bool
+	fields                map[string]any // The value of the worker's key.
+	hasNewDisk            bool
+	measurements          int // Since the last write of `disk`.
 }
 
-func newSession(c connection, putKey etcd.Op, registered int64, granted time.Time) *session {
-	s := &session{connection: c, putKey: putKey, registered: registered, keyRevision: registered, batchSize: reportsPerTransaction}
+func newSession(c connection, fields map[string]any, registered int64, granted time.Time) *session {
+	s := &session{connection: c, fields: fields, registered: registered, keyRevision: registered, batchSize: reportsPerTransaction}
 	s.hasQueued, s.slots, s.queued = make(chan struct{}, 1), map[string]*slot{}, map[*slot]bool{}
 	s.extend(granted, c.TTL.Truncate(time.Second))
 	return s
@@ -78,6 +81,9 @@ func (s *session) run(stopping context.Context) {
 	go repeat(ctx, s.watch, retryPause)
 	go repeat(ctx, s.sendReports, 0)
 	go repeat(ctx, s.sweep, sweepInterval)
+	if s.Disk != nil {
+		go repeat(ctx, s.measureDisk, 0)
+	}
 	for isOver := false; !isOver; {
 		time.Sleep(checkInterval)
 		s.isValid()
@@ -154,10 +160,14 @@ func (s *session) assignShard(shard string, a *assignment) {
 func (s *session) queue(slot *slot) {
 	if slot.report != nil {
 		s.queued[slot] = true
-		select {
-		case s.hasQueued <- struct{}{}:
-		default:
-		}
+		s.wake()
+	}
+}
+
+func (s *session) wake() {
+	select {
+	case s.hasQueued <- struct{}{}:
+	default:
 	}
 }
 
@@ -277,6 +287,9 @@ func (s *session) sweep(context.Context) error {
 
 // sendReports sends each report as a transaction within one transaction, so one changed assignment holds no other report back.
 func (s *session) sendReports(ctx context.Context) error {
+	if err := s.putKey(); err != nil {
+		return err
+	}
 	var slots []*slot
 	var reports []*report
 	var operations []etcd.Op
@@ -316,14 +329,30 @@ func (s *session) sendReports(ctx context.Context) error {
 	return err
 }
 
-func (s *session) send(operations []etcd.Op) (reply *etcd.TxnResponse, err error) {
-	key := s.key("workers", s.Name)
-	if s.keyRevision == 0 {
-		s.keyRevision, _, err = s.commit(etcd.Compare(etcd.CreateRevision(key), "=", s.registered), s.putKey)
+// putKey writes the worker's key, if it has a new figure or a report may still be under way.
+func (s *session) putKey() (err error) {
+	key, value, hasNewDisk := s.key("workers", s.Name), "", false
+	s.update(func() {
+		if hasNewDisk = s.hasNewDisk; hasNewDisk || s.keyRevision == 0 {
+			value = encode(s.fields)
+		}
+	})
+	if value == "" {
+		return nil
 	}
-	if s.keyRevision != 0 {
-		_, reply, err = s.commit(etcd.Compare(etcd.ModRevision(key), "=", s.keyRevision), operations...)
+	// An eviction moves the key to another lease, and it must stay there.
+	put := etcd.OpPut(key, value, etcd.WithIgnoreLease())
+	if s.keyRevision, _, err = s.commit(etcd.Compare(etcd.CreateRevision(key), "=", s.registered), put); s.keyRevision == 0 {
+		return cmp.Or(err, fmt.Errorf("the key of %s has ended", s.Name))
 	}
+	if hasNewDisk {
+		s.update(func() { s.hasNewDisk = false })
+	}
+	return nil
+}
+
+func (s *session) send(operations []etcd.Op) (*etcd.TxnResponse, error) {
+	_, reply, err := s.commit(etcd.Compare(etcd.ModRevision(s.key("workers", s.Name)), "=", s.keyRevision), operations...)
 	if reply == nil {
 		if s.keyRevision = 0; err == nil {
 			err = fmt.Errorf("the key of %s has changed", s.Name)

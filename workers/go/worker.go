@@ -40,6 +40,8 @@ type Worker struct {
 	Value map[string]any
 	// Data is the data folder of a stateful worker.
 	Data string
+	// Disk returns the total and the free bytes of the worker's disk: by default, those of the volume of Data.
+	Disk func() (total, free int64, err error)
 	// TTL is the time from a crash to the failover: 10 s by default, and at least 5 s.
 	TTL time.Duration
 	// Interval is the pause between two calls of Primary or Secondary: 1 s by default.
@@ -62,6 +64,8 @@ type Worker struct {
 	Stop Callback
 	// Drop deletes the data.
 	Drop Callback
+	// Size returns the bytes of the replica's data. After an error the last size stays.
+	Size func(ctx context.Context, replica *Replica) (int64, error)
 }
 
 // connection outlasts the sessions. Keys are relative to the group's prefix.
@@ -125,6 +129,11 @@ func (w *Worker) complete() (err error) {
 	}
 	if w.Data != "" {
 		_, err = folder(w.Data).dataID()
+		if measure := volume(w.Data); w.Disk == nil && w.Value["disk"] == nil && measure != nil {
+			if total, _, _ := measure(); total > 0 {
+				w.Disk = measure
+			}
+		}
 	}
 	return err
 }
@@ -175,6 +184,11 @@ func (c *connection) register() (_ *session, err error) {
 			return nil, err
 		}
 	}
+	if c.Disk != nil {
+		if fields["disk"], err = c.readDisk(); err != nil {
+			return nil, err
+		}
+	}
 	inUse := fmt.Errorf("the name %s is %w; after a crash it is free within %.0f s", c.Name, ErrNameInUse, c.TTL.Seconds())
 	if holder, err := c.get(key); err != nil || holder.Count > 0 {
 		return nil, cmp.Or(err, inUse)
@@ -192,8 +206,7 @@ func (c *connection) register() (_ *session, err error) {
 	if registered == 0 {
 		return nil, cmp.Or(err, inUse)
 	}
-	// An eviction moves the key to another lease, and it must stay there.
-	return newSession(*c, etcd.OpPut(key, encode(fields), etcd.WithIgnoreLease()), registered, granted), nil
+	return newSession(*c, fields, registered, granted), nil
 }
 
 func (c *connection) revoke() error {

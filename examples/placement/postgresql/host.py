@@ -51,6 +51,7 @@ def main() -> None:
         secondary=lambda replica: segment(replica.shard).mirror(replica),
         stop=lambda replica: segment(replica.shard).stop(replica),
         drop=lambda replica: segment(replica.shard).server.delete(),
+        size=lambda replica: segment(replica.shard).server.size(replica.heartbeat),
     )
     worker = Worker(
         options.endpoints, options.group, options.name, value, data=options.data, ttl=options.ttl, interval=STEP_SECONDS, waits_for_name=True

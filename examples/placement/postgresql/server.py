@@ -114,6 +114,16 @@ class Server:
     def data(self) -> Path:
         return self.folder / str(self.generation())
 
+    def size(self, heartbeat: Heartbeat) -> int:
+        """The bytes of the data, with the WAL."""
+        total = 0
+        for folder, _, names in os.walk(self.data()):
+            for name in names:
+                heartbeat()
+                with suppress(FileNotFoundError):
+                    total += Path(folder, name).lstat().st_size
+        return total
+
     def is_running(self) -> bool:
         return self.process is not None and self.process.poll() is None
 

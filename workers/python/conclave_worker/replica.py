@@ -7,12 +7,14 @@ from __future__ import annotations
 import logging
 import math
 import os
+import sys
 import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from time import monotonic
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
+from .figures import next_bytes
 from .keys import Item, Json, Refused
 
 if TYPE_CHECKING:
@@ -44,6 +46,8 @@ class Callbacks:
     """Ends all work on the shard, within `seconds_left`."""
     drop: Callable[[Replica], None] = lambda _: None
     """Deletes the data."""
+    size: Callable[[Replica], int] | None = None
+    """Returns the bytes of the replica's data. After an exception the last size stays."""
 
 
 def fatal(reason: str) -> NoReturn:
@@ -141,6 +145,8 @@ class Slot:
         self.in_sync, self.in_sync_epoch = frozenset[str](), 0
         self.required = self.in_sync  # It also has the workers that Conclave may still count as in sync.
         self.pause_seconds = FIRST_PAUSE_SECONDS
+        self.bytes: int | None = None
+        self.measured = -math.inf
 
     def assign(self, assignment: Item | None) -> None:
         """The caller holds the lock."""
@@ -178,6 +184,7 @@ class Slot:
                 assignment = self.assignment
                 if assignment is not None:
                     self.replica, self.report, self.failure = Replica(self, assignment), None, ""
+                    self.measured = -math.inf
                 elif not self.is_running:
                     del self.session.slots[self.shard]
                     return
@@ -210,9 +217,12 @@ class Slot:
         self.call(self.callbacks.start)
         self.mark(assignment)
         self.is_new = False
+        self.measure(replica)  # The first report lets copies start, so it needs the size.
         self.report_and_wait(replica)
         while self.session.is_valid() and not replica.cancelled.is_set():
             self.call(self.callbacks.primary)
+            if self.measure(replica):
+                self.set_report(replica)
             replica.cancelled.wait(self.session.worker.interval)
 
     def inherit(self, replica: Replica, assignment: Item) -> None:
@@ -239,6 +249,7 @@ class Slot:
                 if not is_marked:
                     self.mark(assignment)
                 is_marked, self.pause_seconds = True, FIRST_PAUSE_SECONDS
+                self.measure(replica)
                 self.set_report(replica)
             elif replica.primary is not None:
                 self.report = None
@@ -249,6 +260,7 @@ class Slot:
             self.is_running = False
             self.call(self.callbacks.stop)
         self.call(self.callbacks.drop)
+        self.bytes = None
         if self.session.folder:
             self.session.folder.unmark(self.shard)
         with self.changed:
@@ -277,6 +289,18 @@ class Slot:
             with self.deadline_lock:
                 self.deadline = math.inf
 
+    def measure(self, replica: Replica) -> bool:
+        """Asks for the size, if that is due. Returns whether it has asked."""
+        if not self.callbacks.size or replica.cancelled.is_set() or monotonic() < self.measured + self.session.worker.measure_seconds:
+            return False
+        try:
+            self.bytes = next_bytes(self.bytes, min(max(0, int(self.call(self.callbacks.size))), sys.maxsize))
+        except Exception as error:  # noqa: BLE001 - a replica works without its size
+            if not replica.cancelled.is_set():
+                log.warning("cannot measure %s: %r", self.shard, error)
+        self.measured = monotonic()
+        return True
+
     def mark(self, assignment: Item) -> None:
         if self.session.folder:
             self.session.folder.mark(self.shard, assignment.mod_revision)
@@ -287,6 +311,8 @@ class Slot:
             if replica.role == "primary" and self.session.folder:
                 # An empty set keeps the shard new after a failed `start`.
                 report["in_sync"] = [] if failure and self.is_new else sorted({self.session.worker.name, *self.in_sync})
+            if self.bytes is not None:
+                report["bytes"] = self.bytes
             if failure:
                 report["failed"] = failure[:REASON_CHARACTERS].encode(errors="replace").decode()
             elif replica.role == "primary" and replica._is_starting:

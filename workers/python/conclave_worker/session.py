@@ -11,6 +11,7 @@ from itertools import islice
 from time import monotonic, sleep
 from typing import TYPE_CHECKING
 
+from .figures import REFRESH_MEASUREMENTS, next_disk
 from .keys import Item, Json, Refused
 from .replica import RETRY_SECONDS, Callbacks, Slot, fatal, log
 
@@ -39,11 +40,14 @@ class Session:
         self.batch_size = REPORTS_PER_TRANSACTION
         self.key_revision = registered  # 0: a report may still be under way.
         self.valid_until, self.lease_end = granted + STOP_AFTER * worker.ttl, granted + STOPPED_AFTER * worker.ttl
-        self.is_ending = self.is_over = False
+        self.is_ending = self.is_over = self.has_new_disk = False
+        self.measurements = 0  # Since the last write of `disk`.
 
     def run(self) -> None:
         """Returns once the session has ended and all work has stopped."""
         steps = [(self.renew, min(1, self.worker.ttl / 10)), (self.watch, RETRY_SECONDS), (self.send_reports, 0), (self.sweep, SWEEP_SECONDS)]
+        if self.worker.disk:
+            steps.append((self.measure_disk, 0))
         for step in steps:
             self.spawn(self.repeat, *step)
         while not self.is_over:
@@ -149,6 +153,17 @@ class Session:
                         log.info("%s: deleting data that other workers have replaced", name)
                         self.assign(name, Item(name, {"role": "drop", "epoch": 0}, 0, 0))
 
+    def measure_disk(self) -> None:
+        """It waits until the last figure is stored. Conclave relies on each figure being newer than the write before it."""
+        sleep(self.worker.measure_seconds)
+        if self.has_new_disk or self.is_over:
+            return
+        self.measurements += 1
+        if disk := next_disk(self.value["disk"], self.worker.read_disk(), self.measurements >= REFRESH_MEASUREMENTS):
+            with self.lock:
+                self.value, self.measurements, self.has_new_disk = self.value | {"disk": disk}, 0, True
+                self.has_queued.set()
+
     def queue(self, slot: Slot) -> None:
         """The caller holds the lock."""
         if slot.report is not None:
@@ -158,18 +173,23 @@ class Session:
     def send_reports(self) -> None:
         if not self.has_queued.wait(1):
             return
-        if not self.key_revision:
+        with self.lock:
+            value, has_new_disk = self.value, self.has_new_disk
+        if has_new_disk or not self.key_revision:
+            self.key_revision = 0
             # An eviction has moved the key to another lease, and it must stay there.
-            rewrite = self.keys.put_if(self.keys.created(self.key, self.registered), self.key, self.value, ignore_lease=True)
+            rewrite = self.keys.put_if(self.keys.created(self.key, self.registered), self.key, value, ignore_lease=True)
             reply = self.keys.call("kv/txn", rewrite)
             if not reply.get("succeeded"):
                 raise OSError(f"the key of {self.worker.name} has ended")
             self.key_revision = int(reply["header"]["revision"])
         with self.lock:
+            if has_new_disk:
+                self.has_new_disk = False
             slots = list(islice(self.queued, self.batch_size))
             for slot in slots:
                 del self.queued[slot]
-            if not self.queued:
+            if not self.queued and not self.has_new_disk:
                 self.has_queued.clear()
             batch = [(it, it.assignment.mod_revision, it.report) for it in slots if it.assignment and it.assignment.mod_revision and it.report]
         try:

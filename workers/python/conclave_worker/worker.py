@@ -2,13 +2,15 @@
 import re
 import signal
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from time import monotonic, sleep
 
+from .figures import volume
 from .folder import Folder
-from .keys import Access, Keys, Refused
+from .keys import Access, Json, Keys, Refused
 from .replica import Callbacks, log
 from .session import Session
 
@@ -26,6 +28,7 @@ class Worker:
         value: Mapping[str, object] | None = None,
         *,
         data: Path | None = None,
+        disk: Callable[[], tuple[int, int]] | None = None,
         ttl: int = 10,
         interval: float = 1,
         timeout: float = 30,
@@ -41,6 +44,9 @@ class Worker:
         self.waits_for_name = waits_for_name
         self.keys = Keys(endpoints, group, access, timeout=min(ttl / 5, 10))
         self.folder = Folder(data) if data else None
+        has_volume = data is not None and "disk" not in self.value and volume(data)[0] > 0
+        self.disk = disk or (partial(volume, data) if data and has_volume else None)
+        self.measure_seconds = max(1, 10 * min(interval, 1))
         self.lease = 0
         self.is_stopping = False
 
@@ -81,12 +87,23 @@ class Worker:
         self.revoke()  # It is the lease of the last session, or of an attempt whose reply was lost.
         key, value = f"workers/{self.name}", self.value | ({"data_id": self.folder.data_id()} if self.folder else {})
         if self.keys.get(key) is None:
+            if self.disk:
+                value["disk"] = self.read_disk()
             granted = monotonic()
             self.lease = int(self.keys.call("lease/grant", {"TTL": self.ttl})["ID"])
             reply = self.keys.call("kv/txn", self.keys.put_if(self.keys.created(key, 0), key, value, lease=self.lease))
             if reply.get("succeeded"):
                 return Session(self, callbacks, value, int(reply["header"]["revision"]), granted)
         raise (OSError if waits else Refused)(f"the name {self.name} is in use; after a crash it is free within {self.ttl} s")
+
+    def read_disk(self) -> Json:
+        try:
+            total, free = map(int, self.disk() if self.disk else (0, 0))
+        except Exception as error:
+            raise OSError(f"cannot measure the disk: {error!r}") from error
+        if total <= 0:
+            raise OSError(f"cannot measure the disk: the total is {total} and must be positive")
+        return {"total": total, "free": max(0, min(free, total))}
 
     def revoke(self) -> None:
         try:

@@ -28,6 +28,18 @@ func main() {
 	}
 	w := worker.Worker{Endpoints: strings.Split(os.Args[1], ","), Group: os.Args[2], Name: os.Args[3], Data: data}
 	w.Interval, w.Timeout, w.Drop = 100*time.Millisecond, 3*time.Second, say("drop")
+	number := func(name string) (value int64, err error) {
+		text, _ := os.ReadFile(filepath.Join(data, name))
+		_, err = fmt.Sscan(string(text), &value)
+		return value << 30, err
+	}
+	if has("free") {
+		w.Disk = func() (int64, int64, error) {
+			free, err := number("free")
+			return 100 << 30, free, err
+		}
+		w.Size = func(context.Context, *worker.Replica) (int64, error) { return number("size") }
+	}
 	w.Start = func(_ context.Context, replica *worker.Replica) error {
 		if replica.SetServing(!has("starting")); has("cannot_start") {
 			return errors.New("the test forbids the start")

@@ -45,5 +45,12 @@ def say(line):
     print(f"{line}\n", end="", flush=True)
 
 
-callbacks = Callbacks(primary, start, stop=stop, drop=lambda replica: say(f"drop {replica.shard}"))
-Worker(endpoints, group, name, data=Path(data), interval=0.1, timeout=3).run(callbacks)
+def number(file):
+    """The file holds GiB."""
+    return int(Path(data, file).read_text()) << 30
+
+
+disk = (lambda: (100 << 30, number("free"))) if Path(data, "free").exists() else None
+size = (lambda _: number("size")) if disk else None
+callbacks = Callbacks(primary, start, stop=stop, drop=lambda replica: say(f"drop {replica.shard}"), size=size)
+Worker(endpoints, group, name, data=Path(data), disk=disk, interval=0.1, timeout=3).run(callbacks)

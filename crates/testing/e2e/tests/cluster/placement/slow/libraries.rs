@@ -9,7 +9,7 @@ use conclave_e2e::go_program;
 use conclave_e2e::process::{Process, run, send};
 use conclave_e2e::workers::{python_job, python_worker};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::signal_quorum;
 use crate::etcd_clients::certified_member;
@@ -17,6 +17,12 @@ use crate::placement::group::Group;
 
 fn go_job() -> Command {
     Command::new(go_program("placement-worker"))
+}
+
+/// The workers report the real disk, and its use must not decide a test.
+pub(super) fn on_any_disk(mut spec: Value) -> Value {
+    (spec["disk_low"], spec["disk_high"]) = (json!(100), json!(100));
+    spec
 }
 
 /// Its errors are heard as its output. The last argument is the zone of a job, or the data folder of a scripted worker.
@@ -36,6 +42,7 @@ async fn callbacks_fail(program: Command) {
         Process::start(name, command.current_dir(folder.path())).unwrap()
     };
     let spec = json!({"shards": {"orders": 1}, "stateful": true, "replicas": 2, "rebalance": "none", "delay": "0s"});
+    let spec = on_any_disk(spec);
     let primary = async || {
         group.apply(&spec.to_string()).await;
         group.settled_with(2).await["orders-0"]["primary"].as_str().unwrap().to_owned()
@@ -80,13 +87,15 @@ async fn reports_stay_true(program: Command) {
         fs::write(file(name), "").unwrap();
     }
     let mut primary = start("a");
-    group.apply(r#"{"shards":{"orders":1},"stateful":true,"replicas":2,"rebalance":"none"}"#).await;
+    let spec = json!({"shards": {"orders": 1}, "stateful": true, "replicas": 2, "rebalance": "none"});
+    group.apply(&on_any_disk(spec).to_string()).await;
     assert_eq!(group.failure("reports/a/orders-0", "forbids the start").await["in_sync"], json!([]));
     fs::remove_file(file("cannot_start")).unwrap();
     group.wait("reports/a/orders-0", |report| report["starting"] == true).await;
     fs::remove_file(file("starting")).unwrap();
     let _secondary = start("b");
     group.settled_with(2).await;
+    assert!(group.get("workers/b").await["disk"]["total"].as_u64() > Some(0));
 
     // The member is silent for longer than a request may take.
     send(ensemble.member("m1").pid, Signal::STOP).unwrap();
@@ -95,6 +104,56 @@ async fn reports_stay_true(program: Command) {
     send(ensemble.member("m1").pid, Signal::CONT).unwrap();
     assert!(sets.iter().all(|line| line.as_ref().is_ok_and(|line| line == "in sync: 1")), "{sets:?}");
     primary.wait_for_line("the smaller set", |line| line == "in sync: 0").unwrap();
+}
+
+/// Each disk has 100 GiB, and each of four shards 10. Files tell the workers their figures.
+async fn watermarks_hold(program: Command) {
+    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let tell = |name: &str, file: &str, text: &str| {
+        fs::create_dir_all(folder.path().join(name)).unwrap();
+        fs::write(folder.path().join("new"), text).unwrap();
+        fs::rename(folder.path().join("new"), folder.path().join(name).join(file)).unwrap();
+    };
+    let start = |name: &str, free: &str| {
+        tell(name, "free", free);
+        tell(name, "size", "10");
+        let mut command = worker(&program, &ensemble.etcd()[0], name, name);
+        Process::start(name, command.current_dir(folder.path())).unwrap()
+    };
+    let mut first = start("a", "60");
+    group.apply(r#"{"shards":{"orders":4},"stateful":true,"replicas":2,"rebalance":"none"}"#).await;
+    for number in 0..4 {
+        let report = group.wait(&format!("reports/a/orders-{number}"), |report| report["role"] == "primary").await;
+        assert_eq!(report["bytes"], 10_u64 << 30);
+    }
+    let _second = start("b", "20");
+    let status = group.wait("status", |status| status["counts"]["workers"] == 2 && status["settled"] == true).await;
+    let shards = group.shards().await;
+    assert!(shards.values().all(|shard| shard["replicas"] == json!(["a"])), "{shards:?}, {status}");
+    tell("b", "free", "90");
+    group.settled_with(2).await;
+    // The disk is idle now, and the finished copies must not count for ever.
+    group.wait("status", |status| status["uncounted_bytes"]["b"].is_null()).await;
+
+    for (file, error) in [("size", "cannot measure orders-"), ("free", "cannot measure the disk")] {
+        tell("a", file, "no number");
+        first.wait_for_line("the error", |line| line.contains(error)).unwrap();
+    }
+    let report = group.get("reports/a/orders-0").await;
+    assert!(report["bytes"] == 10_u64 << 30 && report["failed"].is_null(), "{report}");
+    tell("a", "size", "11");
+    group.wait("reports/a/orders-0", |report| report["bytes"] == 11_u64 << 30).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_python_library_reports_disks_and_sizes() {
+    watermarks_hold(python_worker("crates/testing/e2e/scripts/placement/scripted_worker.py")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_go_library_reports_disks_and_sizes() {
+    watermarks_hold(Command::new(go_program("placement-scripted"))).await;
 }
 
 /// The epoch of the next piece of work.

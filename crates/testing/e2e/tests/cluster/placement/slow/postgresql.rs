@@ -19,6 +19,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use test_kit::{eventually, wait_until};
 
+use super::libraries::on_any_disk;
 use super::signal_quorum;
 use crate::placement::group::{Group, primaries};
 
@@ -213,11 +214,13 @@ async fn postgresql_loses_no_committed_row_when_hosts_fail() {
         group.wait(&format!("workers/{host}"), |_| true).await;
     }
     let spec = std::fs::read_to_string(example.folder.path().join("spec.json")).unwrap();
-    let mut spec: serde_json::Value = serde_json::from_str(&spec).unwrap();
+    let mut spec = on_any_disk(serde_json::from_str(&spec).unwrap());
     // A host that returns gets a primary after half of this time.
     spec["timeout"] = json!("10s");
     assert_eq!(group.apply(&spec.to_string()).await["error"], json!(null));
-    balanced(&group).await;
+    let host = balanced(&group).await["segment-0"]["primary"].as_str().unwrap().to_owned();
+    group.wait(&format!("reports/{host}/segment-0"), |report| report["bytes"].as_u64() > Some(1 << 20)).await;
+    assert!(group.get(&format!("workers/{host}")).await["disk"]["total"].as_u64() > Some(0));
     let writers: Vec<Writer> = (0..SEGMENTS).map(|segment| Writer::start(Arc::clone(&example), segment)).collect();
     advance(&writers);
 
@@ -250,7 +253,7 @@ async fn recovered<'a>(group: &Group, writers: &[Writer], mut hosts: [Host<'a>; 
 }
 
 fn one_segment() -> serde_json::Value {
-    json!({"shards": {"segment": 1}, "stateful": true, "replicas": 2, "delay": "1h", "rebalance": "none"})
+    on_any_disk(json!({"shards": {"segment": 1}, "stateful": true, "replicas": 2, "delay": "1h", "rebalance": "none"}))
 }
 
 /// Stops a postmaster and its children.
