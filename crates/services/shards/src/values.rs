@@ -300,6 +300,9 @@ pub struct Status {
     /// The last good values of absent workers and of those in `bad_values`. A new leader needs their zones, weights and labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub last_seen: BTreeMap<String, Worker>,
+    /// Whether the leader follows `failed` and `data_id`. A leader of an older release leaves it out.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sees_failures: bool,
     /// Figures for progress.
     #[serde(skip_serializing_if = "is_default")]
     pub counts: Counts,

@@ -17,6 +17,9 @@ const SHORT_PAUSE_MILLISECONDS: u64 = 10_000;
 /// A new group waits for this time after its last new worker, and for the second time at most.
 const GATHERING_MILLISECONDS: [u64; 2] = [1_000, 5_000];
 
+/// The start of the reason for [`Duty::CatchUp`]. A new leader knows that duty by it.
+const UNLISTED: &str = "the primary has not listed its copy";
+
 /// The work whose report a worker owes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Duty {
@@ -26,6 +29,8 @@ pub(super) enum Duty {
     Release,
     Drop,
     Copy,
+    /// The copy of a move has reported, and its primary has not listed it. It may still be catching up, so it is never given up.
+    CatchUp,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +38,7 @@ enum Stage {
     InTime,
     /// The shard has not been served for longer than a short pause.
     Late,
-    /// A copy takes longer than `timeout`, and the worker has never reported. The copy may be a long one, so it goes on.
+    /// A copy is late, but may be a long one, so it goes on. Its worker has never reported, or its primary has not listed it.
     Doubtful,
     Overdue,
 }
@@ -135,7 +140,8 @@ impl Deadlines {
                 self.silent.remove(worker);
             }
         }
-        let is_long = |debt: &Debt| !matches!(debt.duty, Duty::Copy | Duty::Drop) && debt.stage != Stage::InTime;
+        let is_long =
+            |debt: &Debt| matches!(debt.duty, Duty::Serve | Duty::Start | Duty::Release) && debt.stage != Stage::InTime;
         list(&mut self.long_pauses, id, clock.debts.iter().any(is_long));
         let was_overdue =
             |worker: &str| old.debts.iter().any(|debt| debt.worker == worker && debt.stage == Stage::Overdue);
@@ -194,6 +200,7 @@ impl Group {
             (Duty::Serve | Duty::Start, _) => format!("it has not reported as the primary of {shard} within `timeout`"),
             (Duty::Release, _) => format!("it has not released {shard} within `timeout`"),
             (Duty::Drop, _) => format!("it has not reported the drop of {shard} within `timeout`"),
+            (Duty::CatchUp, _) => format!("{UNLISTED} of {shard} in `in_sync` within `copy_timeout`"),
             (Duty::Copy, Stage::Overdue) => format!("it has not reported its copy of {shard} within `copy_timeout`"),
             (Duty::Copy, _) => format!("it has never reported, and its copy of {shard} takes longer than `timeout`"),
         })
@@ -210,11 +217,16 @@ impl Group {
         for (worker, duty) in draft.duties() {
             // Another duty gives a silent worker no more time.
             let old = self.deadlines.debt(id, worker, &self.workers);
-            let old = old.filter(|debt| debt.duty == duty || (debt.stage == Stage::Overdue && duty != Duty::Start));
+            let has_reported = matches!(duty, Duty::Start | Duty::CatchUp);
+            let old = old.filter(|debt| debt.duty == duty || (debt.stage == Stage::Overdue && !has_reported));
             let since_milliseconds = match old {
                 Some(debt) => debt.since_milliseconds.min(now),
                 None if draft.outdated().any(|(other, _)| other == worker) => continue,
-                None if self.deadlines.inherited.contains(worker) => now.saturating_sub(spec.timeout_milliseconds),
+                None if self.deadlines.inherited.contains(worker) => {
+                    let is_unlisted = self.stored_silence(worker).is_some_and(|reason| reason.starts_with(UNLISTED));
+                    let is_late = duty == Duty::CatchUp && is_unlisted;
+                    now.saturating_sub(if is_late { spec.copy_timeout_milliseconds } else { spec.timeout_milliseconds })
+                }
                 None => now,
             };
             let mut stage = Stage::InTime;
@@ -240,6 +252,7 @@ impl Group {
             }
             Duty::Start => [Some((SHORT_PAUSE_MILLISECONDS.min(timeout), Stage::Late)), None],
             Duty::Drop => [None, Some((timeout, Stage::Overdue))],
+            Duty::CatchUp => [Some((spec.copy_timeout_milliseconds, Stage::Doubtful)), None],
             Duty::Copy => {
                 // A copy that was given up may only have been long, so each attempt gets twice the time.
                 let attempts = draft.shard.failures.get(worker).map_or(0, |failure| failure.attempts);

@@ -428,6 +428,16 @@ impl<'a> Draft<'a> {
             Some((worker, duty))
         });
         owed.chain(self.starting().map(|primary| (primary, Duty::Start)))
+            .chain(self.unlisted().map(|it| (it, Duty::CatchUp)))
+    }
+
+    /// The copies of a move that have reported, and that the primary has not listed. A repair shows in the health.
+    fn unlisted(&self) -> impl Iterator<Item = &str> {
+        let Shard { replicas, in_sync, leaving, .. } = &self.shard;
+        replicas.iter().map(String::as_str).filter(move |worker| {
+            let is_new = !leaving.is_empty() && !has(in_sync, worker) && !has(leaving, worker);
+            is_new && self.is_served() && self.is_usable(worker) && self.works_as(worker, Role::Secondary)
+        })
     }
 
     /// The workers that owe a report.

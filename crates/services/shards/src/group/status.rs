@@ -213,6 +213,7 @@ impl Group {
             ignored: ignored.take(LISTED_WORKERS).map(|(name, why)| (json::shorten(name), why.to_owned())).collect(),
             absent,
             last_seen,
+            sees_failures: true,
             counts: self.counts(),
         }
     }

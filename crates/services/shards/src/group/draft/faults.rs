@@ -99,7 +99,7 @@ impl<'a> Draft<'a> {
         pause_milliseconds(failure).filter(|&pause| failure.role == Role::Primary && self.age(failure) < pause)
     }
 
-    fn works_as(&self, worker: &str, role: Role) -> bool {
+    pub(super) fn works_as(&self, worker: &str, role: Role) -> bool {
         self.has_reported(worker, role) && self.is_report_fresh(worker) && !self.reports_failure(worker)
     }
 

@@ -430,3 +430,31 @@ fn accepted_has_no_field_that_an_older_leader_refuses() {
     world.run();
     assert!(world.store.row(Key::Extension).is_none());
 }
+
+#[test]
+fn a_copy_that_its_primary_never_lists_is_named_frees_its_slot_and_is_kept() {
+    let mut world = World::new(STATEFUL, &["a1", "a2", "a3"]);
+    world.settle();
+    let wait = |world: &mut World, milliseconds| {
+        world.now += milliseconds;
+        world.settle_with(|world, worker, shard| {
+            world.answer(worker, shard, Some(&["a1", "a2", "a3", "a5"]));
+        });
+    };
+    for worker in ["a4", "a5"] {
+        world.join(worker);
+        wait(&mut world, 0);
+    }
+    wait(&mut world, 3_500_000);
+    assert_eq!((world.loads()[3].0, world.loads()[4].0, world.status().silent.len()), (2, 0, 0));
+    wait(&mut world, 100_000);
+    assert!(world.status().silent.get("a4").is_some_and(|it| it.contains("`in_sync`")), "{:?}", world.status());
+    world.elect();
+    assert_eq!(world.run(), [], "a new leader knows the silent worker");
+    wait(&mut world, 86_400_000);
+    assert!(world.loads()[3].0 == 2 && world.loads()[4].0 >= 3, "a long copy goes on: {:?}", world.loads());
+    assert_eq!(world.status().counts.failed_replicas, 0);
+    world.store.assignments().iter().for_each(|(worker, shard)| world.answer(worker, shard, None));
+    world.settle();
+    assert!(world.status().silent.is_empty() && world.status().settled, "{:?}", world.status());
+}
