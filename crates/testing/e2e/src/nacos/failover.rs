@@ -34,6 +34,8 @@ const MARKERS: u64 = 9000;
 const PAUSE: Duration = Duration::from_millis(100);
 /// Settings with which no stall of a busy machine ends an instance or a request.
 const PATIENT: [&str; 3] = ["limits.request_timeout=60s", "nacos.session_timeout=1h", "nacos.keepalive_timeout=1h"];
+/// Three of the five publishers die with their members. A hold would keep their instances for minutes.
+const NO_HOLDS: [&str; 1] = ["nacos.hold_time=0s"];
 
 /// The members that are killed, one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,7 +180,7 @@ impl Clients {
 /// # Errors
 /// Fails if a publication is lost, a listener or subscriber stays silent, or a living instance leaves a list.
 pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
-    let mut ensemble = Ensemble::start_with(3, if kills == Kills::Leader { &PATIENT } else { &[] })?;
+    let mut ensemble = Ensemble::start_with(3, if kills == Kills::Leader { &PATIENT } else { &NO_HOLDS })?;
     let (servers, members) = (ensemble.nacos(), ensemble.members().to_vec());
     let programs = PORTS.iter().map(|&port| Program::start(client(), &servers, port)).collect::<Result<_, _>>()?;
     let mut clients = Clients { programs, published: Vec::new(), runtime: Runtime::new()? };
