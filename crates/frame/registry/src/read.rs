@@ -28,6 +28,8 @@ pub struct Listed {
     pub is_superseded: bool,
     /// Whether Eureka has taken it out of the traffic.
     is_withdrawn: bool,
+    /// The time of [`Listed::revision`]. 0 if it is unknown, and for an instance of Eureka.
+    pub(crate) registered_milliseconds: u64,
 }
 
 impl Listed {
@@ -38,7 +40,15 @@ impl Listed {
     }
 
     pub(crate) fn of(state: &State, key: &[u8], row: &Row) -> Listed {
-        let Publication { mut instance, timeouts, client, is_superseded, registration, standing } = decode(row);
+        let Publication {
+            mut instance,
+            timeouts,
+            client,
+            is_superseded,
+            registration,
+            standing,
+            registered_milliseconds,
+        } = decode(row);
         let (address, session) = split_instance_key(key);
         let is_out_of_service = registration.is_some() && !instance.enabled;
         let is_overridden =
@@ -57,7 +67,15 @@ impl Listed {
             None if is_slot(session) => Publisher::Renewals,
             None => Publisher::Session(session),
         };
-        Listed { instance, publisher, client, revision: row.created(), is_superseded, is_withdrawn }
+        Listed {
+            instance,
+            publisher,
+            client,
+            revision: row.created(),
+            is_superseded,
+            is_withdrawn,
+            registered_milliseconds,
+        }
     }
 
     /// The publication with the highest rank stands for its address.

@@ -78,6 +78,9 @@ pub(crate) struct Publication {
     /// Set in a slot.
     #[prost(message, optional, tag = "6")]
     pub(crate) standing: Option<Standing>,
+    /// The time of its first registration, outside of a slot. 0 if an older release has written the row.
+    #[prost(uint64, tag = "7")]
+    pub(crate) registered_milliseconds: u64,
 }
 
 /// The part of a [`Publication`] without texts. Decoding it allocates nothing.

@@ -34,6 +34,8 @@ pub(crate) enum Error {
     /// The member cannot serve at present. The client tries its next URL.
     #[error("{0}")]
     Unavailable(String),
+    #[error("the batch comes from this cluster: a name in eureka.peers leads to a member")]
+    Loop,
     #[error("{0}")]
     Internal(String),
     /// The ensemble does not decide the request.
@@ -70,7 +72,7 @@ impl Error {
         self.status() == StatusCode::SERVICE_UNAVAILABLE
     }
 
-    fn status(&self) -> StatusCode {
+    pub(crate) fn status(&self) -> StatusCode {
         match self {
             Error::Invalid(_) => StatusCode::BAD_REQUEST,
             Error::Unauthorized => StatusCode::UNAUTHORIZED,
@@ -81,6 +83,7 @@ impl Error {
             Error::UnsupportedType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Error::OverLimit(_) => StatusCode::TOO_MANY_REQUESTS,
             Error::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Error::Loop => StatusCode::LOOP_DETECTED,
             Error::Internal(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Error::Failed(failure) => match failure.reason() {
                 Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => StatusCode::PAYLOAD_TOO_LARGE,

@@ -12,6 +12,7 @@ use settings::{KIB, MIB, MemoryKey, Section, Values};
 use state::{LeaseId, TableSpec, Transaction};
 
 use crate::auth;
+use crate::serve::peers::Peers;
 use crate::serve::start;
 use crate::settings::{KEYS, Settings};
 
@@ -79,7 +80,7 @@ impl Values for Settings {
     }
 
     fn check_files(&self, base: &Path) -> Vec<String> {
-        auth::open(self, base).err().into_iter().collect()
+        auth::open(self, base).err().into_iter().chain(Peers::open(&self.peers, base).err()).collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -103,7 +104,8 @@ async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, context.base, &["http/1.1"])?;
     let auth = auth::open(&settings, context.base)?;
-    context.serve_with(options, |incoming, member, shutdown| start(settings, auth, incoming, member, shutdown))
+    let peers = Peers::open(&settings.peers, context.base)?;
+    context.serve_with(options, |incoming, member, shutdown| start(settings, auth, peers, incoming, member, shutdown))
 }
 
 fn example(ensemble: &Ensemble<'_>) -> String {

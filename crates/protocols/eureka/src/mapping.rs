@@ -44,6 +44,7 @@ pub(crate) fn register(scope: Scope, instance: Instance, client: String) -> Regi
         dirty_milliseconds: instance.dirty_milliseconds,
         client,
         only_replaces: false,
+        source: eureka::Source::Client.into(),
     }
 }
 
@@ -118,6 +119,7 @@ mod tests {
                 up_milliseconds: 2,
                 updated_milliseconds: 3,
                 removed_milliseconds: 4,
+                ..Standing::default()
             };
             let lease = Lease {
                 registered_milliseconds: 1,

@@ -6,6 +6,7 @@ use frontend::ListenerSettings;
 use settings::{KIB, Keys, MIB, SettingKey, milliseconds, seconds};
 
 use crate::serve::lists::{self, ListSettings};
+use crate::serve::peers::{self, PeerSettings};
 use crate::wire;
 
 /// The longest namespace and group, as in the other protocols of the registry.
@@ -18,12 +19,15 @@ settings::section! {
         listener: ListenerSettings = ListenerSettings::new(64 << 10);
         body: wire::Limits = wire::Limits::default();
         lists: ListSettings = ListSettings::default();
+        peers: PeerSettings = PeerSettings::default();
     }
     const OWN_KEYS: "eureka" in Settings[] {
         /// User for Basic authentication. Without it, clients need no password. Spring: `spring.security.user.name`.
         user: Option<String> = None => OptionalText;
         /// File with the passwords of `eureka.user`, one on each line. Reloaded when it changes.
         password_file: Option<String> = None => OptionalText;
+        /// Further path below which all calls are served, such as `/registry`. Spring: `server.servlet.context-path`.
+        context_path: Option<String> = None => OptionalText;
         /// Time for a client to begin its first request, and to send the body of a request.
         receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
         /// Time without a request after which a connection is closed. Keep it above the clients' renewal interval.
@@ -48,7 +52,7 @@ settings::section! {
         /// Maximum number of instances of one application.
         instances_per_application: u64 = 10_000 => Count(1, 1_000_000);
         /// Maximum size of the metadata of an instance, keys and values together.
-        metadata_bytes: usize = 8 << 10 => Bytes(KIB, 128 * KIB);
+        metadata_bytes: usize = 32 << 10 => Bytes(KIB, 128 * KIB);
     }
 }
 
@@ -69,6 +73,12 @@ impl Settings {
                 ));
             }
         }
+        if let Some(path) =
+            self.context_path.as_ref().filter(|path| !path.starts_with('/') || path.contains(['?', ' ']))
+        {
+            problems.push(format!("eureka.context_path = {path:?} is invalid: write a path such as /registry"));
+        }
+        problems.extend(self.peers.problems());
         problems
     }
 
@@ -84,10 +94,10 @@ impl Settings {
 }
 
 /// All keys.
-pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, OWN_KEYS, BODY_KEYS, lists::KEYS];
+pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, OWN_KEYS, BODY_KEYS, lists::KEYS, peers::KEYS];
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("eureka", listener, {
-    max_request_bytes(4 * KIB, MIB): "Only a registration has a body.",
+    max_request_bytes(4 * KIB, MIB): "A batch of a Eureka server may have 64 times as much.",
 });
 
 const BODY_KEYS: &[SettingKey<Settings>] = settings::keys! {

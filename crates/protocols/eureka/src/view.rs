@@ -16,12 +16,13 @@ impl ProtocolView for Shared {
         let (services, _) = registry::service_page(&view, &scope.namespace, &scope.group, 0, 0);
         let is_full = limit > 0 && self.member.connection_count(PROTOCOL) >= limit;
         let full = CONNECTION_LIMIT.warning();
-        Summary::default()
+        let summary = Summary::default()
             .figure("services", services)
             .figure("registered_instances", eureka::registered_count(&view, scope))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(full.with_count(u64::from(is_full)).local())
-            .problem(PENDING_LIMIT.warning().with_count(self.has_pending_overflowed().into()).local())
+            .problem(PENDING_LIMIT.warning().with_count(self.has_pending_overflowed().into()).local());
+        self.with_peers(summary)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

@@ -1,6 +1,6 @@
 //! Requests of Eureka's front end to the leader. Members of different versions exchange them, so a tag is never used twice.
 
-use prost::Message;
+use prost::{Enumeration, Message};
 
 use super::model::{Registration, Scope, Status};
 use crate::model::Metadata;
@@ -17,6 +17,18 @@ pub struct Target {
     /// The identity within the application.
     #[prost(string, tag = "3")]
     pub id: String,
+}
+
+/// The sender of a registration. A *peer* is a Eureka server with which the cluster replicates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Source {
+    /// The instance's client.
+    Client = 0,
+    /// A peer passes it on. It does not undo a cancellation of the last minute.
+    Peer = 1,
+    /// It is copied from a peer's list, which can be minutes old. It counts only if it is newer than a stored or recently removed one.
+    PeerList = 2,
 }
 
 /// Registers an instance, or replaces it. With an older dirty timestamp than the stored one, it only renews the lease.
@@ -43,14 +55,20 @@ pub struct Register {
     /// Whether it only replaces a registration that is no smaller, and is refused otherwise. It then passes a full quota.
     #[prost(bool, tag = "7")]
     pub only_replaces: bool,
+    /// The sender. An instance from a peer is a [replica](super::Standing::is_replica), and its status wins over the stored one.
+    #[prost(enumeration = "Source", tag = "8")]
+    pub source: i32,
 }
 
-/// The renewal of an instance that is not [prompt](crate::is_prompt).
+/// The renewal of an instance that is not [prompt](crate::is_prompt), or whose client has moved.
 #[derive(Clone, PartialEq, Message)]
 pub struct Renew {
     /// The instance.
     #[prost(message, required, tag = "1")]
     pub target: Target,
+    /// Whether its client now renews at a peer. `None`: as before.
+    #[prost(bool, optional, tag = "2")]
+    pub is_replica: Option<bool>,
 }
 
 /// Removes an instance and its override. An instance of another protocol counts as unknown.
@@ -62,6 +80,9 @@ pub struct Cancel {
     /// The client, for `conclave why`.
     #[prost(string, tag = "2")]
     pub client: String,
+    /// Set if a peer passes it on. It then removes only a replica whose dirty timestamp is no newer than this one.
+    #[prost(int64, optional, tag = "3")]
+    pub replica_dirty_milliseconds: Option<i64>,
 }
 
 /// Sets or ends the override of an instance's status. An instance of another protocol is disabled by any status except `UP`.

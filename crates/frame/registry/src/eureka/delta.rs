@@ -111,8 +111,10 @@ fn foreign_change(state: &State, scope: &Scope, application: &Changed, rest: &[u
     }
     let service = scope.service(&name);
     let Some(listed) = foreign_instance(state, &service, &address) else {
-        let last = recent.last.map_or_else(|| Instance::new(address), |last| last.instance);
-        return Some(with_change(foreign_entry(&name, last, None), Change::Deleted));
+        let (last, registered) = recent
+            .last
+            .map_or_else(|| (Instance::new(address), 0), |last| (last.instance, last.registered_milliseconds));
+        return Some(with_change(foreign_entry(&name, last, registered, None), Change::Deleted));
     };
     let change = match (has_twin(state, &application.services, &address), recent.is_new) {
         (true, _) => Change::Deleted,

@@ -77,14 +77,18 @@ fn describe_application(state: &State, scope: &Scope, name: &str) -> Option<(Str
     let counts: Vec<String> = counts.map(|(status, count)| format!("{count} {status}")).collect();
     let others = all.iter().filter(|entry| entry.standing.status() != Status::Up).take(EXPLAINED_RECORDS);
     let details = others.map(|entry| format!("Instance {} {}.", entry.registration.id, condition(entry)));
-    Some((format!("has these instances: {}", counts.join(", ")), details.collect()))
+    let replicas = all.iter().filter(|entry| entry.standing.is_replica).take(EXPLAINED_RECORDS);
+    let replicas = replicas.map(|entry| format!("Instance {} renews at a Eureka server.", entry.registration.id));
+    Some((format!("has these instances: {}", counts.join(", ")), details.chain(replicas).collect()))
 }
 
 /// The end of the first sentence, and a sentence about the instance's life.
 fn describe_instance(state: &State, scope: &Scope, name: &str, id: &str) -> Option<(String, Vec<String>)> {
     let entry = entry(state, scope, name, id)?;
     let registration = &entry.registration;
-    let life = if let Some((_, row)) = own_row(state, &id_key(scope, name, id)) {
+    let life = if entry.standing.is_replica {
+        "It renews at a Eureka server, and stays while that server shows its life.".to_owned()
+    } else if let Some((_, row)) = own_row(state, &id_key(scope, name, id)) {
         let (client, seconds) = (decode::<Publication>(row).client, registration.lease_seconds());
         format!("It was registered by {client}, and ends after {seconds} s without a renewal.")
     } else {

@@ -9,6 +9,9 @@ const DEFAULT_CLUSTER: &str = "DEFAULT";
 /// The key of the metadata by which Spring's clients tell that a port has TLS.
 const SECURE: &str = "secure";
 
+/// The key of the metadata by which Spring's load balancer prefers instances nearby.
+const ZONE: &str = "zone";
+
 /// The ports that Eureka shows as disabled.
 const DEFAULT_PORT: i32 = 7001;
 const DEFAULT_SECURE_PORT: i32 = 7002;
@@ -77,7 +80,12 @@ pub(crate) fn foreign_addresses(service: &str, id: &str) -> Vec<Address> {
 }
 
 /// An instance of another protocol. It has the values of its override already.
-pub(crate) fn foreign_entry(service: &str, instance: Instance, values: Option<&Override>) -> Entry {
+pub(crate) fn foreign_entry(
+    service: &str,
+    mut instance: Instance,
+    registered_milliseconds: u64,
+    values: Option<&Override>,
+) -> Entry {
     let status = match (instance.enabled && instance.weight > 0.0, instance.healthy) {
         (false, _) => Status::OutOfService,
         (true, false) => Status::Down,
@@ -89,7 +97,13 @@ pub(crate) fn foreign_entry(service: &str, instance: Instance, values: Option<&O
     let port = |enabled: bool, default: i32| Port { number: if enabled { number } else { default }, enabled };
     // Eureka splits a virtual address at commas. A part could name a service that this instance's user may not write.
     let vip_address = (!service.contains(',')).then(|| service.to_owned());
+    if instance.address.cluster != DEFAULT_CLUSTER {
+        instance.metadata.entry(ZONE.to_owned()).or_insert_with(|| instance.address.cluster.clone());
+    }
+    let (scheme, ip) = (if is_secure { "https" } else { "http" }, &instance.address.ip);
+    let (open, close) = if ip.contains(':') && !ip.starts_with('[') { ("[", "]") } else { ("", "") };
     let registration = Registration {
+        home_page_url: Some(format!("{scheme}://{open}{ip}{close}:{number}/")),
         application: application_name(service),
         id: foreign_id(service, &instance.address),
         host_name: instance.address.ip.clone(),
@@ -104,6 +118,14 @@ pub(crate) fn foreign_entry(service: &str, instance: Instance, values: Option<&O
         country_id: 1,
         ..Registration::default()
     };
-    let standing = Standing { status: status.into(), status_override, ..Standing::default() };
+    let standing = Standing {
+        status: status.into(),
+        status_override,
+        dirty_milliseconds: registered_milliseconds.cast_signed(),
+        registered_milliseconds,
+        updated_milliseconds: registered_milliseconds,
+        up_milliseconds: if status == Status::Up { registered_milliseconds } else { 0 },
+        ..Standing::default()
+    };
     Entry { registration, standing, is_foreign: true }
 }

@@ -19,12 +19,12 @@ mod model;
 pub(crate) mod read;
 pub(crate) mod rows;
 
-pub use command::{Cancel, MergeMetadata, Register, Renew, SetStatus, Target};
+pub use command::{Cancel, MergeMetadata, Register, Renew, SetStatus, Source, Target};
 pub use delta::{Changed, changed, changes, each_change, revision};
 pub use explain::{APPLICATION_SUBJECT, INSTANCE_SUBJECT, explain, last_scope};
 pub use model::{Change, DataCenter, Entry, Port, Registration, Scope, Standing, Status, application_name};
 pub use read::{
     Application, Renewal, application, applications, each_entry, entries, entry, entry_by_id, registered_count,
-    renewal, rival_spellings,
+    removed, renewal, rival_spellings, standing, standings,
 };
 pub use rows::RECENT_ROWS;

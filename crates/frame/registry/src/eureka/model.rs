@@ -183,7 +183,7 @@ impl Registration {
     }
 }
 
-/// The part of an instance that the leader decides. Times count from 1970, and are 0 for the instances of other protocols.
+/// The part of an instance that the leader decides. Times count from 1970. An instance of another protocol has only that of its registration.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Standing {
     /// The status that clients get.
@@ -210,6 +210,12 @@ pub struct Standing {
     /// The time of its removal, or 0.
     #[prost(uint64, tag = "8")]
     pub removed_milliseconds: u64,
+    /// Whether its client renews at a [peer](super::Source).
+    #[prost(bool, tag = "9")]
+    pub is_replica: bool,
+    /// Whether a client of this cluster has cancelled it. Only a removed instance has it.
+    #[prost(bool, tag = "10")]
+    pub is_cancelled: bool,
 }
 
 impl Standing {

@@ -6,14 +6,14 @@ use std::ops::Bound;
 use state::{LeaseId, Row, State};
 
 use super::mapping::{foreign_addresses, foreign_entry, own_entry};
-use super::model::{Entry, Scope, Status, application_name, lower};
-use super::rows::{PublicationId, PublicationStanding, id_key};
+use super::model::{Entry, Scope, Standing, Status, application_name, lower};
+use super::rows::{OWN, PublicationId, PublicationStanding, Recent, id_key, recent_key};
 use crate::model::{Address, ServiceName};
 use crate::prepare::KEY_BYTES;
 use crate::read::{self, Listed, Version};
 use crate::tables::{
-    self, IDS, INSTANCES, OVERRIDES, Override, SERVICES, address_key, count_publications, decode, end_of, endpoint_key,
-    is_slot, service_of, split_instance_key,
+    self, IDS, INSTANCES, OVERRIDES, Override, RECENT, SERVICES, address_key, count_publications, decode, end_of,
+    endpoint_key, is_slot, service_of, split_instance_key, take_text,
 };
 
 /// The work that a renewal needs.
@@ -50,7 +50,7 @@ pub(crate) fn own(state: &State, key: &[u8], row: &Row) -> Entry {
 
 pub(crate) fn foreign(state: &State, service: &ServiceName, listed: Listed) -> Entry {
     let values = tables::get::<Override>(state, OVERRIDES, &address_key(service, &listed.instance.address));
-    foreign_entry(&service.name, listed.instance, values.as_ref())
+    foreign_entry(&service.name, listed.instance, listed.registered_milliseconds, values.as_ref())
 }
 
 /// The work that a renewal of this instance needs.
@@ -65,6 +65,30 @@ pub fn renewal(state: &State, scope: &Scope, application: &str, id: &str, dirty_
     } else {
         Renewal::Touch(row.lease())
     }
+}
+
+/// The stored standing and the lease of an instance that Eureka registered. The application is in upper case.
+#[must_use]
+pub fn standing(state: &State, scope: &Scope, application: &str, id: &str) -> Option<(Standing, LeaseId)> {
+    let (_, row) = own_row(state, &id_key(scope, application, id))?;
+    Some((decode::<PublicationStanding>(row).standing, row.lease()))
+}
+
+/// The application, the ID and the stored standing of each instance that Eureka registered, sorted. It decodes no registration.
+pub fn standings<'a>(state: &'a State, scope: &Scope) -> impl Iterator<Item = (String, String, Standing)> + use<'a> {
+    let prefix = scope.key();
+    let (start, mut rows) = (prefix.len(), state.prefix(IDS, &prefix));
+    std::iter::from_fn(move || {
+        let (key, row) = rows.next()?;
+        let (mut rest, row) = (&key[start..], state.get(INSTANCES, row.value())?);
+        Some((take_text(&mut rest)?, take_text(&mut rest)?, decode::<PublicationStanding>(row).standing))
+    })
+}
+
+/// The last standing of an instance that is gone, while the delta has it. The application is in upper case.
+#[must_use]
+pub fn removed(state: &State, scope: &Scope, application: &str, id: &str) -> Option<Standing> {
+    tables::get::<Recent>(state, RECENT, &recent_key(OWN, &id_key(scope, application, id)))?.last?.standing
 }
 
 /// The services of an application, sorted. It follows both cases of each letter as far as the table has such keys.

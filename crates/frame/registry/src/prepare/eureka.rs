@@ -7,10 +7,10 @@ use state::LeaseId;
 
 use super::{Decider, HELD_GRACE_MILLISECONDS, Reason, check_size};
 use crate::command::SetOverride;
-use crate::eureka::read::{find_foreign, foreign, own, own_row, services_of};
+use crate::eureka::read::{find_foreign, foreign, own, own_row, removed, services_of};
 use crate::eureka::rows::{LAST_SCOPE, OWN, id_key, recent_key};
 use crate::eureka::{
-    Cancel, Change, MergeMetadata, Register, Registration, Scope, SetStatus, Standing, Status, Target,
+    Cancel, Change, MergeMetadata, Register, Registration, Renew, Scope, SetStatus, Source, Standing, Status, Target,
     application_name, mapping,
 };
 use crate::explain::instance_subject;
@@ -25,6 +25,12 @@ use crate::tables::{
 
 /// The time for which a status override stays after an expiry. Eureka evicts an instance with its override up to 150 seconds later.
 const KEPT_OVERRIDE_MILLISECONDS: u64 = 180_000;
+
+/// The shortest lease of a replica, and its interval. A peer may show the life of an instance only by its list, which is read less often.
+const REPLICA_SECONDS: (u32, u32) = (90, 30);
+
+/// The time for which a cancellation wins over a peer's registration. Eureka stops repeating one after a renewal interval.
+const CANCELLED_MILLISECONDS: u64 = 60_000;
 
 /// An instance of Eureka as its row holds it.
 struct Stored {
@@ -68,18 +74,46 @@ impl Decider<'_, '_> {
 
     /// As in Eureka, each call that changes an instance is a sign of its life.
     fn renew(&mut self, stored: &Stored) {
-        self.start_lease(stored.lease, &stored.registration);
+        self.start_lease(stored.lease, &stored.registration, stored.standing.is_replica);
     }
 
-    fn start_lease(&mut self, lease: LeaseId, registration: &Registration) {
-        let (ttl, interval) = (registration.lease_seconds(), registration.renewal_interval_seconds);
+    fn start_lease(&mut self, lease: LeaseId, registration: &Registration, is_replica: bool) {
+        let least = if is_replica { REPLICA_SECONDS } else { (0, 0) };
+        let (ttl, interval) =
+            (registration.lease_seconds().max(least.0), registration.renewal_interval_seconds.max(least.1));
         self.hear(Clients::Renewals, lease, u64::from(ttl) * 1000, u64::from(interval) * 1000);
     }
 
-    pub(super) fn renew_target(&mut self, target: &Target) -> Result<(), Refusal> {
-        let stored = self.stored_by_id(&key_of_target(target)).ok_or(Refusal::NoInstance)?;
+    pub(super) fn renew_target(&mut self, renew: &Renew) -> Result<(), Refusal> {
+        let mut stored = self.stored_by_id(&key_of_target(&renew.target)).ok_or(Refusal::NoInstance)?;
+        let has_moved = renew.is_replica.is_some_and(|is_replica| is_replica != stored.standing.is_replica);
+        stored.standing.is_replica ^= has_moved;
         self.renew(&stored);
+        if has_moved {
+            // No client sees the side, so the delta gets no mark.
+            let Stored { key, lease, registration, standing, client } = stored;
+            self.put(INSTANCES, &key, &mapping::publication(registration, standing, client), lease)?;
+        }
         Ok(())
+    }
+
+    /// Whether a peer's registration is older news than the stored instance, or than its removal.
+    fn is_overtaken(&self, request: &Register) -> bool {
+        let (Registration { application, id, .. }, scope) = (&request.registration, &request.scope);
+        let application = application_name(application);
+        let is_as_new = |known: &Standing| Some(known.dirty_milliseconds) >= request.dirty_milliseconds;
+        let gone = || removed(self.state(), scope, &application, id).filter(is_as_new);
+        match (request.source(), || self.stored_by_id(&id_key(scope, &application, id))) {
+            (Source::Client, _) => false,
+            (Source::PeerList, stored) => {
+                stored().map_or_else(|| gone().is_some(), |stored| is_as_new(&stored.standing))
+            }
+            (Source::Peer, stored) => {
+                let is_fresh =
+                    |gone: Standing| self.now().saturating_sub(gone.removed_milliseconds) < CANCELLED_MILLISECONDS;
+                stored().is_none() && gone().is_some_and(|gone| gone.is_cancelled && is_fresh(gone))
+            }
+        }
     }
 
     /// Takes the override that an instance had when it expired.
@@ -95,7 +129,10 @@ impl Decider<'_, '_> {
     }
 
     pub(super) fn register_own(&mut self, request: Register) -> Result<(), Refusal> {
-        let sent = request.status();
+        if self.is_overtaken(&request) {
+            return Ok(());
+        }
+        let (sent, is_replica) = (request.status(), request.source() != Source::Client);
         let sent_override = request.status_override.map(|_| request.status_override());
         let Register { scope, mut registration, dirty_milliseconds, client, only_replaces, .. } = request;
         if registration.application.is_empty() || registration.id.is_empty() {
@@ -115,11 +152,13 @@ impl Decider<'_, '_> {
         let before = old.as_ref().map(|old| old.standing);
         let overridden = before.and_then(|before| before.overridden()).or_else(|| self.take_kept_override(&by_id));
         let overridden = overridden.or(sent_override.filter(|status| *status != Status::Unknown));
-        let (status, winner) = status_after(sent, overridden, before.map(|before| before.status()));
+        let (status, winner) =
+            status_after(sent, overridden, before.filter(|_| !is_replica).map(|before| before.status()));
         let mut standing = Standing {
             status_override: overridden.map(i32::from),
             dirty_milliseconds,
             registered_milliseconds: now,
+            is_replica,
             ..before.unwrap_or_default()
         };
         self.change_standing(&mut standing, status, Change::Added);
@@ -127,7 +166,7 @@ impl Decider<'_, '_> {
         let (service, address) = (scope.service(&registration.service_name()), registration.address());
         let in_service = count_publications(self.state(), &service.key());
         let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.context.random), |old| old.lease);
-        self.start_lease(lease, &registration);
+        self.start_lease(lease, &registration, is_replica);
         let at = address_key(&service, &address);
         let (kept, moved) = match old {
             Some(old) if split_instance_key(&old.key).0 == at => (Some(old.key), None),
@@ -259,7 +298,13 @@ impl Decider<'_, '_> {
         if self.take_kept_override(&by_id).is_some() {
             return Ok(());
         }
-        let stored = self.stored_by_id(&by_id).ok_or(Refusal::NoInstance)?;
+        let mut stored = self.stored_by_id(&by_id).ok_or(Refusal::NoInstance)?;
+        let Standing { is_replica, dirty_milliseconds, .. } = stored.standing;
+        // A peer's cancellation has no timestamp. It may be that of a predecessor with the same ID.
+        if cancel.replica_dirty_milliseconds.is_some_and(|newest| !is_replica || dirty_milliseconds > newest) {
+            return Err(Refusal::NoInstance);
+        }
+        stored.standing.is_cancelled = cancel.replica_dirty_milliseconds.is_none();
         self.remove_own(stored, Reason::asked("was cancelled", &cancel.client));
         Ok(())
     }

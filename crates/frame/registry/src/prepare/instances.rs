@@ -80,7 +80,7 @@ impl Decider<'_, '_> {
                 self.supersede(address);
             }
             let publication = Publication { instance, client: client.clone(), ..Publication::default() };
-            self.store(&service, &key, &publication, lease)?;
+            self.store(&service, &key, publication, lease)?;
         }
         for key in dropped {
             let removed = self.remove(&key, reason);
@@ -124,7 +124,8 @@ impl Decider<'_, '_> {
 
     /// Marks an address that may have lost its last listed publication.
     fn mark_loss(&mut self, address: &[u8], publication: Publication) {
-        let last = Publication { instance: publication.instance, ..Publication::default() };
+        let Publication { instance, registered_milliseconds, .. } = publication;
+        let last = Publication { instance, registered_milliseconds, ..Publication::default() };
         self.mark_address(address, Some(last).filter(|_| !self.is_listed(address)), false);
     }
 
@@ -171,7 +172,7 @@ impl Decider<'_, '_> {
         let (in_service, timeouts) = (count_publications(self.state(), &prefix), timeouts.map(Timeouts::clamped));
         let lease = timeouts.map_or(LeaseId::NONE, |timeouts| self.grant_own(&key, timeouts, instance.healthy));
         let adds_instance = count_publications(self.state(), split_instance_key(&key).0) == 0;
-        self.store(&service, &key, &Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
+        self.store(&service, &key, Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
         self.check_service_size(&prefix, in_service, adds_instance)
     }
 
@@ -234,12 +235,16 @@ impl Decider<'_, '_> {
         &mut self,
         service: &ServiceName,
         key: &[u8],
-        publication: &Publication,
+        mut publication: Publication,
         lease: LeaseId,
     ) -> Result<(), Refusal> {
-        let Publication { instance, client, .. } = publication;
+        // A repeated registration keeps its time, so that it writes nothing.
+        let stored = tables::get::<Publication>(self.state(), INSTANCES, key).map(|old| old.registered_milliseconds);
+        publication.registered_milliseconds =
+            stored.filter(|time| *time > 0).unwrap_or_else(|| self.transaction.time_milliseconds());
+        let Publication { instance, client, .. } = &publication;
         check_weight(instance.weight)?;
-        if self.put(INSTANCES, key, publication, lease)? {
+        if self.put(INSTANCES, key, &publication, lease)? {
             let address = split_instance_key(key).0;
             self.set_needed(OVERRIDES, address, true);
             let is_created = self.state().get(INSTANCES, key).is_some_and(|row| row.version() == 1);

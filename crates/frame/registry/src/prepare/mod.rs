@@ -212,7 +212,7 @@ impl<'a, 'state> Decider<'a, 'state> {
             Action::SetCluster(change) => self.set_cluster(change)?,
             Action::DeleteService(delete) => self.delete_service(&delete)?,
             Action::RegisterById(register) => self.register_own(*register)?,
-            Action::Renew(renew) => self.renew_target(&renew.target)?,
+            Action::Renew(renew) => self.renew_target(&renew)?,
             Action::SetPresence(change) => self.set_presence(change),
             Action::EndHold(end) => self.end_hold(end),
             Action::Cancel(cancel) => self.cancel(&cancel)?,

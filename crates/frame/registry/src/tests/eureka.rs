@@ -47,7 +47,7 @@ pub(super) fn set(application: &str, id: &str, status: Status, ends_override: bo
 }
 
 pub(super) fn cancel(application: &str, id: &str) -> Cancel {
-    Cancel { target: target(application, id), client: "10.0.0.9".to_owned() }
+    Cancel { target: target(application, id), client: "10.0.0.9".to_owned(), ..Cancel::default() }
 }
 
 pub(super) fn all(state: &State) -> Vec<Entry> {

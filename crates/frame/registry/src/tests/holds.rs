@@ -57,7 +57,7 @@ impl Fleet {
                 let Renewal::Touch(lease) = eureka::renewal(state, &scope(), "a", &id, None) else {
                     panic!("{id} is gone")
                 };
-                (lease, Renew { target: target("a", &id) }.into())
+                (lease, Renew { target: target("a", &id), is_replica: None }.into())
             }
             Clients::Beats => {
                 let Beat::Touch(lease, _) = crate::beat(state, &name("a"), &address(port)) else {

@@ -5,6 +5,7 @@ mod eureka;
 mod eureka_properties;
 mod holds;
 mod properties;
+mod replicas;
 
 use std::collections::BTreeMap;
 

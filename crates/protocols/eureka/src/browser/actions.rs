@@ -76,5 +76,5 @@ pub(super) async fn run(
         dirty_milliseconds: None,
         client: format!("console user at {}", caller.address.ip()),
     };
-    Ok(decide(&member, &shared.settings, change.into()).await?)
+    Ok(decide(shared, &member, change.into()).await?)
 }

@@ -2,12 +2,24 @@
 
 frontend::labels! {
     problems {
+        APPLICATIONS_ON_OLD_SERVERS = "applications_on_old_servers": "applications that still register at the old servers",
+            "仍在旧服务器上注册的应用";
+            advice: "Point their clients at the members. Then remove eureka.peers.", "请将其客户端指向本集群节点，然后删除 eureka.peers。";
         CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
             advice: "Raise eureka.connections.", "请调大 eureka.connections。";
+        INSTANCES_DIFFER = "instances_differ": "instances that differ at a Eureka server", "与 Eureka 服务器不一致的实例";
+            advice: "If the status differs, set it again. If a member lacks the instance, check the limits of [eureka].",
+                "若状态不一致，请重新设置状态。若节点缺少该实例，请检查 [eureka] 的各项限制。";
         INSTANCES_HELD = "instances_held": "clients that fell silent together, and whose instances stay listed",
             "同时失联但实例仍被保留的客户端";
             advice: "Check their network, load balancer, DNS and password. If they are dead, run `conclave eureka end-hold`.",
                 "请检查其网络、负载均衡器、DNS 和密码。若实例确已停止，请运行 `conclave eureka end-hold`。";
+        PEERS_NOT_SENDING = "peers_not_sending": "members that get no replication from the Eureka servers",
+            "未收到 Eureka 服务器复制数据的节点";
+            advice: "Add the URL of each member, with user and password, to the defaultZone of each server.",
+                "请将每个节点的 URL（含用户名和密码）加入每台服务器的 defaultZone。";
+        PEERS_UNREACHABLE = "peers_unreachable": "broken links from a member to a Eureka server", "节点到 Eureka 服务器的中断链路";
+            advice: "Repair the link, or remove a stopped server from eureka.peers.", "请修复链路，或从 eureka.peers 中删除已停止的服务器。";
         PENDING_LIMIT = "pending_limit": "members that cannot list all pending registrations", "无法列出全部待提交注册的节点";
             advice: "Restore their quorum. Raise eureka.pending_bytes only afterwards, since it needs a restart.",
                 "请先恢复其多数派，再调大 eureka.pending_bytes，因为修改后需要重启。";
@@ -17,6 +29,7 @@ frontend::labels! {
         connection: "Connection", "连接";
         host: "Host", "主机名";
         instances: "Instances", "实例数";
+        instances_on_old_servers: "Instances on the old servers", "旧服务器上的实例数";
         ip: "IP address", "IP 地址";
         lease_seconds: "Lease", "租约时长";
         of_other_protocol: "From another protocol", "来自其他协议";

@@ -18,7 +18,10 @@ use frontend::view::browser::{
 use frontend::view::{Browser, ResourceKind, Text};
 use node::View;
 
-pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, PENDING_LIMIT};
+pub(crate) use self::labels::{
+    APPLICATIONS_ON_OLD_SERVERS, CONNECTION_LIMIT, INSTANCES_DIFFER, INSTANCES_HELD, LABELS, PEERS_NOT_SENDING,
+    PEERS_UNREACHABLE, PENDING_LIMIT,
+};
 use crate::error::Error;
 use crate::serve::Shared;
 
@@ -99,7 +102,7 @@ impl From<Error> for BrowseError {
             Error::Unauthorized => BrowseErrorKind::LoginNeeded,
             Error::NotFound(_) => BrowseErrorKind::NotFound,
             Error::TooLarge(_) | Error::OverLimit(_) => BrowseErrorKind::TooLarge,
-            Error::Unavailable(_) | Error::Internal(_) => BrowseErrorKind::Unavailable,
+            Error::Unavailable(_) | Error::Loop | Error::Internal(_) => BrowseErrorKind::Unavailable,
         };
         BrowseError::new(kind, error)
     }

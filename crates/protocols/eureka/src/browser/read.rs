@@ -104,9 +104,13 @@ pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) 
                 scan.offer_row(format!("{name}\0{id}").as_bytes(), row)
             });
         }
-        let mut foreign = 0_usize;
-        let statuses = statuses(entries.inspect(|entry| foreign += usize::from(entry.is_foreign)));
+        let (mut foreign, mut replicas) = (0_usize, 0_usize);
+        let statuses = statuses(entries.inspect(|entry| {
+            foreign += usize::from(entry.is_foreign);
+            replicas += usize::from(entry.standing.is_replica);
+        }));
         let row = application_row(Row::new(name), &statuses).field("of_other_protocols", foreign).subject(name.clone());
+        let row = row.field("instances_on_old_servers", replicas);
         if statuses.is_empty() { ControlFlow::Continue(()) } else { scan.offer_row(name.as_bytes(), row) }
     });
     scan.finish()

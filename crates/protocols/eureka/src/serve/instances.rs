@@ -1,6 +1,7 @@
 //! Calls that change one instance, and its renewal. Decides nothing: the leader decides in the registry.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Body;
@@ -8,19 +9,23 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use frontend::audit::{self, Audit};
 use node::{Handle, Reason, StreamId};
-use registry::eureka::{self, Cancel, MergeMetadata, Register, Renew, Renewal, SetStatus, Status};
+use registry::eureka::{self, Cancel, MergeMetadata, Register, Renew, Renewal, SetStatus, Status, application_name};
 use registry::{Action, Clients, Metadata, Refusal};
 use state::{LeaseId, State};
 use tokio::time::timeout;
 
 use super::barrier::commit_wait;
 use super::lists::lock;
+use super::peers::Wanted;
 use super::routes::Target;
-use super::{Caller, Response};
+use super::{Caller, Response, Shared};
 use crate::error::Error;
 use crate::mapping;
 use crate::settings::Settings;
 use crate::wire::{self, Format};
+
+/// The most changes of a peer that wait for the leader together.
+const SHARED_COMMITS: usize = 64;
 
 /// `POST apps/APP`.
 pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, body: Body) -> Result<Response, Error> {
@@ -33,11 +38,6 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
     let register = mapping::register(caller.shared.scope.clone(), instance, describe(caller));
     check_metadata(&register.registration.metadata, settings)?;
     match submit(caller, register.clone().into()).await {
-        // Clients report their status by a registration. A full quota must not keep an instance `STARTING`, or a failed one `UP`.
-        Err(Error::Failed(full)) if matches!(full.reason(), Reason::OverQuota { .. } | Reason::NoSpace { .. }) => {
-            let replaced = submit(caller, Register { only_replaces: true, ..register }.into()).await;
-            replaced.map_err(|error| if matches!(error, Error::NotFound(_)) { full.into() } else { error })?;
-        }
         Err(error) if error.is_unavailable() && !has_leader(&caller.member) => {
             lock(&caller.shared.pending).keep(register, body.len(), settings.lists.pending_bytes, Instant::now());
             caller.shared.has_pending.notify_one();
@@ -53,6 +53,12 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
     let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
     if !has_leader(member) {
         lock(&caller.shared.pending).renew(&target.app, &target.id, Instant::now());
+        // The peers must not lose the instance, although this cluster has no quorum.
+        let is_stored =
+            || eureka::renewal(&member.view(), &caller.shared.scope, &target.app, &target.id, None) != Renewal::Unknown;
+        if caller.shared.peers.is_on() && member.has_caught_up() && is_stored() {
+            caller.shared.peers.pass_on(&target.app, &target.id, Wanted::RENEWAL);
+        }
         Box::pin(wait_for_leader(member, &caller.shared.settings)).await?;
     }
     let look_up = |state: &State, dirty| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty);
@@ -63,33 +69,58 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
         renewal = look_up(&newest, dirty_milliseconds);
         // A client with a newer timestamp lives. Its instance stays, also if a limit refuses its next registration.
         if let (Renewal::Outdated, Renewal::Touch(lease)) = (renewal, look_up(&newest, None)) {
-            keep_alive(caller, target, lease).await?;
+            keep_alive(caller, target, lease, dirty_milliseconds).await?;
         }
     }
     match renewal {
-        Renewal::Touch(lease) => keep_alive(caller, target, lease).await.map(empty),
+        Renewal::Touch(lease) => keep_alive(caller, target, lease, dirty_milliseconds).await.map(empty),
         // Java's clients read each body of this answer as an instance. After a text, they would fail and never register again.
         Renewal::Outdated | Renewal::Unknown => Ok(empty(StatusCode::NOT_FOUND)),
     }
 }
 
-/// Touches the lease. The end of a silence also goes into the log.
-async fn keep_alive(caller: &Caller, target: &Target<'_>, lease: LeaseId) -> Result<StatusCode, Error> {
-    let member = &caller.member;
-    member.touch(lease);
-    let hold_milliseconds = registry::hold_milliseconds(member, caller.shared.settings.limits());
-    if registry::is_prompt(&member.view(), Clients::Renewals, lease, hold_milliseconds) {
-        return Ok(StatusCode::OK);
-    }
-    match Box::pin(submit(caller, Renew { target: in_scope(caller, target) }.into())).await {
+/// Touches the lease, and tells the peers. A replica becomes an instance of this cluster, unless the client is its predecessor.
+async fn keep_alive(
+    caller: &Caller,
+    target: &Target<'_>,
+    lease: LeaseId,
+    dirty: Option<i64>,
+) -> Result<StatusCode, Error> {
+    let shared = &caller.shared;
+    let renew = {
+        let view = caller.member.view();
+        let stored = || eureka::standing(&view, &shared.scope, &application_name(&target.app), &target.id);
+        let has_moved = shared.peers.is_on()
+            && stored().is_some_and(|(stored, _)| {
+                stored.is_replica && dirty.is_none_or(|dirty| dirty >= stored.dirty_milliseconds)
+            });
+        touch(shared, &view, lease, has_moved.then_some(false), || in_scope(caller, target))
+    };
+    shared.peers.pass_on(&target.app, &target.id, Wanted::RENEWAL);
+    let Some(renew) = renew else { return Ok(StatusCode::OK) };
+    match Box::pin(submit(caller, renew)).await {
         Err(Error::NotFound(_)) => Ok(StatusCode::NOT_FOUND),
         other => other.map(|()| StatusCode::OK),
     }
 }
 
+/// Touches a lease. Returns a request for the leader if that ends a silence, or if `is_replica` names a new side.
+pub(super) fn touch(
+    shared: &Shared,
+    state: &State,
+    lease: LeaseId,
+    is_replica: Option<bool>,
+    target: impl FnOnce() -> eureka::Target,
+) -> Option<Action> {
+    shared.member.touch(lease);
+    let hold_milliseconds = registry::hold_milliseconds(&shared.member, shared.settings.limits());
+    let is_enough = is_replica.is_none() && registry::is_prompt(state, Clients::Renewals, lease, hold_milliseconds);
+    (!is_enough).then(|| Renew { target: target(), is_replica }.into())
+}
+
 /// `DELETE apps/APP/ID`.
 pub(super) async fn cancel(caller: &Caller, target: &Target<'_>) -> Result<Response, Error> {
-    let cancel = Cancel { target: in_scope(caller, target), client: describe(caller) };
+    let cancel = Cancel { target: in_scope(caller, target), client: describe(caller), ..Cancel::default() };
     cancel_pending(caller, target);
     let result = submit(caller, cancel.into()).await;
     // An earlier registration may have waited for a leader until now.
@@ -167,7 +198,7 @@ fn dirty_timestamp(query: &str) -> Result<Option<i64>, Error> {
     text.parse().map(Some).map_err(invalid)
 }
 
-fn check_metadata(metadata: &Metadata, settings: &Settings) -> Result<(), Error> {
+pub(super) fn check_metadata(metadata: &Metadata, settings: &Settings) -> Result<(), Error> {
     let bytes = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     let sizes =
         [("bytes", bytes, settings.metadata_bytes), ("entries", metadata.len(), settings.body.metadata_entries)];
@@ -199,7 +230,7 @@ pub(super) fn has_leader(member: &Handle) -> bool {
 }
 
 /// A member that is cut off cannot pass a renewal on, while the others count the time. After a 503 the client tries its next URL.
-async fn wait_for_leader(member: &Handle, settings: &Settings) -> Result<(), Error> {
+pub(super) async fn wait_for_leader(member: &Handle, settings: &Settings) -> Result<(), Error> {
     if has_leader(member) {
         return Ok(());
     }
@@ -214,29 +245,82 @@ async fn wait_for_leader(member: &Handle, settings: &Settings) -> Result<(), Err
 }
 
 async fn submit(caller: &Caller, action: Action) -> Result<(), Error> {
-    decide(&caller.member, &caller.shared.settings, action).await
+    decide(&caller.shared, &caller.member, action).await
 }
 
-/// Has the leader decide a change, and waits until the reads of all members see it.
-pub(crate) async fn decide(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
-    wait_for_leader(member, settings).await?;
-    // Without a stream, one failure does not fail the later requests of the connection.
-    match registry::submit_audited(
-        member,
-        StreamId::NONE,
-        settings.limits(),
-        action,
-        Audit::of(audit::Kind::Write, member),
-    )
-    .await
-    {
-        Ok(_) => {
-            commit_wait(member).await;
-            Ok(())
+/// Has the leader decide a client's change, passes it on to the peers, and waits until the reads of all members see it.
+pub(crate) async fn decide(shared: &Shared, member: &Handle, action: Action) -> Result<(), Error> {
+    let named = |target: &eureka::Target, wanted| (application_name(&target.application), target.id.clone(), wanted);
+    let news = match &action {
+        _ if !shared.peers.is_on() => None,
+        Action::RegisterById(new) => {
+            Some((new.registration.application.clone(), new.registration.id.clone(), Some(Wanted::REGISTRATION)))
         }
+        Action::MergeMetadata(change) => Some(named(&change.target, Some(Wanted::REGISTRATION))),
+        Action::SetStatus(change) => Some(named(&change.target, Some(Wanted::STATUS))),
+        Action::Cancel(cancel) => Some(named(&cancel.target, None)),
+        _ => None,
+    };
+    commit(member, &shared.settings, action).await?;
+    if let Some((application, id, wanted)) = news {
+        let gone = || eureka::removed(&member.view(), &shared.scope, &application, &id);
+        let cancellation = || Wanted::cancellation(gone().map_or(i64::MAX, |gone| gone.dirty_milliseconds));
+        shared.peers.pass_on(&application, &id, wanted.unwrap_or_else(cancellation));
+    }
+    commit_wait(member).await;
+    Ok(())
+}
+
+/// Has the leader decide a change.
+pub(super) async fn commit(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
+    let Action::RegisterById(register) = action else { return commit_once(member, settings, action).await };
+    match commit_once(member, settings, Action::RegisterById(register.clone())).await {
+        // Clients report their status by a registration. A full quota must not keep an instance `STARTING`, or a failed one `UP`.
+        Err(Error::Failed(full)) if matches!(full.reason(), Reason::OverQuota { .. } | Reason::NoSpace { .. }) => {
+            let replaced = commit_once(member, settings, Register { only_replaces: true, ..*register }.into()).await;
+            replaced.map_err(|error| if matches!(error, Error::NotFound(_)) { full.into() } else { error })
+        }
+        other => other,
+    }
+}
+
+async fn commit_once(member: &Handle, settings: &Settings, action: Action) -> Result<(), Error> {
+    wait_for_leader(member, settings).await?;
+    let audit = match &action {
+        // A copy from a peer's list has no connection.
+        Action::RegisterById(copy) if member.meter().is_none() => {
+            Audit::new(audit::Kind::Write, "eureka", &copy.client)
+        }
+        _ => Audit::of(audit::Kind::Write, member),
+    };
+    // Without a stream, one failure does not fail the later requests of the connection.
+    match registry::submit_audited(member, StreamId::NONE, settings.limits(), action, audit).await {
+        Ok(_) => Ok(()),
         Err(registry::Error::Refused(refusal)) => Err(refused(refusal)),
         Err(registry::Error::Failed(failure)) => Err(failure.into()),
     }
+}
+
+/// The results of changes that share their commits. It fails as a whole once the leader is unavailable.
+pub(super) async fn commit_all(
+    shared: &Arc<Shared>,
+    member: &Handle,
+    actions: Vec<Action>,
+) -> Result<Vec<Result<(), Error>>, Error> {
+    let (mut actions, mut results) = (actions.into_iter().peekable(), Vec::new());
+    while actions.peek().is_some() {
+        let start = |action| {
+            let (shared, member) = (Arc::clone(shared), member.clone());
+            tokio::spawn(async move { commit(&member, &shared.settings, action).await })
+        };
+        for task in actions.by_ref().take(SHARED_COMMITS).map(start).collect::<Vec<_>>() {
+            match task.await.map_err(|_| Error::Internal("the request failed: see the member's log".to_owned()))? {
+                Err(error) if error.is_unavailable() => return Err(error),
+                result => results.push(result),
+            }
+        }
+    }
+    Ok(results)
 }
 
 fn refused(refusal: Refusal) -> Error {

@@ -4,6 +4,7 @@ mod barrier;
 mod connection;
 mod instances;
 pub(crate) mod lists;
+pub(crate) mod peers;
 mod pending;
 mod routes;
 
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) counters: Counters,
     pub(crate) lists: lists::Lists,
+    pub(crate) peers: peers::Peers,
     pending: Mutex<pending::Pending>,
     has_pending: Notify,
 }
@@ -53,6 +55,7 @@ pub(crate) struct Shared {
 pub(crate) fn start(
     settings: Settings,
     auth: Password,
+    peers: peers::Peers,
     incoming: Incoming,
     member: Handle,
     shutdown: Receiver<bool>,
@@ -66,6 +69,7 @@ pub(crate) fn start(
         traffic: Arc::default(),
         counters: Counters::default(),
         lists: lists::Lists::default(),
+        peers,
         pending: Mutex::default(),
         has_pending: Notify::new(),
     });
@@ -102,9 +106,11 @@ async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) 
     let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
     let traffic = Arc::clone(&shared.traffic);
     let settle = pending::settle(Arc::clone(&shared));
+    let replicate = peers::run(Arc::clone(&shared));
     let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);
     tokio::select! {
         () = grpc::serve(incoming, settings, traffic, shutdown, open) => {}
         () = settle => {}
+        () = replicate => {}
     }
 }

@@ -144,11 +144,12 @@ fn newer(state: &State, scope: &Scope, pending: &[Arc<Register>]) -> Vec<Registe
         .iter()
         .filter(|changed| applications.contains(&changed.name))
         .flat_map(|changed| eureka::each_change(state, scope, changed))
+        .filter(|entry| !entry.is_foreign)
         .map(|entry| ((entry.registration.application, entry.registration.id), entry.standing.dirty_milliseconds))
         .collect();
     let is_newer = |register: &&Register| {
         let name = name(&register.registration.application, &register.registration.id);
-        let stored = eureka::entry(state, scope, &name.0, &name.1).map(|entry| entry.standing.dirty_milliseconds);
+        let stored = eureka::standing(state, scope, &name.0, &name.1).map(|(standing, _)| standing.dirty_milliseconds);
         let known = stored.or_else(|| recent.get(&name).copied());
         known.is_none() || known < register.dirty_milliseconds
     };

@@ -24,12 +24,13 @@ pub(crate) enum Operation {
     SecureVip,
     Application,
     Instance,
+    Replication,
     Other,
 }
 
 impl Operation {
     /// All operations. `operation as usize` is the place in this list.
-    pub(crate) const ALL: [Operation; 13] = [
+    pub(crate) const ALL: [Operation; 14] = [
         Operation::Register,
         Operation::Renew,
         Operation::Cancel,
@@ -42,6 +43,7 @@ impl Operation {
         Operation::SecureVip,
         Operation::Application,
         Operation::Instance,
+        Operation::Replication,
         Operation::Other,
     ];
 
@@ -59,6 +61,7 @@ impl Operation {
             Operation::SecureVip => "secure_vip",
             Operation::Application => "application",
             Operation::Instance => "instance",
+            Operation::Replication => "replication",
             Operation::Other => "other",
         }
     }
@@ -75,6 +78,12 @@ pub(super) struct Target<'a> {
 pub(super) enum Route<'a> {
     /// The path `/`, where Eureka has its dashboard.
     Home,
+    /// A probe of Spring's actuator.
+    Health {
+        needs_state: bool,
+    },
+    /// A batch of a Eureka server.
+    Batch,
     Read(Query),
     /// Holds the application, in upper case.
     Register(String),
@@ -86,14 +95,34 @@ pub(super) enum Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// Allocates nothing for a renewal whose path has no escapes.
-    pub(super) fn of(method: &Method, path: &'a str) -> Result<Route<'a>, Error> {
+    /// Each path is valid with and without the context path. Allocates nothing for a renewal whose path has no escapes.
+    pub(super) fn of(method: &Method, path: &'a str, context_path: Option<&str>) -> Result<Route<'a>, Error> {
+        let below = context_path.and_then(|context| path.strip_prefix(context.trim_end_matches('/')));
+        match below.filter(|rest| rest.is_empty() || rest.starts_with('/')).map(|rest| Route::at_root(method, rest)) {
+            None | Some(Err(Error::NotFound(_))) => Route::at_root(method, path),
+            Some(route) => route,
+        }
+    }
+
+    fn at_root(method: &Method, path: &'a str) -> Result<Route<'a>, Error> {
         // A client's URL may end with a slash, to which it adds another one.
         let mut segments = path.split('/').filter(|segment| !segment.is_empty()).peekable();
         let is_read = method == Method::GET || method == Method::HEAD;
+        // HAProxy probes with OPTIONS.
+        let is_probe = is_read || method == Method::OPTIONS;
         match segments.next() {
-            None if is_read => return Ok(Route::Home),
             Some("eureka") => {}
+            None if is_probe => return Ok(Route::Home),
+            Some(first) if is_probe => {
+                let rest: Vec<&str> = segments.take(3).collect();
+                return match (first, &rest[..]) {
+                    ("health", []) | ("actuator", ["health"] | ["health", "liveness"]) => {
+                        Ok(Route::Health { needs_state: false })
+                    }
+                    ("actuator", ["health", "readiness"]) => Ok(Route::Health { needs_state: true }),
+                    _ => Err(unknown(path)),
+                };
+            }
             _ => return Err(unknown(path)),
         }
         segments.next_if_eq(&"v2");
@@ -116,6 +145,7 @@ impl<'a> Route<'a> {
             ("GET", &["vips", vip]) => Route::Read(Query::Vip(decoded(vip).into())),
             ("GET", &["svips", vip]) => Route::Read(Query::SecureVip(decoded(vip).into())),
             ("POST", &["apps", app]) => Route::Register(application(app)),
+            ("POST", &["peerreplication", "batch"]) => Route::Batch,
             ("DELETE", &["apps", app, id]) => Route::Cancel(target(app, id)),
             ("PUT", &["apps", app, id, "status"]) => Route::SetStatus(target(app, id)),
             ("DELETE", &["apps", app, id, "status"]) => Route::RemoveStatus(target(app, id)),
@@ -133,7 +163,8 @@ impl<'a> Route<'a> {
 
     pub(super) fn operation(&self) -> Operation {
         match self {
-            Route::Home => Operation::Other,
+            Route::Home | Route::Health { .. } => Operation::Other,
+            Route::Batch => Operation::Replication,
             Route::Read(Query::Applications) => Operation::Applications,
             Route::Read(Query::Delta) => Operation::Delta,
             Route::Read(Query::Application(_)) => Operation::Application,

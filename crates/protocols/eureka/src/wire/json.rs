@@ -14,7 +14,8 @@ pub(super) fn read(body: &str, draft: &mut Draft) -> Result<(), Error> {
     let mut refusal = None;
     let mut input = serde_json::Deserializer::from_str(body);
     let document = Field { draft, refusal: &mut refusal, node: Node::Document, name: "body", depth: 1 };
-    let outcome = document.deserialize(&mut input).and_then(|()| input.end());
+    // Eureka reads no further than the first value.
+    let outcome = document.deserialize(&mut input);
     outcome.map_err(|error| refusal.unwrap_or_else(|| Error::Syntax(excerpt(&error.to_string()))))
 }
 

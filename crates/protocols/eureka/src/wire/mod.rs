@@ -6,12 +6,14 @@
 //! | `fields` | the meaning of each field of a body, for both readers |
 //! | `json`, `xml` | the readers, and the syntax for the writer |
 //! | `names` | metadata keys as names of XML elements |
+//! | `peer` | the messages between Eureka servers |
 //! | `write` | instances, applications and the parts of a list |
 
 mod fields;
 mod instance;
 mod json;
 mod names;
+pub(crate) mod peer;
 #[cfg(test)]
 pub(crate) mod tests;
 mod write;
@@ -35,6 +37,22 @@ impl Format {
     /// The format of the answer, for the header `Accept`. An absent header is empty.
     pub(crate) fn of_accept(accept: &[u8]) -> Format {
         if accept.windows(4).any(|word| word == b"json") { Format::Json } else { Format::Xml }
+    }
+
+    /// The same for a single instance. There, Eureka lets the weights decide.
+    pub(crate) fn of_weights(accept: &[u8]) -> Format {
+        let weight = |is_meant: fn(&str) -> bool| {
+            let ranges =
+                str::from_utf8(accept).unwrap_or_default().split(',').map(|range| range.split(';').map(str::trim));
+            let weights = ranges.filter_map(|mut parts| {
+                parts.next().filter(|media_type| is_meant(media_type))?;
+                Some(parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0))
+            });
+            weights.fold(0.0, f32::max)
+        };
+        let json = weight(|media_type| media_type.contains("json"));
+        let xml = weight(|media_type| matches!(media_type, "application/xml" | "application/*" | "*/*"));
+        if json > 0.0 && json >= xml { Format::Json } else { Format::Xml }
     }
 
     /// The format of a request's body, for the header `Content-Type`.

@@ -227,3 +227,48 @@ async fn a_full_quota_does_not_freeze_a_status() {
     one["metadata"] = json!({"a": "x".repeat(8000)});
     assert_eq!(member.post(&one).await.status, 507);
 }
+
+#[tokio::test]
+async fn probes_need_no_password_and_all_paths_lie_below_the_context_path_too() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "secret").unwrap();
+    let login = [("eureka.user", "app"), ("eureka.password_file", file.path().to_str().unwrap())];
+    let header = format!("Basic {}", STANDARD.encode("app:secret"));
+    for (context, prefix) in [("/registry/", "/registry"), ("/eureka", "/eureka")] {
+        let member = Member::alone(&[&login[..], &[("eureka.context_path", context)]].concat()).await;
+        let list = async |path: String| member.send("GET", &path, &[("authorization", &header)], "").await.status;
+        for prefix in [prefix, ""] {
+            assert_eq!(list(format!("{prefix}/eureka/apps")).await, 200);
+            assert_eq!(member.call("GET", &format!("{prefix}/eureka/apps")).await.status, 401);
+            assert_eq!(member.call("OPTIONS", &format!("{prefix}/")).await.status, 200);
+            for probe in ["health", "actuator/health", "actuator/health/liveness", "actuator/health/readiness"] {
+                assert_eq!(member.call("GET", &format!("{prefix}/{probe}")).await.json(), json!({"status": "UP"}));
+            }
+        }
+        assert_eq!(list(format!("{prefix}eureka/apps")).await, 404);
+    }
+}
+
+#[tokio::test]
+async fn large_metadata_text_after_the_body_and_weights_count_as_in_eureka() {
+    let (member, mut one) = (Member::alone(&[]).await, instance("ORDERS", "one"));
+    one["metadata"] = json!({"a": "x".repeat(10_000)});
+    assert_eq!(
+        member.send("POST", "apps/ORDERS", &[JSON], format!("{}}}", json!({"instance": one}))).await.status,
+        204
+    );
+    let prefers_xml = "application/xml, application/json;q=0.5";
+    for (path, accept, format) in [
+        ("apps/ORDERS/one", prefers_xml, "application/xml"),
+        ("instances/one", prefers_xml, "application/xml"),
+        ("instances/one", "application/xml; q=0.4, application/json; q=0.5", "application/json"),
+        ("instances/one", "application/json, text/plain, */*", "application/json"),
+        ("apps/ORDERS", prefers_xml, "application/json"),
+    ] {
+        assert_eq!(
+            member.send("GET", path, &[("accept", accept)], "").await.header("content-type"),
+            Some(format),
+            "{accept}"
+        );
+    }
+}

@@ -7,6 +7,7 @@ mod instances;
 mod lists;
 mod member;
 mod operations;
+mod peers;
 
 use serde_json::{Value, json};
 use test_kit::{HttpAnswer as Answer, eventually, within};

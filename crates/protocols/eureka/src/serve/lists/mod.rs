@@ -120,7 +120,9 @@ pub(crate) async fn answer(caller: &Caller, mut query: Query, headers: &HeaderMa
         // The full list is a delta without removals. Its hash tells the client about those.
         query = Query::Applications;
     }
-    let format = Format::of_accept(headers.get(ACCEPT).map(HeaderValue::as_bytes).unwrap_or_default());
+    let accept = headers.get(ACCEPT).map(HeaderValue::as_bytes).unwrap_or_default();
+    let format =
+        if matches!(query, Query::Instance { .. }) { Format::of_weights(accept) } else { Format::of_accept(accept) };
     let (key, accepts_gzip) = ((query, format), accepts_gzip(headers));
 
     let mut document = find(shared, &key, is_confirmed).await?;
