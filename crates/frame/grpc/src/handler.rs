@@ -30,6 +30,11 @@ pub trait Handler: Send + Sync + 'static {
         CALL_BYTES
     }
 
+    /// The largest head of an HTTP/1.1 request, in bytes. No URL exceeds 64 KiB, whatever this is.
+    fn head_bytes(&self) -> usize {
+        crate::http1::BUFFER_BYTES
+    }
+
     /// Whether calls of this path carry heartbeats. A connection may open a few of them although it has no memory for other calls.
     fn is_urgent(&self, _path: &[u8]) -> bool {
         false

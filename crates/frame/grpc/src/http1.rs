@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -14,7 +15,9 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use node::Meter;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
 
@@ -24,8 +27,8 @@ use crate::handler::Handler;
 use crate::server::Server;
 use crate::socket::{Socket, count_if_refused};
 
-/// Bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
-const BUFFER_BYTES: usize = 16 * 1024;
+/// The usual bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
+pub(crate) const BUFFER_BYTES: usize = 16 * 1024;
 
 /// About the memory of a connection with its buffers. hyper keeps them while it is idle, so the budget limits the connections.
 pub(crate) const CONNECTION_BYTES: usize = 2 * BUFFER_BYTES;
@@ -47,8 +50,10 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
     let (address, meter) = (socket.client(), Arc::clone(socket.meter()));
+    let (head_bytes, intake) = (handler.head_bytes(), Intake::default());
     let answer = service_fn(|request: Request<Incoming>| {
         meter.count_requests(1);
+        intake.note_head(&meter);
         let (response, meter) = (handler.call(request.map(Body::new)), &meter);
         async move {
             let response = response.await;
@@ -58,7 +63,7 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     });
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
-    builder.max_buf_size(BUFFER_BYTES).writev(true);
+    builder.max_buf_size(head_bytes).writev(true);
     // Without this permit, the answer says `connection: close`. So no client sends a request into a closing connection.
     let keep_alive = server.keep_alive_permits.try_acquire();
     let head_timeout = if keep_alive.is_ok() { server.settings.idle_timeout } else { server.settings.receive_timeout };
@@ -70,6 +75,9 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         biased;
         ended = &mut connection => ended,
         () = stalled(handler.account(), server.settings.unread_timeout) => return server.log_stalled(address),
+        () = outgrown(&intake, &meter, head_bytes, &server.http1_permits) => {
+            return tracing::debug!(%address, "a connection is closed: limits.client_memory_bytes has no room for its large request");
+        }
         () = gate.before(wait_for_shutdown(shutdown)) => {
             connection.as_mut().graceful_shutdown();
             connection.await
@@ -77,6 +85,36 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection ended");
+    }
+}
+
+/// Tells whether the buffer of a connection may have grown beyond [`BUFFER_BYTES`].
+#[derive(Default)]
+struct Intake {
+    /// The received bytes at the last head.
+    mark: AtomicU64,
+    /// The most bytes between two heads.
+    largest: AtomicU64,
+}
+
+impl Intake {
+    fn note_head(&self, meter: &Meter) {
+        let received = meter.counts().received_bytes;
+        self.largest.fetch_max(received.saturating_sub(self.mark.swap(received, Ordering::Relaxed)), Ordering::Relaxed);
+    }
+
+    fn is_large(&self, meter: &Meter) -> bool {
+        let since = meter.counts().received_bytes.saturating_sub(self.mark.load(Ordering::Relaxed));
+        since.max(self.largest.load(Ordering::Relaxed)) > BUFFER_BYTES as u64
+    }
+}
+
+/// Holds further permits once the buffer has grown, and resolves if there are none. It must be polled after each poll of the connection.
+async fn outgrown(intake: &Intake, meter: &Meter, head_bytes: usize, permits: &Semaphore) {
+    let further = (2 * head_bytes.saturating_sub(BUFFER_BYTES)).div_ceil(CONNECTION_BYTES);
+    poll_fn(|_| if further > 0 && intake.is_large(meter) { Poll::Ready(()) } else { Poll::Pending }).await;
+    if let Ok(_permits) = permits.try_acquire_many(u32::try_from(further).unwrap_or(u32::MAX)) {
+        std::future::pending::<()>().await;
     }
 }
 
