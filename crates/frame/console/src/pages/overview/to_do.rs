@@ -200,8 +200,12 @@ fn certificates(input: &Input<'_>, report: &Report) -> Vec<Task> {
 /// An admin address that other machines reach, and that asks for no certificate.
 fn open_admin_address(input: &Input<'_>) -> Option<Task> {
     let Input { language, snapshot, .. } = *input;
-    let members = &snapshot.member(&snapshot.own)?.report.as_ref()?.members;
+    let own = snapshot.member(&snapshot.own)?;
+    let members = &own.report.as_ref()?.members;
     let address = members.iter().find(|member| member.name == snapshot.own)?.client.get(ADMIN)?;
+    // With `listen.admin`, the member listens at another address than the others know.
+    let port = own.view.iter().flat_map(|view| &view.ports).find(|port| port.port == ADMIN);
+    let address = port.map_or(address, |port| &port.address);
     let is_local = address.starts_with("localhost:")
         || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
     let task = Task::new(Tone::Warning, words::open_admin(language, address), language.of(words::OPEN_ADMIN_ADVICE));
