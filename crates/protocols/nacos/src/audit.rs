@@ -7,6 +7,7 @@ use prost::Message as _;
 use crate::command::{Kind, Outcome, Verdict};
 use crate::prepare::accounts::{AccountCommand, AccountReply, Change};
 use crate::prepare::locks::LockReply;
+use crate::prepare::moving;
 use crate::serve::Caller;
 use crate::tables::configs::ConfigKey;
 
@@ -34,6 +35,10 @@ pub(crate) fn of_command(caller: &Caller, command: &Kind) -> (Audit, fn(&Reply) 
         // The operation has the first one.
         Kind::Publish(publish) => audit.subjects(publish.writes.iter().skip(1).filter_map(|write| subject(&write.key))),
         Kind::Remove(remove) => audit.subjects(remove.keys.iter().skip(1).filter_map(subject)),
+        Kind::Move(request) => match &request.change {
+            Some(moving::Change::Remove(remove)) => audit.subjects(remove.keys.iter().skip(1).filter_map(subject)),
+            _ => audit,
+        },
         _ => audit,
     };
     (audit, |reply| Outcome::decode(reply.bytes.clone()).is_ok_and(|outcome| outcome.verdict() == Verdict::Done))

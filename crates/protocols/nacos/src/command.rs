@@ -8,6 +8,7 @@ use prost::{Enumeration, Message, Oneof};
 
 use crate::prepare::accounts::AccountCommand;
 use crate::prepare::locks::LockCommand;
+use crate::prepare::moving::Move;
 use crate::tables::configs::{Author, Config, ConfigKey};
 use crate::tables::namespaces::Description;
 
@@ -15,7 +16,7 @@ use crate::tables::namespaces::Description;
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     /// `None` for a kind that only a newer version knows.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub(crate) kind: Option<Kind>,
 }
 
@@ -37,6 +38,8 @@ pub(crate) enum Kind {
     Account(AccountCommand),
     #[prost(message, tag = "7")]
     Lock(LockCommand),
+    #[prost(message, tag = "8")]
+    Move(Box<Move>),
 }
 
 impl Kind {
@@ -54,6 +57,7 @@ impl Kind {
             Kind::RemoveNamespace(id) => Operation::new("RemoveNamespace").on(id),
             Kind::Account(_) => Operation::new("ChangeAccount"),
             Kind::Lock(lock) => Operation::new("Lock").on(&lock.key),
+            Kind::Move(request) => request.operation(),
         }
     }
 

@@ -20,6 +20,7 @@ pub(crate) const SUBJECTS: &[SubjectForm] = &[
     registry::SERVICE_SUBJECT,
     registry::INSTANCE_SUBJECT,
     SubjectForm { form: "lock/KEY", meaning: "a lock, by its key" },
+    SubjectForm { form: crate::bridge::SUBJECT, meaning: "the bridge to old Nacos servers" },
 ];
 
 /// The most items of a list in a sentence, and the most versions that get a sentence.
@@ -29,6 +30,8 @@ const LISTED_MAX: usize = 8;
 pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, UnknownSubject> {
     if let Some(key) = config_key(subject) {
         of_config(state, &key)
+    } else if subject == crate::bridge::SUBJECT {
+        crate::bridge::explain(state)
     } else if let Some(key) = subject.strip_prefix("lock/") {
         of_lock(state, subject, key)
     } else {

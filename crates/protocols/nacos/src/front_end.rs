@@ -36,14 +36,17 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     example,
     facts: |_| Vec::new(),
     sample_client: || Box::<crate::sample::Client>::default(),
-    page_index: &[(HOLDS.path, "POST lets held instances expire, like `conclave nacos end-hold`")],
+    page_index: &[
+        (HOLDS.path, "POST lets held instances expire, like `conclave nacos end-hold`"),
+        (crate::bridge::pages::STATUS, "the bridge to old Nacos servers, for `conclave import follow nacos`"),
+    ],
     load_rules: &crate::prepare::loading::Loading,
     import: ImportRules::NONE,
 };
 
 impl Values for Settings {
     fn check(&self) -> Vec<String> {
-        self.listener.check(FRONT_END.name).into_iter().chain(self.http.check()).collect()
+        self.listener.check(FRONT_END.name).into_iter().chain(self.http.check()).chain(self.auth.check()).collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -63,6 +66,7 @@ fn commands() -> Vec<ProtocolCommand> {
     vec![
         crate::translate::command(),
         crate::migration::command(),
+        crate::migration::follow::command(),
         HOLDS.command("End a hold of Nacos's silent instances"),
     ]
 }

@@ -7,6 +7,7 @@
 
 mod audit;
 mod auth;
+mod bridge;
 mod browser;
 mod command;
 mod error;

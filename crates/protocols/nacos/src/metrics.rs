@@ -40,10 +40,10 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "DELETE", "other"];
 pub(crate) struct HttpLabels(usize, usize);
 
 impl HttpLabels {
-    /// `path` includes the context path.
+    /// `path` lies below the context path.
     pub(crate) fn of(method: &str, path: &str) -> HttpLabels {
         let place = |all: &[&str], one| all.iter().position(|known| *known == one).unwrap_or(all.len() - 1);
-        HttpLabels(place(&URIS, path.strip_prefix("/nacos").unwrap_or_default()), place(&METHODS, method))
+        HttpLabels(place(&URIS, path), place(&METHODS, method))
     }
 }
 

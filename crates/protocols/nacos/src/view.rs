@@ -6,8 +6,9 @@ use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
 use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD};
+use crate::browser::{LISTENERS_REFUSED, TOKENS_REFUSED};
 use crate::front_end::HOLDS;
-use crate::serve::Shared;
+use crate::serve::{Shared, now_milliseconds};
 use crate::tables::locks::LOCKS;
 use crate::tables::{CONFIGS, NAMESPACES};
 
@@ -16,7 +17,7 @@ impl ProtocolView for Shared {
         let view = self.member.view();
         let (counts, limit) = (registry::counts(&view), self.settings.listener.connections);
         let full = CONNECTION_LIMIT.warning();
-        Summary::default()
+        crate::bridge::summarize(&view, Summary::default())
             .figure("configurations", view.len(CONFIGS))
             // The public namespace has no row.
             .figure("namespaces", view.len(NAMESPACES) + 1)
@@ -24,6 +25,8 @@ impl ProtocolView for Shared {
             .figure("instances", counts.instances)
             .figure("locks", view.len(LOCKS))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
+            .problem(self.configs.refused_listeners.report(now_milliseconds(), LISTENERS_REFUSED.warning()))
+            .problem(self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning()))
             .problem(full.with_count(u64::from(limit > 0 && self.sessions.len() >= limit)).local())
     }
 

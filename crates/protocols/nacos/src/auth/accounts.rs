@@ -5,14 +5,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use frontend::credentials::{Login, is_equal};
 use prost::Message as _;
 
-use super::passwords::{PASSWORD_BYTES_MAX, secret};
+use super::passwords::{PASSWORD_BYTES_MAX, check_hash, secret};
 use super::permissions::matches;
 use super::{Action, Resource, authorize, has_administrator, newest_view};
 use crate::command::Kind;
 use crate::error::Error;
 use crate::prepare::accounts::{AccountCommand, AccountReply, Change};
 use crate::serve::{Caller, Shared};
-use crate::tables::accounts::{self as rows, ADMINISTRATOR, Permission, Secrets};
+use crate::tables::accounts::{self as rows, ADMINISTRATOR, Permission, Secrets, User};
 
 /// The widths of the columns in Nacos's database, in characters.
 const NAME_MAX: usize = 50;
@@ -71,14 +71,21 @@ pub(crate) async fn create_user(shared: &Shared, caller: &Caller, name: &str, pa
 }
 
 /// A user may change its own password. All tokens of the user end, unless the password is the same: scripts set it at each run,
-/// and most clients log in again only shortly before their token expires.
-pub(crate) async fn set_password(shared: &Shared, caller: &Caller, name: &str, password: &str) -> Result<(), Error> {
+/// and most clients log in again only shortly before their token expires. With `keeps_tokens` they stay, as in Nacos.
+pub(crate) async fn set_password(
+    shared: &Shared,
+    caller: &Caller,
+    name: &str,
+    password: &str,
+    keeps_tokens: bool,
+) -> Result<(), Error> {
     if caller.user.as_deref() != Some(name) {
         check_change(shared, caller, "username", name)?;
     }
     let present = rows::user(&*newest_view(shared).await, name).map(|user| user.secrets);
     let secrets = match present {
         Some(present) if shared.auth.passwords.matches(password, Some(&present.password_hash)).await? => present,
+        Some(Secrets { token_key, .. }) if keeps_tokens => Secrets { token_key, ..secrets(shared, password).await? },
         _ => secrets(shared, password).await?,
     };
     submit(shared, caller, name, Change::SetPassword(secrets)).await
@@ -151,7 +158,19 @@ pub(crate) async fn permissions(
 
 fn check_change(shared: &Shared, caller: &Caller, parameter: &str, name: &str) -> Result<(), Error> {
     authorize(shared, caller, Action::Write, Resource::Admin)?;
+    check_name(parameter, name)
+}
+
+/// Checks the name of a user or a role.
+pub(crate) fn check_name(parameter: &str, name: &str) -> Result<(), Error> {
     check_text(parameter, name, NAME_MAX)
+}
+
+/// The row of a user whose password has this hash of bcrypt, as Nacos stores it. Its key for tokens is new.
+pub(crate) fn user_of_hash(hash: &str, roles: Vec<String>) -> Result<User, Error> {
+    check_hash(hash)?;
+    roles.iter().try_for_each(|role| check_name("role", role))?;
+    Ok(User { secrets: Secrets { password_hash: hash.to_owned(), token_key: secret()?.to_vec() }, roles })
 }
 
 fn check_text(parameter: &str, text: &str, most: usize) -> Result<(), Error> {
@@ -161,7 +180,7 @@ fn check_text(parameter: &str, text: &str, most: usize) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_permission(Permission { resource, action }: &Permission) -> Result<(), Error> {
+pub(crate) fn check_permission(Permission { resource, action }: &Permission) -> Result<(), Error> {
     check_text("resource", resource, RESOURCE_MAX)?;
     if resource != "*" && !resource.ends_with(":*") && resource.matches(':').count() < 2 {
         return Err(Error::Invalid("invalid resource: use NAMESPACE:GROUP:KIND/NAME, such as dev:*:*".to_owned()));

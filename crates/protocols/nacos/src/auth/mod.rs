@@ -5,6 +5,7 @@
 pub(crate) mod accounts;
 mod passwords;
 mod permissions;
+mod previous_key;
 mod settings;
 mod tokens;
 
@@ -18,11 +19,13 @@ use node::View;
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
 pub(crate) use self::permissions::{Action, ReadRights, Resource};
+use self::previous_key::PreviousKey;
+pub(crate) use self::previous_key::is_published;
 pub(crate) use self::settings::{AuthSettings, KEYS};
 use self::tokens::{Claims, Token};
 use crate::error::Error;
 use crate::serve::config::newest_view;
-use crate::serve::{Caller, Shared, now_milliseconds};
+use crate::serve::{Caller, Refusals, Shared, now_milliseconds};
 use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
 
 /// The answer to an unknown user while authentication is off. It is short-lived, so that clients have real tokens soon after their
@@ -30,22 +33,49 @@ use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
 const TOKEN_WITHOUT_RIGHTS: &str = "authentication-is-off";
 const TOKEN_WITHOUT_RIGHTS_SECONDS: u64 = 60;
 
+/// Clients compare these texts.
+const INVALID: &str = "token invalid!";
+const EXPIRED: &str = "token expired!";
+
 /// A member's state for logins.
 pub(crate) struct Auth {
     passwords: Passwords,
     /// The content of `nacos.admin_password_file`.
     first_password: Option<String>,
+    /// The content of `nacos.previous_token_key_file`, and its end in seconds since 1970.
+    previous_key: Option<(PreviousKey, u64)>,
+    /// Refused tokens of Nacos's servers. Their clients stay locked out.
+    pub(crate) foreign_tokens: Refusals,
+    other_tokens: Refusals,
 }
 
 impl Auth {
-    /// Reads the password file, which is relative to `base`.
+    /// Reads the files, which are relative to `base`.
     pub(crate) fn open(settings: &AuthSettings, base: &Path) -> Result<Auth, FrontEndError> {
         let first_password = settings.admin_password_file.as_ref().map(|file| {
             let file = base.join(file);
             read_password(&file).map_err(|cause| format!("nacos.admin_password_file = {}: {cause}", file.display()))
         });
         let passwords = Passwords::new(settings.password_cost, settings.logins_waiting);
-        Ok(Auth { passwords, first_password: first_password.transpose()? })
+        // After its end, the file may be gone.
+        let end = settings.previous_key_end().filter(|end| now_milliseconds() / 1000 < *end);
+        let previous_key = settings.previous_token_key_file.as_ref().zip(end).map(|(file, end)| {
+            let file = base.join(file);
+            let key = ::settings::text::read(&file).and_then(|text| PreviousKey::new(&text));
+            key.map(|key| (key, end))
+                .map_err(|cause| format!("nacos.previous_token_key_file = {}: {cause}", file.display()))
+        });
+        Ok(Auth {
+            passwords,
+            first_password: first_password.transpose()?,
+            previous_key: previous_key.transpose()?,
+            foreign_tokens: Refusals::default(),
+            other_tokens: Refusals::default(),
+        })
+    }
+
+    fn previous_key(&self, now_milliseconds: u64) -> Option<&PreviousKey> {
+        self.previous_key.as_ref().filter(|(_, end)| now_milliseconds / 1000 < *end).map(|(key, _)| key)
     }
 }
 
@@ -81,6 +111,11 @@ pub(crate) fn is_enabled(shared: &Shared) -> bool {
     shared.settings.auth.authentication.unwrap_or_else(by_default)
 }
 
+/// Whether this member and Nacos's servers accept each other's tokens.
+pub(crate) fn has_previous_key(shared: &Shared) -> bool {
+    shared.auth.previous_key(now_milliseconds()).is_some()
+}
+
 pub(crate) fn has_administrator(shared: &Shared) -> bool {
     rows::has_administrator(&shared.member.view())
 }
@@ -95,7 +130,7 @@ pub(crate) async fn authenticate(
     match (token.filter(|token| !token.is_empty()), credentials.username.zip(credentials.password)) {
         (None, None) => Ok(None),
         _ if !is_enabled(shared) => Ok(None),
-        (Some(token), _) => user_of_token(shared, token).await.map(Some).inspect_err(|_| {
+        (Some(token), _) => user_of_token(shared, caller, token).await.map(Some).inspect_err(|_| {
             crate::audit::of(caller, audit::Kind::Refusal).operation("token").end(Outcome::Denied);
         }),
         (None, Some((name, password))) => {
@@ -150,8 +185,12 @@ pub(crate) async fn log_in(shared: &Shared, caller: &Caller, name: &str, passwor
     let user = check_password(shared, caller, view, name, password).await?;
     let ttl_seconds = shared.settings.auth.token_ttl.as_secs();
     let expiry_seconds = now_milliseconds().div_ceil(1000) + ttl_seconds;
-    let claims = Claims { user: name.to_owned(), expiry_seconds, revision };
-    let token = tokens::issue(&claims, &user.secrets.token_key);
+    let claims = Claims { user: name.to_owned(), expiry_seconds, revision: Some(revision) };
+    let token = tokens::issue(
+        &claims,
+        &user.secrets.token_key,
+        shared.auth.previous_key(now_milliseconds()).map(PreviousKey::bytes),
+    );
     Ok(Login { token, ttl_seconds, is_administrator: name == ADMINISTRATOR })
 }
 
@@ -206,36 +245,96 @@ async fn check_password(
     }
 }
 
-async fn user_of_token(shared: &Shared, text: &str) -> Result<String, Error> {
-    let token = Token::read(text).ok_or_else(|| denied("token invalid!"))?;
-    let is_valid = |view: &View| is_signed(view, &token);
+async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<String, Error> {
+    let note = |refusals: &Refusals, user: &str, cause: &str| {
+        if refusals.note(now_milliseconds(), || caller.address.to_string()) {
+            tracing::warn!(client = %caller.address, ?user, "token refused: {cause}. Most clients log in again only near the end of their token, or after a restart");
+        }
+    };
+    let Some(token) = Token::read(text) else {
+        note(&shared.auth.other_tokens, "", "it is no token of a member or of Nacos");
+        return Err(denied(INVALID));
+    };
+    // The old servers accept each token with their signature, whatever has issued it. So do the members.
+    let is_shared = shared.auth.previous_key(now_milliseconds()).is_some_and(|key| key.has_signed(&token));
+    let (refusals, cause) = match token.claims.revision.filter(|_| !is_shared) {
+        Some(revision) => (&shared.auth.other_tokens, own_flaw(shared, &token, revision).await),
+        // Boxed, so that the future of each request stays small.
+        None => (&shared.auth.foreign_tokens, Box::pin(foreign_flaw(shared, caller, &token)).await?),
+    };
+    let user = token.claims.user.clone();
+    if let Some(cause) = cause {
+        note(refusals, &user, cause);
+        return Err(denied(INVALID));
+    }
+    user_unless_expired(token).inspect_err(|_| note(&shared.auth.other_tokens, &user, "it has expired"))
+}
+
+/// The cause for which a token of a member is invalid.
+async fn own_flaw(shared: &Shared, token: &Token<'_>, revision: u64) -> Option<&'static str> {
     let view = shared.member.view();
     // Changes of accounts take no revision, so a member at the token's own revision may be behind, too.
-    let is_accepted =
-        is_valid(&view) || (view.revision() <= token.claims.revision && is_valid(&*newest_view(shared).await));
-    if !is_accepted {
-        return Err(denied("token invalid!"));
+    let is_valid =
+        is_signed(&view, token) || (view.revision() <= revision && is_signed(&*newest_view(shared).await, token));
+    (!is_valid).then_some("its user has a new password or is deleted, or another cluster has issued it")
+}
+
+/// The cause for which a token of a Nacos server is invalid.
+async fn foreign_flaw(shared: &Shared, caller: &Caller, token: &Token<'_>) -> Result<Option<&'static str>, Error> {
+    let Some(key) = shared.auth.previous_key(now_milliseconds()) else {
+        return Ok(Some(match shared.settings.auth.previous_token_key_file {
+            Some(_) => "a Nacos server has issued it, and nacos.previous_token_key_until is over",
+            None => "a Nacos server has issued it, and nacos.previous_token_key_file is not set",
+        }));
+    };
+    if !key.has_signed(token) {
+        return Ok(Some("a Nacos server has signed it with another key than that in nacos.previous_token_key_file"));
     }
-    user_unless_expired(token)
+    let name = token.claims.user.as_str();
+    if rows::user(&shared.member.view(), name).is_some() {
+        return Ok(None);
+    }
+    // Clients with such a token do not log in, so the first of them creates the administrator.
+    let password = shared.auth.first_password.as_deref().unwrap_or_default();
+    let view = with_administrator(shared, caller, newest_view(shared).await, name, password).await?;
+    Ok(rows::user(&view, name)
+        .is_none()
+        .then_some("a Nacos server has issued it to a user that the members do not have"))
 }
 
 /// The user of a token that this member has issued. Its state has the user's key, so it asks no leader.
 pub(crate) fn user_of_own_token(shared: &Shared, text: &str) -> Result<String, Error> {
     let token = Token::read(text).filter(|token| is_signed(&shared.member.view(), token));
-    user_unless_expired(token.ok_or_else(|| denied("token invalid!"))?)
+    user_unless_expired(token.ok_or_else(|| denied(INVALID))?)
 }
 
 fn is_signed(view: &View, token: &Token<'_>) -> bool {
-    rows::user(view, &token.claims.user).is_some_and(|user| token.is_signed_by(&user.secrets.token_key))
+    rows::user(view, &token.claims.user).is_some_and(|user| token.is_issued_with(&user.secrets.token_key))
 }
 
 fn user_unless_expired(token: Token<'_>) -> Result<String, Error> {
     if token.claims.expiry_seconds <= now_milliseconds() / 1000 {
-        return Err(denied("token expired!"));
+        return Err(denied(EXPIRED));
     }
     Ok(token.claims.user)
 }
 
 fn denied(message: &str) -> Error {
     Error::Denied(message.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_previous_key_needs_an_end_and_ends_while_the_member_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("key"), "0123".repeat(12)).unwrap();
+        let mut settings = AuthSettings { previous_token_key_file: Some("key".to_owned()), ..AuthSettings::default() };
+        assert!(settings.check().unwrap().contains("nacos.previous_token_key_until"));
+        settings.previous_token_key_until = Some("9000-01-01".to_owned());
+        let (auth, end) = (Auth::open(&settings, folder.path()).unwrap(), settings.previous_key_end().unwrap() * 1000);
+        assert!(settings.check().is_none() && auth.previous_key(end - 1).is_some() && auth.previous_key(end).is_none());
+    }
 }

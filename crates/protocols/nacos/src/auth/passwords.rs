@@ -39,6 +39,17 @@ fn refusal(error: HashError) -> Error {
     }
 }
 
+/// Checks the form `$2a$10$…` of a hash. A higher cost than a member may have would occupy the threads for logins.
+pub(super) fn check_hash(hash: &str) -> Result<(), Error> {
+    let is_digest =
+        |text: &str| text.len() == 53 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"./".contains(&byte));
+    let is_cost = |text: &str| text.len() == 2 && text.parse::<u8>().is_ok_and(|cost| (4..=16).contains(&cost));
+    match hash.splitn(4, '$').collect::<Vec<_>>()[..] {
+        ["", "2a" | "2b" | "2y", cost, digest] if is_cost(cost) && is_digest(digest) => Ok(()),
+        _ => Err(Error::Invalid("the password is no bcrypt hash with a cost of 4 to 16".to_owned())),
+    }
+}
+
 /// Random bytes of the operating system.
 pub(super) fn secret() -> Result<[u8; 32], Error> {
     credentials::secret().ok_or_else(|| Error::Internal("the operating system returns no random bytes".to_owned()))
@@ -56,6 +67,17 @@ mod tests {
         assert_eq!(passwords.matches(&format!("{longest}y"), Some(&hash)).await, Ok(false));
         assert_eq!(passwords.matches("other", Some(&hash)).await, Ok(false));
         assert_eq!(passwords.matches(&longest, None).await, Ok(false));
+    }
+
+    #[tokio::test]
+    async fn a_user_is_made_from_a_hash_in_the_form_of_nacos() {
+        let passwords = Passwords::new(4, 1);
+        let hash = passwords.hash("secret").await.unwrap().replacen("$2b$", "$2a$", 1);
+        let user = crate::auth::accounts::user_of_hash(&hash, vec!["team".to_owned()]).unwrap();
+        assert_eq!(passwords.matches("secret", Some(&user.secrets.password_hash)).await, Ok(true));
+        for other in ["", "******", &hash[..59], &hash.replacen("$04$", "$31$", 1)] {
+            assert!(check_hash(other).is_err(), "{other}");
+        }
     }
 
     #[test]

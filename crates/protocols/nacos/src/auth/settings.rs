@@ -19,6 +19,10 @@ settings::section! {
         admin_password_file: Option<String> = None => OptionalText;
         /// Lifetime of an access token.
         token_ttl: Duration = seconds(18_000) => Time(seconds(1), YEAR);
+        /// File with the `token.secret.key` of the Nacos servers that the members replace. Each side then accepts the other's tokens.
+        previous_token_key_file: Option<String> = None => OptionalText;
+        /// Last day on which members use that key, as `YYYY-MM-DD` in UTC. It is required with the file.
+        previous_token_key_until: Option<String> = None => OptionalText;
         /// Cost of bcrypt for new passwords. Each step doubles the work.
         password_cost: u32 = 10 => Count(4, 16);
         /// Maximum number of passwords that wait for their check. Further logins are refused.
@@ -33,5 +37,20 @@ settings::section! {
         lock_duration: Duration = seconds(30) => Time(seconds(1), DAY);
         /// Maximum duration of a lock. A longer one is shortened.
         max_lock_duration: Duration = seconds(1800) => Time(seconds(1), DAY);
+    }
+}
+
+impl AuthSettings {
+    /// The end of the previous key, in seconds since 1970.
+    pub(super) fn previous_key_end(&self) -> Option<u64> {
+        super::previous_key::end_of(self.previous_token_key_until.as_deref()?)
+    }
+
+    /// The problem of a value that the kind of its key lets through.
+    pub(crate) fn check(&self) -> Option<String> {
+        let is_needed = self.previous_token_key_file.is_some() || self.previous_token_key_until.is_some();
+        (is_needed && self.previous_key_end().is_none()).then(|| {
+            "nacos.previous_token_key_until is missing or invalid: write the last day of the previous key as \"YYYY-MM-DD\"".to_owned()
+        })
     }
 }

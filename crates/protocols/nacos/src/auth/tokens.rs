@@ -1,39 +1,63 @@
-//! Access tokens: JSON Web Tokens, signed with HS256 by the key of their user. Knows no table or clock.
+//! Access tokens: JSON Web Tokens, signed with HS256 by the key of their user, or by the key of Nacos's servers. Knows no table or clock.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 
-/// `{"alg":"HS256"}`. A token with another header is refused, so a client cannot choose the algorithm.
+/// `{"alg":"HS256"}`, the header of the members' tokens.
 const HEADER: &str = "eyJhbGciOiJIUzI1NiJ9.";
+/// From 2.2.1 on, Nacos takes HS384 or HS512 for a long key. A token with any other header is refused.
+static ALGORITHMS: [(&str, hmac::Algorithm); 3] = [
+    (HEADER, hmac::HMAC_SHA256),
+    ("eyJhbGciOiJIUzM4NCJ9.", hmac::HMAC_SHA384),
+    ("eyJhbGciOiJIUzUxMiJ9.", hmac::HMAC_SHA512),
+];
 /// No token of a valid user name is longer.
 const TOKEN_BYTES_MAX: usize = 1024;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Claims {
     #[serde(rename = "sub")]
     pub(super) user: String,
     /// Since 1970.
     #[serde(rename = "exp")]
     pub(super) expiry_seconds: u64,
-    /// The revision at the login. A member that is behind it may not have the key yet.
+    /// The revision at the login. A member that is behind it may not have the key yet. `None` in a token of a Nacos server.
     #[serde(rename = "rev")]
-    pub(super) revision: u64,
+    pub(super) revision: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Payload {
+    #[serde(flatten)]
+    claims: Claims,
+    /// The signature by the user's key, if the key of Nacos's servers signs the token. Nacos ignores it.
+    #[serde(rename = "own", skip_serializing_if = "Option::is_none")]
+    own_signature: Option<String>,
 }
 
 /// A token whose signature is not checked yet.
 pub(super) struct Token<'a> {
     pub(super) claims: Claims,
+    algorithm: hmac::Algorithm,
     signed: &'a str,
     signature: Vec<u8>,
+    own_signature: Option<Vec<u8>>,
 }
 
-pub(super) fn issue(claims: &Claims, key: &[u8]) -> String {
-    let claims = serde_json::to_vec(claims).expect("text and numbers are JSON");
-    let signed = format!("{HEADER}{}", URL_SAFE_NO_PAD.encode(claims));
-    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), signed.as_bytes());
-    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
+/// With `previous_key`, Nacos's servers accept the token too. It also has a signature by `key`, so it outlasts the previous key.
+pub(super) fn issue(claims: &Claims, key: &[u8], previous_key: Option<&[u8]>) -> String {
+    let sign = |signed: &str, key| {
+        URL_SAFE_NO_PAD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), signed.as_bytes()))
+    };
+    let own_signature = previous_key.map(|_| sign(&encode(claims), key));
+    let signed = encode(&Payload { claims: claims.clone(), own_signature });
+    format!("{signed}.{}", sign(&signed, previous_key.unwrap_or(key)))
+}
+
+fn encode(payload: &impl Serialize) -> String {
+    format!("{HEADER}{}", URL_SAFE_NO_PAD.encode(serde_json::to_vec(payload).expect("text and numbers are JSON")))
 }
 
 impl<'a> Token<'a> {
@@ -42,13 +66,21 @@ impl<'a> Token<'a> {
             return None;
         }
         let (signed, signature) = text.rsplit_once('.')?;
-        let claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(signed.strip_prefix(HEADER)?).ok()?).ok()?;
-        Some(Token { claims, signed, signature: URL_SAFE_NO_PAD.decode(signature).ok()? })
+        let (payload, algorithm) =
+            ALGORITHMS.iter().find_map(|(header, algorithm)| Some((signed.strip_prefix(header)?, *algorithm)))?;
+        let Payload { claims, own_signature } = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
+        let own_signature = own_signature.map(|text| URL_SAFE_NO_PAD.decode(text)).transpose().ok()?;
+        Some(Token { claims, algorithm, signed, signature: URL_SAFE_NO_PAD.decode(signature).ok()?, own_signature })
+    }
+
+    /// Whether a member has issued it with this key of a user.
+    pub(super) fn is_issued_with(&self, key: &[u8]) -> bool {
+        let Some(signature) = &self.own_signature else { return self.is_signed_by(key) };
+        hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, key), encode(&self.claims).as_bytes(), signature).is_ok()
     }
 
     pub(super) fn is_signed_by(&self, key: &[u8]) -> bool {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, key);
-        hmac::verify(&key, self.signed.as_bytes(), &self.signature).is_ok()
+        hmac::verify(&hmac::Key::new(self.algorithm, key), self.signed.as_bytes(), &self.signature).is_ok()
     }
 }
 
@@ -57,7 +89,7 @@ mod tests {
     use super::*;
 
     fn token_of(user: &str) -> String {
-        issue(&Claims { user: user.to_owned(), expiry_seconds: 7, revision: 1 }, b"key")
+        issue(&Claims { user: user.to_owned(), expiry_seconds: 7, revision: Some(1) }, b"key", None)
     }
 
     #[test]
@@ -70,6 +102,14 @@ mod tests {
         for changed in [format!("{claims}.{signature}"), format!("{claims}.")] {
             assert!(!Token::read(&changed).unwrap().is_signed_by(b"key"));
         }
+    }
+
+    #[test]
+    fn a_token_for_both_sides_fits_the_key_of_its_user_also_with_the_longest_name() {
+        let claims = Claims { user: "😀".repeat(50), expiry_seconds: u64::MAX, revision: Some(u64::MAX) };
+        let text = issue(&claims, b"key", Some(b"previous"));
+        let token = Token::read(&text).unwrap();
+        assert!(token.is_issued_with(b"key") && token.is_signed_by(b"previous") && !token.is_issued_with(b"previous"));
     }
 
     #[test]

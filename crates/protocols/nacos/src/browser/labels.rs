@@ -2,12 +2,29 @@
 
 frontend::labels! {
     problems {
+        BRIDGE_BROKEN = "bridge_broken": "bridges to the old servers that are broken", "已中断的旧服务器桥接";
+            advice: "Check the old servers, the network and the password. The copied instances stay meanwhile.",
+                "请检查旧服务器、网络和密码。已复制的实例在此期间会保留。";
+        BRIDGE_REFUSALS = "bridge_refusals": "items that the bridge cannot copy", "桥接无法复制的条目";
+            advice: "Change them before their applications move.", "请在迁移相关应用之前修改这些条目。";
+        OLD_APPLICATIONS = "applications_on_old_servers": "applications that still register at the old servers",
+            "仍注册在旧服务器上的应用";
+            advice: "Give them the members' addresses. `conclave import follow nacos --status` lists all.",
+                "请为其配置节点地址。`conclave import follow nacos --status` 可列出全部。";
         CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
             advice: "Raise nacos.connections.", "请调大 nacos.connections。";
         INSTANCES_HELD = "instances_held": "clients that fell silent together, and whose instances stay listed",
             "同时失联但实例仍被保留的客户端";
             advice: "Check their network, load balancer, DNS and password. If they are dead, run `conclave nacos end-hold`.",
                 "请检查其网络、负载均衡器、DNS 和密码。若实例确已停止，请运行 `conclave nacos end-hold`。";
+        LISTENERS_REFUSED = "listeners_refused": "configurations whose listeners were refused in the last 10 minutes",
+            "最近 10 分钟内监听被拒绝的配置";
+            advice: "The member's log names the cause. Correct the name, the permission or the limit.",
+                "原因见节点日志。请修正名称、权限或上限。";
+        TOKENS_REFUSED = "tokens_refused": "clients whose tokens of Nacos servers were refused in the last 10 minutes",
+            "最近 10 分钟内所持 Nacos 服务端令牌被拒绝的客户端";
+            advice: "Set nacos.previous_token_key_file, or restart these clients. The member's log names the cause.",
+                "请设置 nacos.previous_token_key_file，或重启这些客户端。原因见节点日志。";
     }
     fields {
         address: "Address", "地址";

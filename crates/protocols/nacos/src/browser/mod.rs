@@ -17,7 +17,8 @@ use frontend::view::browser::{
 };
 use frontend::view::{Browser, ResourceKind, Text};
 
-pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS};
+pub(crate) use self::labels::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
+pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, LISTENERS_REFUSED, TOKENS_REFUSED};
 use crate::auth;
 use crate::error::Error;
 use crate::serve::{Caller, Shared};

@@ -1,36 +1,66 @@
-//! A blocking HTTP client for one server, with or without TLS. It follows no redirect. Knows no path of the API.
+//! An HTTP client for the old servers, with or without TLS. It logs in when a server demands that, and follows no redirect.
+//! No error repeats the password, a token or the answer to a login.
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::{Method, Request, StatusCode, Uri, header};
+use hyper::{HeaderMap, Method, Request, StatusCode, Uri, header};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tls::Connector;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::runtime::Runtime;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+use super::answers::Login;
+use crate::tables::bridge::OldServers;
+
 /// A page of a search holds the contents of its configurations.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// The part of a refusal that an error repeats.
 const QUOTED_CHARACTERS: usize = 200;
+/// The connections that stay open for each server.
+const IDLE_MAX: usize = 16;
+/// The pause after a refused login. Servers lock a user out that tries more often.
+const LOGIN_PAUSE: Duration = Duration::from_secs(15);
 
 type Problem = Box<dyn Error + Send + Sync>;
 type Sender = SendRequest<Full<Bytes>>;
 
-pub(super) struct Client {
-    runtime: Runtime,
-    server: Server,
-    sender: Option<Sender>,
-    /// The access token for all further requests.
-    pub(super) token: Option<String>,
+/// A request has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Failure {
+    /// Other requests would fail too.
+    #[error("{0}")]
+    Broken(String),
+    /// Only this item is refused.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The checks of the serving side refuse one item.
+impl From<crate::error::Error> for Failure {
+    fn from(error: crate::error::Error) -> Failure {
+        Failure::Refused(error.to_string())
+    }
+}
+
+pub(crate) struct Client {
+    servers: Vec<Server>,
+    /// The server that answered last.
+    place: AtomicUsize,
+    /// User and password.
+    login: Option<(String, String)>,
+    token: Mutex<Option<String>>,
+    /// The last refused login. One login at a time holds the lock.
+    refusal: tokio::sync::Mutex<Option<(Instant, Failure)>>,
+    timeout: Duration,
 }
 
 struct Server {
@@ -40,31 +70,140 @@ struct Server {
     authority: String,
     context_path: String,
     tls: Option<Connector>,
+    idle: Mutex<Vec<Sender>>,
+}
+
+/// A request below the context path. A POST has its parameters in the body.
+#[derive(Clone, Copy)]
+pub(super) struct Call<'a> {
+    pub(super) method: &'a Method,
+    pub(super) path: &'a str,
+    pub(super) parameters: &'a [(&'a str, &'a str)],
+    pub(super) header: Option<(&'static str, &'a str)>,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn new(method: &'a Method, path: &'a str, parameters: &'a [(&'a str, &'a str)]) -> Call<'a> {
+        Call { method, path, parameters, header: None }
+    }
 }
 
 pub(super) struct Answer {
     /// Server and request, for errors.
     request: String,
     pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
     body: Bytes,
 }
 
 impl Answer {
-    /// The JSON of an answer with the status 200.
-    pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
-        if self.status != StatusCode::OK {
-            let text: String = String::from_utf8_lossy(&self.body).chars().take(QUOTED_CHARACTERS).collect();
-            let is_denied = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&self.status);
-            let advice = if is_denied { ". Name an administrator with --username and --password-file" } else { "" };
-            return Err(format!("{}: status {}: {text:?}{advice}", self.request, self.status));
+    pub(super) fn is_denied(&self) -> bool {
+        [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&self.status)
+    }
+
+    /// Whether the server lacks the route or the item.
+    pub(super) fn is_absent(&self) -> bool {
+        [StatusCode::NOT_FOUND, StatusCode::GONE, StatusCode::NOT_IMPLEMENTED].contains(&self.status)
+    }
+
+    /// The body of an answer with the status 200.
+    pub(super) fn body(&self) -> Result<&[u8], Failure> {
+        if self.status == StatusCode::OK {
+            return Ok(&self.body);
         }
-        serde_json::from_slice(&self.body).map_err(|error| format!("{}: unexpected answer: {error}", self.request))
+        let text: String = String::from_utf8_lossy(&self.body).chars().take(QUOTED_CHARACTERS).collect();
+        let message = format!("{}: status {}: {text:?}", self.request, self.status);
+        Err(match self.status.as_u16() {
+            401 | 403 => Failure::Broken(message + ". Name an administrator with --username and --password-file"),
+            502..=504 => Failure::Broken(message),
+            _ => Failure::Refused(message),
+        })
+    }
+
+    pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        let unexpected = |error| Failure::Refused(format!("{}: unexpected answer: {error:.200}", self.request));
+        serde_json::from_slice(self.body()?).map_err(|error| unexpected(error.to_string()))
     }
 }
 
 impl Client {
-    /// A client for `[http[s]://]HOST[:PORT][/PATH]`. It connects with its first request.
-    pub(super) fn new(address: &str, authorities: Option<&Path>) -> Result<Client, String> {
+    /// It connects with its first request. Each server has `timeout` for an answer.
+    pub(crate) fn new(old: &OldServers, timeout: Duration) -> Result<Client, String> {
+        let authorities = old.authorities.as_deref().map(Path::new);
+        let servers = old.addresses.split(',').map(|address| Server::new(address, authorities));
+        Ok(Client {
+            servers: servers.collect::<Result<_, _>>()?,
+            place: AtomicUsize::new(0),
+            login: old.username.clone().zip(old.password.clone()),
+            token: Mutex::default(),
+            refusal: tokio::sync::Mutex::default(),
+            timeout,
+        })
+    }
+
+    pub(super) async fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer, Failure> {
+        self.call(Call::new(&Method::GET, path, query)).await
+    }
+
+    pub(super) async fn call(&self, call: Call<'_>) -> Result<Answer, Failure> {
+        let token = lock(&self.token).clone();
+        let answer = self.send(call, token.as_deref()).await?;
+        let Some((username, password)) = self.login.as_ref().filter(|_| answer.is_denied()) else { return Ok(answer) };
+        let mut refusal = self.refusal.lock().await;
+        if *lock(&self.token) == token {
+            if let Some((_, failure)) = refusal.as_ref().filter(|(time, _)| time.elapsed() < LOGIN_PAUSE) {
+                return Err(failure.clone());
+            }
+            let login = self.log_in(username, password).await?;
+            let Ok(Login { access_token }) = login.json() else {
+                let (request, status) = (login.request, login.status);
+                let failure =
+                    Failure::Broken(format!("{request}: login failed with status {status}: check the password"));
+                *refusal = Some((Instant::now(), failure.clone()));
+                return Err(failure);
+            };
+            *lock(&self.token) = Some(access_token);
+        }
+        drop(refusal);
+        let token = lock(&self.token).clone();
+        self.send(call, token.as_deref()).await
+    }
+
+    async fn log_in(&self, username: &str, password: &str) -> Result<Answer, Failure> {
+        let form = [("username", username), ("password", password)];
+        let newer = self.send(Call::new(&Method::POST, "/v3/auth/user/login", &form), None).await?;
+        if newer.status == StatusCode::OK {
+            return Ok(newer);
+        }
+        let older = self.send(Call::new(&Method::POST, "/v1/auth/users/login", &form), None).await?;
+        Ok(if older.is_absent() { newer } else { older })
+    }
+
+    /// Asks one server after another until one answers.
+    pub(super) async fn send(&self, call: Call<'_>, token: Option<&str>) -> Result<Answer, Failure> {
+        let (first, mut problems) = (self.place.load(Ordering::Relaxed), Vec::new());
+        for place in (first..first + self.servers.len()).map(|place| place % self.servers.len()) {
+            let server = &self.servers[place];
+            let request = format!("{} {}{}{}", call.method, server.authority, server.context_path, call.path);
+            match tokio::time::timeout(self.timeout, server.exchange(call, token)).await {
+                Ok(Ok((head, body))) => {
+                    // A server that starts or stops passes the next request on.
+                    let next = usize::from(matches!(head.status.as_u16(), 502..=504));
+                    self.place.store(place + next, Ordering::Relaxed);
+                    return Ok(Answer { request, status: head.status, headers: head.headers, body });
+                }
+                Ok(Err(problem)) => problems.push(format!("{request}: {problem}")),
+                Err(_) => problems.push(format!("{request}: timed out after {:?}", self.timeout)),
+            }
+            lock(&server.idle).clear();
+        }
+        Err(Failure::Broken(problems.join("; ")))
+    }
+}
+
+impl Server {
+    /// The server at `[http[s]://]HOST[:PORT][/PATH]`.
+    fn new(address: &str, authorities: Option<&Path>) -> Result<Server, String> {
         let invalid =
             || "invalid address: use HOST:PORT or a URL such as http://HOST:8848/nacos, without a user".to_owned();
         let has_scheme = address.contains("://");
@@ -79,67 +218,59 @@ impl Client {
         };
         // Only a slash at the end names the empty context path.
         let has_path = url.path() != "/" || address.ends_with('/');
-        let server = Server {
+        Ok(Server {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(standard_port),
             authority: authority.to_string(),
             context_path: if has_path { url.path().trim_end_matches('/') } else { "/nacos" }.to_owned(),
             tls,
+            idle: Mutex::default(),
+        })
+    }
+
+    /// Uses a kept connection. If the server has closed that one, it takes a new one.
+    async fn exchange(
+        &self,
+        call: Call<'_>,
+        token: Option<&str>,
+    ) -> Result<(hyper::http::response::Parts, Bytes), Problem> {
+        let (kept, mut answered) = (lock(&self.idle).pop(), None);
+        if let Some(mut sender) = kept
+            && sender.ready().await.is_ok()
+        {
+            let request = self.request(call, token)?;
+            answered = sender.send_request(request).await.ok().map(|response| (response, sender));
+        }
+        let (response, sender) = match answered {
+            Some(answered) => answered,
+            None => {
+                let (request, mut sender) = (self.request(call, token)?, self.connect().await?);
+                (sender.send_request(request).await?, sender)
+            }
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start a runtime: {error}"))?;
-        Ok(Client { runtime, server, sender: None, token: None })
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
+        let mut idle = lock(&self.idle);
+        idle.truncate(IDLE_MAX - 1);
+        idle.push(sender);
+        Ok((head, body))
     }
 
-    pub(super) fn get(&mut self, path: &str, query: &[(&str, &str)]) -> Result<Answer, String> {
-        self.call(Method::GET, &format!("{path}?{}", encode(query)), String::new())
-    }
-
-    pub(super) fn post(&mut self, path: &str, form: &[(&str, &str)]) -> Result<Answer, String> {
-        self.call(Method::POST, path, encode(form))
-    }
-
-    fn call(&mut self, method: Method, path: &str, form: String) -> Result<Answer, String> {
-        let Client { runtime, server, sender, token } = self;
-        let target = format!("{}{path}", server.context_path);
-        let shown = format!("{method} {}{target}", server.authority);
-        let mut request = Request::builder().method(method).uri(target).header(header::HOST, &server.authority);
+    fn request(&self, call: Call<'_>, token: Option<&str>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+        let (mut target, mut body) = (format!("{}{}", self.context_path, call.path), encode(call.parameters));
+        let mut request = Request::builder().method(call.method).header(header::HOST, &self.authority);
+        if call.method == Method::POST {
+            request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded; charset=UTF-8");
+        } else {
+            target = format!("{target}?{}", std::mem::take(&mut body));
+        }
         if let Some(token) = token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        if !form.is_empty() {
-            request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        if let Some((name, value)) = call.header {
+            request = request.header(name, value);
         }
-        let request = request.body(Full::from(form)).map_err(|error| format!("{shown}: {error}"))?;
-        match runtime.block_on(async { tokio::time::timeout(TIMEOUT, server.exchange(sender, request)).await }) {
-            Ok(Ok((status, body))) => Ok(Answer { request: shown, status, body }),
-            Ok(Err(problem)) => Err(format!("{shown}: {problem}")),
-            Err(_) => Err(format!("{shown}: timed out after {TIMEOUT:?}")),
-        }
-    }
-}
-
-impl Server {
-    /// Uses the kept connection, unless the server has closed it.
-    async fn exchange(
-        &self,
-        kept: &mut Option<Sender>,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Bytes), Problem> {
-        let mut open = kept.take();
-        if let Some(sender) = &mut open
-            && sender.ready().await.is_err()
-        {
-            open = None;
-        }
-        let mut sender = match open {
-            Some(sender) => sender,
-            None => self.connect().await?,
-        };
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
-        *kept = Some(sender);
-        Ok((head.status, body))
+        request.uri(target).body(Full::from(body))
     }
 
     async fn connect(&self) -> Result<Sender, Problem> {
@@ -150,6 +281,10 @@ impl Server {
             None => handshake(socket).await,
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn handshake(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Sender, Problem> {
@@ -190,11 +325,11 @@ mod tests {
             ("http://[::1]:9000/", ("::1", 9000, "")),
             ("http://nacos.example/centre/", ("nacos.example", 80, "/centre")),
         ] {
-            let Server { host, port, context_path, .. } = Client::new(address, None).unwrap().server;
+            let Server { host, port, context_path, .. } = Server::new(address, None).unwrap();
             assert_eq!((host.as_str(), port, context_path.as_str()), expected);
         }
         for address in ["", "ftp://nacos.example", "http://user:hidden@nacos.example"] {
-            assert!(!Client::new(address, None).err().unwrap().contains("hidden"));
+            assert!(!Server::new(address, None).err().unwrap().contains("hidden"));
         }
     }
 }

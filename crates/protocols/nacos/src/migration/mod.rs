@@ -1,32 +1,53 @@
-//! `conclave import nacos`: namespaces, configurations and persistent services of a running server, as rows of a backup.
-//! Any failure stops it, so a backup is never partial.
+//! `conclave import nacos`: the data of a running server, as rows of a backup. A failure stops it, so a backup is never partial
+//! without `--skip-refused`. The bridge uses the same calls and conversions.
 
-mod answers;
-mod client;
+pub(crate) mod answers;
+pub(crate) mod client;
+pub(crate) mod convert;
+pub(crate) mod follow;
 mod rows;
-mod source;
+pub(crate) mod source;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use frontend::{CommandError, Import, ImportResult, ProtocolCommand};
-use registry::ServiceName;
 
-use self::client::Client;
+use self::client::{Client, Failure};
 use self::rows::Rows;
 use self::source::{Api, Source};
-use crate::tables::configs::ConfigKey;
-use crate::tables::namespaces::{shown_id, stored_id};
+use crate::serve::config::check_key;
+use crate::settings::Settings;
+use crate::tables::accounts::has_administrator;
+use crate::tables::bridge::OldServers;
+use crate::tables::configs::{ConfigKey, Variant};
+use crate::tables::namespaces::stored_id;
 
-/// Copy namespaces, configurations and persistent services of a running Nacos server to a backup
+/// The time for an answer that may be large.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+const TOKENS: &str = "running applications keep their tokens only with nacos.previous_token_key_file";
+
+/// Copy configurations, users and persistent services of a running Nacos server to a backup
 #[derive(clap::Parser)]
 #[command(name = "nacos")]
 struct Arguments {
     /// The server's main port: HOST:PORT, or a URL with the context path
     source: String,
-    /// A user that may read all data
+    #[command(flatten)]
+    options: Options,
+    /// Version of the HTTP API [default: v3 if the server has it]
+    #[arg(long)]
+    api: Option<Api>,
+}
+
+// The options of both imports. A description here would replace that of the command.
+#[derive(clap::Args)]
+struct Options {
+    /// An administrator of the old servers
     #[arg(long, requires = "password_file")]
     username: Option<String>,
     /// File with the password of that user
@@ -38,9 +59,38 @@ struct Arguments {
     /// Further namespaces: clients can use an ID that nobody created, and the server does not list those
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     namespace: Vec<String>,
-    /// Version of the HTTP API [default: v3 if the server has it]
+    /// Change nothing, and name all that would be refused or left out
     #[arg(long)]
-    api: Option<Api>,
+    dry_run: bool,
+    /// Go on without the items that members refuse
+    #[arg(long)]
+    skip_refused: bool,
+}
+
+impl Options {
+    fn old_servers(&self, addresses: &str) -> Result<OldServers, CommandError> {
+        let unreadable = |file: &PathBuf, cause: String| CommandError::Data(format!("{}: {cause}", file.display()));
+        let password = |file: &PathBuf| crate::auth::read_password(file).map_err(|cause| unreadable(file, cause));
+        let absolute = |file: &PathBuf| std::path::absolute(file).map_err(|error| unreadable(file, error.to_string()));
+        Ok(OldServers {
+            addresses: addresses.to_owned(),
+            username: self.username.clone(),
+            password: self.password_file.as_ref().map(password).transpose()?,
+            authorities: self.cacert.as_ref().map(absolute).transpose()?.map(|file| file.display().to_string()),
+            namespaces: self.namespace.iter().map(|id| stored_id(id).to_owned()).collect(),
+        })
+    }
+
+    /// The report, as an error if an item is refused.
+    fn accept(&self, rows: &Rows) -> Result<String, CommandError> {
+        match rows.findings.refused.len() {
+            count if count > 0 && !self.skip_refused => Err(CommandError::Data(format!(
+                "members refuse {count} items: change them on the old servers, or add --skip-refused\n{}",
+                rows.report().trim_end()
+            ))),
+            _ => Ok(rows.report()),
+        }
+    }
 }
 
 pub(crate) fn command() -> ProtocolCommand {
@@ -48,43 +98,84 @@ pub(crate) fn command() -> ProtocolCommand {
 }
 
 fn import(arguments: &Arguments, import: Import) -> ImportResult {
-    let password = arguments.password_file.as_ref().map(|file| {
-        crate::auth::read_password(file).map_err(|cause| CommandError::Data(format!("{}: {cause}", file.display())))
-    });
-    let password = password.transpose()?;
-    let rows = copy(arguments, password.as_deref()).map_err(CommandError::Remote)?;
-    Ok(rows.finish(import)?)
+    let old = arguments.options.old_servers(&arguments.source)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| CommandError::Data(format!("cannot start a runtime: {error}")))?;
+    let copied = runtime.block_on(copy(&old, arguments.api, Settings::default(), true));
+    let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
+    if rows.demands_login && !has_administrator(&rows.state) {
+        rows.note(
+            "the server demands logins, but the user nacos is not copied: set nacos.admin_password_file".to_owned(),
+        );
+    }
+    rows.note(
+        "the server still runs, and its later changes are missing. Ephemeral instances register again".to_owned(),
+    );
+    let report = arguments.options.accept(&rows)?;
+    Ok((rows.finish(import)?, report))
 }
 
-fn copy(arguments: &Arguments, password: Option<&str>) -> Result<Rows, String> {
-    let client = Client::new(&arguments.source, arguments.cacert.as_deref())?;
-    let mut source = Source::open(client, arguments.username.as_deref().zip(password), arguments.api)?;
-    let mut rows = Rows::new(crate::serve::now_milliseconds());
+async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_history: bool) -> Result<Rows, Failure> {
+    let client = Client::new(old, READ_TIMEOUT).map_err(Failure::Broken)?;
+    let source = match api {
+        Some(api) => Source::new(client, api),
+        None => Source::detect(client).await?,
+    };
+    let mut rows = Rows::new(crate::serve::now_milliseconds(), settings);
     let mut namespaces = BTreeSet::from([String::new()]);
-    for namespace in source.namespaces()? {
-        let id = stored_id(&namespace.id).to_owned();
-        if namespaces.insert(id.clone()) {
-            rows.add_namespace(namespace).map_err(|cause| format!("cannot import the namespace {id:?}: {cause}"))?;
+    for namespace in source.namespaces().await? {
+        if namespaces.insert(stored_id(&namespace.id).to_owned()) {
+            rows.add_namespace(namespace);
         }
     }
-    namespaces.extend(arguments.namespace.iter().map(|id| stored_id(id).to_owned()));
+    namespaces.extend(old.namespaces.iter().cloned());
     for namespace in &namespaces {
-        for name in source.configs(namespace)? {
-            let key = ConfigKey::new(namespace, &name.group, &name.name);
-            let added = rows.add_config(&key, source.config(namespace, &name)?);
-            added.map_err(|cause| format!("cannot import {:?}: {cause}", key.subject()))?;
+        for listed in source.configs(namespace).await? {
+            let key = ConfigKey::new(namespace, &listed.group, &listed.data_id);
+            copy_config(&source, &key, with_history, &mut rows).await?;
         }
-        for name in source.services(namespace)? {
-            let (service, instances) = match source.service(namespace, &name) {
-                Ok(found) => found,
+        for name in source.services(namespace).await? {
+            match source.service(&name).await {
+                Ok(found) => rows.add_service(&name, found),
                 // The server deletes a service a minute after its last instance.
-                Err(_) if source.services(namespace).is_ok_and(|names| !names.contains(&name)) => continue,
-                Err(error) => return Err(error),
-            };
-            let name = ServiceName::new(shown_id(namespace), &name.group, &name.name);
-            let added = rows.add_service(&name, service, instances);
-            added.map_err(|cause| format!("cannot import the service {:?}: {cause}", name.to_string()))?;
+                Err(_) if source.services(namespace).await.is_ok_and(|names| !names.contains(&name)) => {}
+                Err(Failure::Refused(cause)) => {
+                    rows.findings.refused.insert(convert::service_subject(&name), cause);
+                }
+                Err(failure) => return Err(failure),
+            }
         }
+    }
+    rows.demands_login = source.demands_login().await?;
+    if !rows.demands_login {
+        // The administrator would turn authentication on, and lock all applications out.
+        rows.note("users are not copied: the server demands no login".to_owned());
+    } else if let Some(accounts) = source.accounts().await? {
+        rows.add_accounts(accounts);
+        rows.note(TOKENS.to_owned());
+    } else {
+        rows.note("users are not copied: the server does not list them".to_owned());
     }
     Ok(rows)
+}
+
+async fn copy_config(source: &Source, key: &ConfigKey, with_history: bool, rows: &mut Rows) -> Result<(), Failure> {
+    if rows.findings.take(&key.subject(), check_key(key)).is_none() {
+        return Ok(());
+    }
+    let Some(formal) = source.config(key).await? else { return Ok(()) };
+    if formal.is_bare {
+        rows.note("descriptions, most types and the history are not copied: the server does not show them".to_owned());
+    } else if with_history {
+        for id in source.history(key, rows.settings.config.history_versions).await?.unwrap_or_default() {
+            if let Some(version) = source.version(key, &id).await? {
+                rows.add_version(key, version);
+            }
+        }
+    }
+    rows.add_config(key, &Variant::Formal, formal);
+    if let Some(beta) = source.beta(key).await? {
+        rows.add_config(key, &Variant::Beta, beta);
+    }
+    Ok(())
 }

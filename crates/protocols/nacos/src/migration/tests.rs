@@ -1,15 +1,18 @@
-//! Imports from a stand-in for Nacos 1, whose answers differ from those of a member.
+//! Imports from stand-ins for Nacos 1 and 2, whose answers differ from those of a member.
 
 use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use axum::http::{StatusCode, Uri};
-use clap::Parser as _;
 use registry::ServiceName;
 use serde_json::{Value, json};
 
-use super::{Arguments, copy};
-use crate::tables::CONFIGS;
+use super::copy;
+use super::rows::Rows;
+use crate::settings::Settings;
+use crate::tables::bridge::OldServers;
+use crate::tables::configs::{self, ConfigKey, Variant, Version};
+use crate::tables::{CONFIGS, HISTORY, accounts, decode};
 
 /// `has_vanished` becomes true with the question for the service `gone`.
 fn answer(path: &str, query: &BTreeMap<String, String>, has_vanished: &mut bool) -> Option<Value> {
@@ -19,6 +22,7 @@ fn answer(path: &str, query: &BTreeMap<String, String>, has_vanished: &mut bool)
                "ephemeral": ephemeral})
     };
     Some(match (path.strip_prefix("/nacos/v1/")?, parameter("serviceName")) {
+        ("cs/configs", _) if parameter("beta") == "true" || parameter("dataId") == "conclave" => None?,
         ("console/namespaces", _) => json!({"data": [{"namespace": ""}, {"namespace": "a_b"}, {"namespace": "a-b"}]}),
         ("cs/configs", _) if parameter("show") == "all" => {
             (parameter("tenant") == "a-b").then(|| json!({"content": "one"}))?
@@ -45,20 +49,105 @@ fn answer(path: &str, query: &BTreeMap<String, String>, has_vanished: &mut bool)
     })
 }
 
+async fn import(router: axum::Router) -> Rows {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (username, password) = (Some("nacos".to_owned()), Some("secret".to_owned()));
+    let old = OldServers {
+        addresses: listener.local_addr().unwrap().to_string(),
+        username,
+        password,
+        ..OldServers::default()
+    };
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    copy(&old, None, Settings::default(), true).await.unwrap()
+}
+
 #[tokio::test]
 async fn an_import_from_nacos_1_keeps_namespaces_apart_finds_the_checked_port_and_skips_a_vanished_service() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let arguments = Arguments::parse_from(["nacos", &listener.local_addr().unwrap().to_string()]);
     let has_vanished = std::sync::Arc::new(std::sync::Mutex::new(false));
     let router = axum::Router::new().fallback(move |uri: Uri, Query(query): Query<BTreeMap<String, String>>| {
         let body = answer(uri.path(), &query, &mut has_vanished.lock().unwrap());
         std::future::ready(body.map(|body| body.to_string()).ok_or(StatusCode::NOT_FOUND))
     });
-    tokio::spawn(async move { axum::serve(listener, router).await });
-    let rows = tokio::task::spawn_blocking(move || copy(&arguments, None)).await.unwrap().unwrap();
+    let rows = import(router).await;
     let counts = registry::counts(&rows.state);
     assert_eq!((rows.state.len(CONFIGS), counts.services, counts.instances), (1, 1, 1));
     let service = registry::service(&rows.state, &ServiceName::new("public", "G", "store")).unwrap();
     assert_eq!(service.clusters["C"].check_port, Some(81));
-    assert_eq!(rows.notes, ["service \"public/G/store\": disabled ephemeral instances: 1. Disable them again"]);
+    assert_eq!(
+        rows.findings.notes[0],
+        "service \"public/G/store\": disabled ephemeral instances: 1. Disable them again"
+    );
+}
+
+const HASH: &str = "$2a$04$abcdefghijklmnopqrstuu5s2v8.iXieOjg/.AySBTTZIIVFJeBui";
+
+/// A server with logins. Its list of services grows once between two pages: `pages` counts them.
+fn answer_of_nacos_2(path: &str, query: &BTreeMap<String, String>, pages: &mut usize) -> Option<Value> {
+    let parameter = |name: &str| query.get(name).map_or("", String::as_str);
+    let page = |items: Vec<Value>| json!({"totalCount": items.len(), "pageItems": items});
+    let grant = |resource: &str| json!({"role": "team", "resource": resource, "action": "r"});
+    Some(match (path.strip_prefix("/nacos/v1/")?, parameter("dataId")) {
+        ("console/namespaces", _) => json!({"data": [{"namespace": ""}]}),
+        ("cs/configs", "") => {
+            page(["订单.yml", "a b", "cipher-aes-db"].map(|id| json!({"group": "G", "dataId": id})).into())
+        }
+        ("cs/configs", "订单.yml") if parameter("beta") == "true" => {
+            json!({"code": 200, "data": {"content": "beta", "betaIps": "127.0.0.9"}})
+        }
+        ("cs/configs", _) if parameter("beta") == "true" => json!({"code": 200, "data": null}),
+        ("cs/configs", _) => json!({"content": "clear", "md5": "of the stored text"}),
+        ("cs/history", _) if parameter("nid").is_empty() => page(vec![json!({"id": "2"}), json!({"id": "1"})]),
+        ("cs/history", _) => {
+            json!({"content": parameter("nid"), "md5": "of the stored text", "opType": "U   ", "srcUser": "ann",
+            "lastModifiedTime": if parameter("nid") == "1" { "2100-01-01T08:00:00.000+0800" } else { "2100-01-01T00:00:01.000+00:00" }})
+        }
+        ("auth/users", _) => {
+            page(["nacos", "app", "boss"].map(|name| json!({"username": name, "password": HASH})).into())
+        }
+        ("auth/roles", _) => {
+            let bindings = [("ROLE_ADMIN", "nacos"), ("ROLE_ADMIN", "boss"), ("team", "app")];
+            page(bindings.map(|(role, name)| json!({"role": role, "username": name})).into())
+        }
+        ("auth/permissions", _) => page(vec![grant(":*:*"), grant("(dev|test):*:*")]),
+        ("ns/catalog/services", _) => {
+            *pages += 1;
+            json!({"count": if *pages == 1 { 2 } else { 3 }, "serviceList": [{"name": parameter("pageNo"), "groupName": "G"}]})
+        }
+        ("ns/catalog/service", _) => json!({"service": {"protectThreshold": 0.5}, "clusters": []}),
+        _ => None?,
+    })
+}
+
+#[tokio::test]
+async fn an_import_from_nacos_2_brings_users_betas_and_history_and_names_all_that_it_refuses() {
+    let pages = std::sync::Arc::new(std::sync::Mutex::new(0));
+    let serve = move |uri: Uri, headers: axum::http::HeaderMap, Query(query): Query<BTreeMap<String, String>>| {
+        let body = match uri.path() {
+            "/nacos/v1/auth/users/login" => Ok(json!({"accessToken": "token"})),
+            _ if !headers.contains_key("authorization") => Err(StatusCode::FORBIDDEN),
+            path => answer_of_nacos_2(path, &query, &mut pages.lock().unwrap()).ok_or(StatusCode::NOT_FOUND),
+        };
+        std::future::ready(body.map(|body| body.to_string()))
+    };
+    let Rows { state, findings, .. } = import(axum::Router::new().fallback(serve)).await;
+    let refused = ["config/public/G/a b", "config/public/G/cipher-aes-db", "permission/team/(dev|test):*:*"];
+    assert_eq!(findings.refused.keys().collect::<Vec<_>>(), refused);
+    assert_eq!((state.len(CONFIGS), registry::counts(&state).services), (1, 3));
+    let beta = configs::config(&state, &ConfigKey::new("", "G", "订单.yml"), &Variant::Beta).unwrap();
+    assert_eq!((beta.content.as_str(), beta.beta_addresses.as_str()), ("beta", "127.0.0.9"));
+    // The import itself adds two versions. No version has the clear text of an encrypted content.
+    assert_eq!(state.len(HISTORY), 4);
+    for (place, time) in [4_102_444_800_000, 4_102_444_801_000].into_iter().enumerate() {
+        let Version { time_milliseconds, operation, author, config, .. } = decode(state.nth(HISTORY, place).unwrap().1);
+        assert_eq!((time_milliseconds, operation.as_str(), author.user.as_str()), (time, "U", "ann"));
+        assert_eq!(config.content, (place + 1).to_string());
+    }
+    let roles =
+        |name| accounts::user(&state, name).map(|user| (user.secrets.password_hash, user.roles.concat())).unwrap();
+    assert_eq!(
+        ["nacos", "boss", "app"].map(roles),
+        ["ROLE_ADMIN", "ROLE_ALL_DATA", "team"].map(|role| (HASH.to_owned(), role.to_owned()))
+    );
+    assert_eq!(accounts::role(&state, "team").permissions.len(), 1);
 }

@@ -13,7 +13,7 @@ use crate::tables::configs::{Author, Checksum, Checksums, Config, ConfigKey, pla
 use crate::tables::{CHECKSUMS, DECISIONS, IDS, decode};
 
 /// Room in a row for the key, and for the fields that the leader and a version add.
-const ROW_RESERVE_BYTES: usize = 1 << 20;
+pub(super) const ROW_RESERVE_BYTES: usize = 1 << 20;
 
 pub(super) fn publish(context: &Context, transaction: &mut Transaction<'_>, publish: Publish) -> Outcome {
     let Ok(policy) = Policy::try_from(publish.policy) else { return Verdict::Unknown.into() };

@@ -32,8 +32,19 @@ pub(super) fn add(
     config: Config,
     retention: Retention,
 ) {
-    let (id, time_milliseconds) = (next_id(transaction), transaction.time_milliseconds());
-    let version = Version { id, operation: operation.to_owned(), time_milliseconds, author: author.clone(), config };
+    let (operation, time_milliseconds) = (operation.to_owned(), transaction.time_milliseconds());
+    insert(
+        transaction,
+        key,
+        Version { id: 0, operation, time_milliseconds, author: author.clone(), config },
+        retention,
+    );
+}
+
+/// Adds a version that has its time already. It gets its ID here.
+pub(super) fn insert(transaction: &mut Transaction<'_>, key: &[u8], version: Version, retention: Retention) {
+    let version = Version { id: next_id(transaction), ..version };
+    let Version { id, time_milliseconds, .. } = version;
     let (row_key, before) = (version_key(key, id), bytes(transaction.state()));
     transaction.put(HISTORY, &row_key, &version.encode_to_vec(), LeaseId::NONE);
     let order = [time_milliseconds.to_be_bytes().as_slice(), row_key.as_slice()].concat();

@@ -1,17 +1,25 @@
 //! Rules of `conclave snapshot load` for configurations, accounts and locks. Knows no step of a load.
 
+use std::ops::Bound;
+
 use frontend::live::load::LoadRules;
 use state::{LeaseId, State, TableId};
 
 use crate::tables::accounts::{ACCOUNTS, ADMINISTRATOR, user_key};
+use crate::tables::bridge::{BRIDGE, END};
 use crate::tables::{COUNTERS, PROTOCOL};
 
 /// The rules for Nacos. Fencing tokens need none: they are revisions, which a load only raises.
 pub(crate) struct Loading;
 
 impl LoadRules for Loading {
-    /// Ends all locks. Their connections are gone, and newer holders have had greater fencing tokens.
+    /// Ends all locks. Their connections are gone, and newer holders have had greater fencing tokens. A bridge is not loaded.
     fn adapt(&self, backup: &mut State) {
+        if backup.get(COUNTERS, BRIDGE).is_some() {
+            let mut transaction = backup.begin(backup.time_milliseconds());
+            transaction.delete_range(COUNTERS, Bound::Included(BRIDGE), Bound::Excluded(END));
+            transaction.finish();
+        }
         let leases = backup.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0);
         for lease in leases.map(|(id, _)| id).collect::<Vec<LeaseId>>() {
             let mut transaction = backup.begin(backup.time_milliseconds());

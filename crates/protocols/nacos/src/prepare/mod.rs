@@ -5,6 +5,7 @@ mod configs;
 pub(crate) mod history;
 pub(crate) mod loading;
 pub(crate) mod locks;
+pub(crate) mod moving;
 mod namespaces;
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,7 @@ use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use state::{LeaseId, TableSpec, Transaction};
 
-use crate::command::{Command, Kind, Outcome};
+use crate::command::{Command, Kind, Outcome, Verdict};
 use crate::tables::{PROTOCOL, SPECS};
 
 /// The decisions.
@@ -36,6 +37,13 @@ impl Protocol for Nacos {
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let Ok(Command { kind: Some(kind) }) = Command::decode(request) else { return Bytes::new() };
         let outcome: Outcome = match kind {
+            // The member does not know the bridge.
+            Kind::Publish(_) | Kind::Remove(_) if moving::is_bridged(transaction.state()) => Verdict::Unknown.into(),
+            Kind::Account(command) if moving::changes_copy(transaction.state(), &command) => {
+                let refusal = "the old servers own this account: change it there until the bridge has ended".to_owned();
+                return accounts::AccountReply { is_done: false, refusal }.encode_to_vec().into();
+            }
+            Kind::Move(request) => moving::decide(context, transaction, *request),
             Kind::Publish(publish) => configs::publish(context, transaction, publish),
             Kind::Remove(remove) => configs::remove(context, transaction, &remove).into(),
             Kind::CreateNamespace(put) => namespaces::create(context, transaction, &put).into(),

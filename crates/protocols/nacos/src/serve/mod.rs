@@ -9,6 +9,7 @@ pub(crate) mod locks;
 pub(crate) mod namespaces;
 pub(crate) mod naming;
 mod ports;
+mod refusals;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use tonic::Status;
 
 use self::grpc::{Session, Sessions, Transit};
 pub(crate) use self::ports::PortAdvice;
+pub(crate) use self::refusals::Refusals;
 use self::transport::Handler;
 use crate::auth::Auth;
 use crate::command::Kind;
@@ -56,6 +58,7 @@ pub(crate) struct Shared {
     pub(crate) configs: config::Configs,
     pub(crate) naming: naming::Naming,
     pub(crate) auth: Auth,
+    pub(crate) forwarder: crate::bridge::Forwarder,
     advice: PortAdvice,
     pub(crate) passes: http::blocking::Passes,
 }
@@ -128,10 +131,11 @@ pub(crate) fn start(
         configs: config::Configs::default(),
         naming: naming::Naming::default(),
         auth,
+        forwarder: crate::bridge::Forwarder::default(),
         advice,
         passes: http::blocking::Passes::default(),
     });
-    let pages = crate::front_end::HOLDS.pages(shared.member.clone());
+    let pages = crate::bridge::pages::add(crate::front_end::HOLDS.pages(shared.member.clone()), &shared);
     Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming), shared) }
 }
 
@@ -140,6 +144,7 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
     // Dropping the set ends its tasks.
     let mut background = JoinSet::new();
     background.spawn(balance::run(Arc::clone(&shared)));
+    background.spawn(crate::bridge::run(Arc::clone(&shared)));
     background.spawn(config::run(Arc::clone(&shared)));
     background.spawn(isolation::run(Arc::clone(&shared)));
     background.spawn(naming::run(Arc::clone(&shared)));

@@ -3,8 +3,12 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use axum::http::HeaderMap;
+use axum::http::header::{ACCEPT, HOST};
+use axum::response::{Html, IntoResponse as _, Response};
 use frontend::{CLIENT_PORT, Port};
 use node::LogThrottle;
+use settings::translation::Address;
 use tonic::Status;
 use tracing::{info, warn};
 
@@ -94,8 +98,35 @@ pub(super) fn note_split_connection(transport: &Transport) -> Error {
     Error::Unregistered(format!("Connection is unregistered. Cause: {SPLIT}."))
 }
 
-/// The text at `/nacos`, where Nacos has its console. It needs no login, so it names no client.
-pub(super) fn page(transport: &Transport) -> String {
+/// The URL of the web console of the member with this admin address. `asked` is the header `Host`.
+fn console_url(admin: &str, asked: &str) -> Option<String> {
+    let mut address = Address::read(admin)?;
+    // A single member may know itself only by loopback.
+    if let Some(asked) = Address::read(asked).filter(|_| address.is_loopback()) {
+        address.host = asked.host;
+    }
+    let is_plain = address.host.chars().all(|sign| sign.is_ascii_alphanumeric() || "-_.:[]".contains(sign));
+    is_plain.then(|| format!("http://{address}/console/"))
+}
+
+/// The page at `/nacos`, where Nacos has its console. A browser gets HTML. It needs no login, so it names no client.
+pub(super) fn page(transport: &Transport, headers: &HeaderMap) -> Response {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let status = transport.shared.member.status();
+    let admin = status.members.iter().find(|member| member.id == status.id).and_then(|own| own.client.get("admin"));
+    let (url, text) = (admin.and_then(|admin| console_url(admin, header(HOST))), advice_text(transport));
+    match url {
+        Some(url) if header(ACCEPT).contains("text/html") => {
+            let paragraphs = text.replace('\n', "<p>");
+            Html(format!("<!doctype html><title>Conclave</title><p>The web console is at <a href=\"{url}\">{url}</a><p>{paragraphs}")).into_response()
+        }
+        Some(url) => format!("The web console is at {url}\n{text}").into_response(),
+        None => text.into_response(),
+    }
+}
+
+/// It has no markup, and no text of a client.
+fn advice_text(transport: &Transport) -> String {
     let (advice, counters) = (&transport.shared.advice, &transport.shared.counters);
     let mut lines = vec![
         format!("Conclave serves Nacos clients on port {}, and their gRPC calls on port {}.", advice.main, advice.grpc),
@@ -108,4 +139,16 @@ pub(super) fn page(transport: &Transport) -> String {
         lines.push(format!("Since the start, {SPLIT}."));
     }
     lines.join("\n") + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_link_to_the_console_names_a_host_that_the_browser_reaches_and_has_no_markup() {
+        assert_eq!(console_url("10.0.0.1:7281", "balancer:8848").unwrap(), "http://10.0.0.1:7281/console/");
+        assert_eq!(console_url("127.0.0.1:7281", "nacos.example:8848").unwrap(), "http://nacos.example:7281/console/");
+        assert!(console_url("127.0.0.1:7281", "\"><b>:8848").is_none_or(|url| !url.contains('<')));
+    }
 }

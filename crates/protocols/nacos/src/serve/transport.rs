@@ -46,15 +46,16 @@ impl Transport {
             ports::note_http_request(&self, request.uri().path());
         }
         let path = request.uri().path();
-        if matches!(path, "/nacos" | "/nacos/") {
-            return ports::page(&self).into_response();
+        let below = self.shared.settings.http.below(path);
+        if below == Some("") {
+            return ports::page(&self, request.headers());
         }
         let is_probe = path.ends_with("/liveness") || path.ends_with("/readiness");
         if !is_probe && let Err(error) = self.member.caught_up_soon().await {
             return (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response();
         }
         let caller = Caller::new(self.member.clone(), self.peer);
-        let labels = crate::metrics::HttpLabels::of(request.method().as_str(), request.uri().path());
+        let labels = crate::metrics::HttpLabels::of(request.method().as_str(), below.unwrap_or_default());
         let started = Instant::now();
         let response = http::serve(Arc::clone(&self.shared), caller, Arc::clone(&self.account), request).await;
         self.shared.counters.http_request(labels, started.elapsed());
@@ -110,6 +111,10 @@ impl grpc::Handler for Handler {
     fn call_bytes(&self, path: &[u8]) -> usize {
         // The stream has a task and a channel of its own.
         if self.is_long_lived(path) { 2 * CALL_BYTES } else { CALL_BYTES }
+    }
+
+    fn head_bytes(&self) -> usize {
+        http::limits::HEAD_BYTES
     }
 
     fn is_long_lived(&self, path: &[u8]) -> bool {

@@ -3,6 +3,7 @@
 //! Services and instances lie in the tables of the crate `registry`.
 
 pub(crate) mod accounts;
+pub(crate) mod bridge;
 pub(crate) mod configs;
 pub(crate) mod locks;
 pub(crate) mod namespaces;
@@ -28,7 +29,7 @@ pub(crate) const HISTORY: TableId = TableId(0xc4);
 pub(crate) const HISTORY_ORDER: TableId = TableId(0xc5);
 /// The ID of a namespace: a [`namespaces::Description`]. The public namespace has no row.
 pub(crate) const NAMESPACES: TableId = TableId(0xc6);
-/// One row: the last ID that a configuration or a version got, in eight bytes.
+/// The last ID that a configuration or a version got, in eight bytes. Also the rows of the [`bridge`].
 pub(crate) const COUNTERS: TableId = TableId(0xc7);
 
 pub(crate) const SPECS: [TableSpec; 10] = [

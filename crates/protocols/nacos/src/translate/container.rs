@@ -11,6 +11,9 @@ pub(super) fn property(SourceSetting { name, value, .. }: &SourceSetting) -> Opt
         "NACOS_SERVER_IP" => ("nacos.server.ip", value.clone()),
         "NACOS_SERVERS" => ("nacos.member.list", value.split_whitespace().collect::<Vec<_>>().join(",")),
         "MODE" => ("nacos.standalone", value.eq_ignore_ascii_case("standalone").to_string()),
+        "FUNCTION_MODE" => ("nacos.functionMode", value.clone()),
+        "PREFER_HOST_MODE" => ("nacos.preferHostnameOverIp", (value == "hostname").to_string()),
+        "EMBEDDED_STORAGE" => ("embeddedStorage", (value == "embedded").to_string()),
         _ => return None,
     })
 }

@@ -16,8 +16,8 @@ enum Translation {
     Needless(&'static str),
     /// It has no counterpart, with this consequence.
     Unsupported(&'static str),
-    /// With `true` it refuses requests that members accept.
-    Restriction,
+    /// With another value than this one, it refuses requests that members accept.
+    Restriction(&'static str),
 }
 
 /// Names, separated by spaces. A name that ends with `*` stands for all that begin so. The first match counts.
@@ -40,6 +40,9 @@ const KEYS: &[(&str, Translation)] = &[
         Number("nacos.max_request_bytes", "B"),
     ),
     ("nacos.config.push.maxRetryTime", Number("nacos.push_attempts", "")),
+    ("maxContent nacos.console.ui.enabled", Elsewhere),
+    ("nacos.naming.push.pushTaskDelay", Number("nacos.push_delay", "ms")),
+    ("nacos.config.gray.version.max.count", Number("nacos.max_variants", "")),
     ("nacos.config.retention.days", Number("nacos.history_days", "")),
     ("nacos.config.fuzzy.watch.max.pattern.count", Number("nacos.max_config_patterns", "")),
     ("nacos.config.fuzzy.watch.max.pattern.match.config.count", Number("nacos.max_config_matches", "")),
@@ -47,21 +50,20 @@ const KEYS: &[(&str, Translation)] = &[
     ("nacos.naming.fuzzy.watch.max.pattern.match.service.count", Number("nacos.service_pattern_matches", "")),
     ("nacos.lock.default_expire_time", Number("nacos.lock_duration", "ms")),
     ("nacos.lock.max_expire_time", Number("nacos.max_lock_duration", "ms")),
-    (
-        "server.servlet.contextPath server.contextPath nacos.server.contextPath",
-        Only("/nacos", "members serve the context path /nacos. Set it in the clients"),
-    ),
+    ("server.servlet.contextPath nacos.server.contextPath", Elsewhere),
+    ("server.contextPath", Only("/nacos", "Nacos ignores it too. The context path is server.servlet.contextPath")),
     (
         "nacos.server.grpc.port.offset",
         Only("1000", "the gRPC port is the main port plus 1000. Set that in the clients"),
     ),
     ("nacos.naming.expireInstance", Only("true", "an instance without beats always expires")),
     ("nacos.naming.empty-service.auto-clean", Only("true", "empty services are deleted, unless an operator made them")),
-    ("nacos.core.config.plugin.whitelist.enabled nacos.core.config.plugin.fileformatcheck.enabled", Restriction),
     (
-        "nacos.core.auth.plugin.nacos.token.secret.key nacos.core.auth.default.token.secret.key",
-        Needless("members generate the keys of tokens. Clients log in again"),
+        "nacos.core.config.plugin.whitelist.enabled nacos.core.config.plugin.fileformatcheck.enabled",
+        Restriction("false"),
     ),
+    ("nacos.functionMode", Restriction("all")),
+    ("nacos.core.auth.plugin.nacos.token.secret.key nacos.core.auth.default.token.secret.key", Elsewhere),
     (
         "nacos.core.auth.server.identity.* nacos.core.auth.enable.userAgentAuthWhite nacos.security.ignore.urls",
         Needless("no header or path bypasses authentication"),
@@ -77,16 +79,31 @@ const KEYS: &[(&str, Translation)] = &[
         Needless("members replicate all data with their own Raft"),
     ),
     ("nacos.core.api.compatibility.*", Needless("members serve the HTTP APIs v1, v2 and v3")),
+    ("nacos.core.param.check.*", Needless("members take the names that Nacos 2.2 takes")),
+    (
+        "nacos.prometheus.*",
+        Needless("members always list targets for Prometheus. With authentication, it needs a user"),
+    ),
+    (
+        "nacos.preferHostnameOverIp embeddedStorage",
+        Needless("the configuration lists the members, and they need no database"),
+    ),
+    (
+        "server.max-http-header-size server.max-http-request-header-size",
+        Unsupported("members take a URL of up to 64 KiB"),
+    ),
+    ("nacos.naming.push.*", Unsupported("see nacos.push_timeout and nacos.push_attempts")),
+    ("nacos.naming.client.expired.time", Unsupported("see nacos.session_timeout")),
     ("server.tomcat.* server.error.*", Needless("members have no Tomcat and write no access log")),
     ("management.*", Unsupported("members serve metrics only to Prometheus, at /nacos/actuator/prometheus")),
     ("nacos.naming.empty-service.* nacos.naming.clean.*", Unsupported("empty services and overrides end after 60 s")),
     ("nacos.remote.server.grpc.sdk.*", Unsupported("see nacos.keepalive_interval and nacos.keepalive_timeout")),
-    ("nacos.console.* nacos.deployment.type", Unsupported("members have no web console")),
+    ("nacos.console.* nacos.deployment.type", Unsupported("the keys of the web console are in [console]")),
     ("nacos.core.address-server.* address.server.*", Unsupported("the configuration lists the members")),
     ("nacos.plugin.control.*", Unsupported("rates are not limited. nacos.connections limits the connections")),
     (
         "nacos.core.auth.ldap.* nacos.core.config.plugin.* nacos.cmdb.* nacos.istio.* nacos.k8s.* nacos.ai.* \
-         nacos.extension.* nacos.prometheus.*",
+         nacos.extension.*",
         Unsupported("members have no plugins"),
     ),
 ];
@@ -105,9 +122,15 @@ pub(super) fn is_known(name: &str) -> bool {
     find(name).is_some()
 }
 
-/// Whether the value of this setting changes the translation.
+/// Whether the translation needs the value of this setting. That of the key of tokens stays on the server.
 pub(super) fn is_translated(name: &str) -> bool {
-    matches!(find(name), Some(Number(..) | Elsewhere | Restriction))
+    matches!(find(name), Some(Number(..) | Elsewhere | Restriction(_))) && !name.ends_with(".secret.key")
+}
+
+/// Whether a wrong guess of this setting opens nothing and splits no cluster, so that the default of its placeholder is taken.
+pub(super) fn takes_default(name: &str) -> bool {
+    let harmless = "server.port server.servlet.contextPath nacos.server.contextPath nacos.server.main.port maxContent nacos.core.auth.system.type";
+    matches!(find(name), Some(Number(..))) || plain(harmless).split(' ').any(|known| known == name)
 }
 
 /// Translates one setting by itself. Remarks leave out values without an effect, which may be secrets.
@@ -119,10 +142,10 @@ pub(super) fn translate(name: &str, setting: &SourceSetting, document: &mut Docu
                 Err(_) => document.refuse(setting, "must be a whole number"),
             };
         }
-        Some(Restriction) if !setting.value.eq_ignore_ascii_case("false") => {
+        Some(Restriction(open)) if !setting.value.eq_ignore_ascii_case(open) => {
             return document.refuse(setting, "members lack this check. To continue without it, remove the setting");
         }
-        Some(Elsewhere | Restriction) => return,
+        Some(Elsewhere | Restriction(_)) => return,
         Some(Only(value, _)) if setting.value.trim_end_matches('/') == value => return,
         Some(Only(_, consequence) | Unsupported(consequence)) => format!("not supported: {consequence}"),
         Some(Needless(reason)) => format!("no effect: {reason}"),

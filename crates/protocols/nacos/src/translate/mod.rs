@@ -1,6 +1,7 @@
 //! `conclave config from-nacos`: a server's `application.properties` and `cluster.conf` as one of our files. Settings with a
 //! counterpart are translated, and all others get a remark. It starts nothing and connects to nothing.
 
+mod console;
 mod container;
 mod keys;
 mod members;
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 
 use frontend::{CommandError, ProtocolCommand};
 use settings::text;
-use settings::translation::{Document, Schema, SourceSetting, SourceSettings, properties};
+use settings::translation::{Document, Schema, SourceSetting, SourceSettings, properties, raise_request_limits};
 
 /// Convert the configuration of a Nacos server to a Conclave configuration; lists unsupported settings
 #[derive(clap::Parser)]
@@ -55,8 +56,39 @@ fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<String, Strin
     if let Err(problem) = members::translate(&settings, arguments, &mut document) {
         document.problems.push(problem);
     }
-    security::translate(&settings, &mut document);
+    context_path(&settings, &mut document);
+    content_limit(&settings, &mut document);
+    security::translate(&settings, crate::serve::now_milliseconds(), &mut document);
+    console::translate(&settings, &mut document);
     document.finish()
+}
+
+fn context_path(settings: &SourceSettings, document: &mut Document<'_>) {
+    let stated = find(settings, "nacos.server.contextPath").or_else(|| find(settings, "server.servlet.contextPath"));
+    if let Some(setting) = stated.filter(|setting| setting.value.trim_matches('/') != "nacos") {
+        document.set("nacos.context_path", &format!("/{}", setting.value.trim_matches('/')), setting);
+    }
+}
+
+/// Nacos's default would enlarge the log files and queues of every cluster, so only a stated limit is taken.
+fn content_limit(settings: &SourceSettings, document: &mut Document<'_>) {
+    const MOST: u64 = 10 << 20;
+    /// The texts beside a content.
+    const DETAILS: u64 = 64 << 10;
+    /// `limits.change_bytes` exceeds the request by more than this.
+    const CHANGE_ROOM: u64 = 4 << 20;
+    let Some(setting) = find(settings, "maxContent") else {
+        let usual = crate::settings::Settings::default().config.max_content_bytes;
+        let remark = format!(
+            "nacos.max_content_bytes is {usual}, and Nacos takes {MOST}. For larger contents, add -DmaxContent=BYTES"
+        );
+        return document.remarks.push(remark);
+    };
+    let Ok(bytes) = setting.value.parse::<u64>() else { return document.refuse(setting, "must be a whole number") };
+    document.set("nacos.max_content_bytes", &format!("{bytes}B"), setting);
+    // A change holds the new content, and the old one for the history.
+    let content = bytes.min(MOST);
+    raise_request_limits(document, (content + DETAILS).max((2 * content).saturating_sub(CHANGE_ROOM)));
 }
 
 /// The settings by their plain names. System properties override the file.
@@ -64,7 +96,7 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
     let shown = arguments.file.display().to_string();
     let text = text::read(&arguments.file).map_err(|problem| format!("{shown}: {problem}"))?;
     let mut found: Vec<_> = properties::read(&shown, &text).into_iter().map(|(setting, _)| setting).collect();
-    if !found.is_empty() && !found.iter().any(|setting| keys::is_known(&keys::plain(&setting.name))) {
+    if !found.iter().any(|setting| keys::is_known(&keys::plain(&setting.name))) {
         return Err(format!("{shown}: no line is a setting of Nacos. Name application.properties first"));
     }
     let in_file = found.len();
@@ -80,7 +112,15 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
         if let Some((property, value)) = container::property(&setting).filter(|_| is_option) {
             settings.insert(&keys::plain(property), SourceSetting { value, ..setting });
         } else if keys::is_known(&name) || !(is_option || is_variable(&setting.name)) {
-            setting.value = resolved(&setting.value, &variables);
+            let (value, guessed) = resolved(&setting.value, &variables, keys::takes_default(&name));
+            // An empty value would count as none.
+            setting.value = if value.is_empty() && name.ends_with(".contextpath") { "/".to_owned() } else { value };
+            if let Some(variable) = guessed.filter(|_| !variables.keys().any(|given| keys::plain(given) == name)) {
+                settings.replaced.push(format!(
+                    "{}: the default is taken. If the server has another value, add -D{variable}=VALUE",
+                    setting.shown()
+                ));
+            }
             settings.insert(&name, setting);
         } else if !is_variable(&setting.name) {
             return Err(format!(
@@ -89,9 +129,9 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
             ));
         }
     }
-    // A default is not taken: the server's environment may have turned authentication on.
+    // These defaults are not taken: the server's environment may have turned authentication on.
     let open = settings.iter().filter(|(name, _)| keys::is_translated(name)).filter_map(|(_, setting)| {
-        let (_, variable, _) = placeholder(&setting.value)?;
+        let Placeholder { variable, .. } = placeholder(&setting.value)?;
         Some(format!("{}: the value has a placeholder. Add -D{variable}=VALUE, as on the server", setting.named()))
     });
     let open: Vec<String> = open.chain(container::missing(&text, arguments, &settings, &variables)).collect();
@@ -100,23 +140,38 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
 
 type Variables = BTreeMap<String, String>;
 
-/// The text before the first `${NAME}` or `${NAME:DEFAULT}`, the name, and the text behind it.
-fn placeholder(value: &str) -> Option<(&str, &str, &str)> {
-    let (before, rest) = value.split_once("${")?;
-    let (inner, behind) = rest.split_once('}')?;
-    Some((before, inner.split_once(':').map_or(inner, |(name, _)| name), behind))
+/// `${VARIABLE}` or `${VARIABLE:DEFAULT}`, and the text around it.
+struct Placeholder<'a> {
+    before: &'a str,
+    variable: &'a str,
+    default: Option<&'a str>,
+    behind: &'a str,
 }
 
-/// Replaces placeholders, up to the first one without a variable.
-fn resolved(mut value: &str, variables: &Variables) -> String {
-    let mut text = String::new();
-    while let Some((before, name, behind)) = placeholder(value)
-        && let Some(given) = variables.get(name)
-    {
-        text.extend([before, given]);
+/// The first one in a value.
+fn placeholder(value: &str) -> Option<Placeholder<'_>> {
+    let (before, rest) = value.split_once("${")?;
+    let (inner, behind) = rest.split_once('}')?;
+    let (variable, default) =
+        inner.split_once(':').map_or((inner, None), |(variable, default)| (variable, Some(default)));
+    Some(Placeholder { before, variable, default, behind })
+}
+
+/// Replaces placeholders, up to the first one without a value. Also returns a variable whose default it has taken.
+fn resolved(mut value: &str, variables: &Variables, takes_default: bool) -> (String, Option<String>) {
+    let (mut text, mut guessed) = (String::new(), None);
+    while let Some(Placeholder { before, variable, default, behind }) = placeholder(value) {
+        match (variables.get(variable), default) {
+            (Some(given), _) => text.extend([before, given]),
+            (None, Some(default)) if takes_default && !default.contains("${") => {
+                text.extend([before, default]);
+                guessed = Some(variable.to_owned());
+            }
+            (None, _) => break,
+        }
         value = behind;
     }
-    text + value
+    (text + value, guessed)
 }
 
 /// The setting with this name, in any of Spring's spellings.

@@ -1,14 +1,20 @@
 //! Authentication and TLS of a Nacos server. The translation opens nothing that the server kept closed.
 
-use settings::translation::{Document, SourceSettings};
+use settings::translation::{Document, SourceSetting, SourceSettings};
+use time::{Duration, OffsetDateTime};
 
-use super::{find, flag};
+use super::{find, flag, placeholder};
+use crate::auth::is_published;
 
 const TLS: &str = "nacos.remote.server.rpc.tls";
 
+/// The time for a move, in which members accept the tokens of the old servers.
+const MOVE_DAYS: i64 = 30;
+
 /// The members are listed already.
-pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) {
+pub(super) fn translate(settings: &SourceSettings, now_milliseconds: u64, document: &mut Document<'_>) {
     let is_authenticated = authentication(settings, document);
+    previous_key(settings, is_authenticated, now_milliseconds, document);
     let is_encrypted = encryption(settings, document);
     if (is_authenticated || is_encrypted) && document.members.len() > 1 {
         document.remarks.push(
@@ -35,7 +41,7 @@ fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> boo
     document.put("nacos.authentication", "true");
     document.put("nacos.admin_password_file", "nacos-admin.password");
     document.remarks.push(
-        "nacos.admin_password_file: write the password of the user nacos into this file. Then create the other users again"
+        "nacos.admin_password_file: write the password of the user nacos into this file. The import copies the users"
             .to_owned(),
     );
     if !clients {
@@ -46,6 +52,34 @@ fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> boo
         );
     }
     true
+}
+
+/// The key itself is not copied. Without a setting, Nacos up to 2.2.0 signs with the published one.
+fn previous_key(settings: &SourceSettings, is_authenticated: bool, now_milliseconds: u64, document: &mut Document<'_>) {
+    let [newer, older] =
+        ["plugin.nacos", "default"].map(|name| find(settings, &format!("nacos.core.auth.{name}.token.secret.key")));
+    if let Some(setting) = newer.and(older) {
+        document.remarks.push(format!("{}: ignored, because the file also has its name of Nacos 2.1", setting.named()));
+    }
+    let setting = newer.or(older);
+    let name = setting.map_or_else(|| "token.secret.key".to_owned(), SourceSetting::named);
+    if !is_authenticated {
+        return document.remarks.extend(setting.map(|_| format!("{name}: no effect without authentication")));
+    }
+    let value =
+        setting.map(|setting| placeholder(&setting.value).and_then(|open| open.default).unwrap_or(&setting.value));
+    if value.is_none_or(is_published) {
+        return document.remarks.push(format!(
+            "{name}: members never accept tokens of the published default key, so restart each client when it moves. If the server has \
+             a key of its own, set nacos.previous_token_key_file and nacos.previous_token_key_until"
+        ));
+    }
+    let now = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(now_milliseconds);
+    document.put("nacos.previous_token_key_file", "nacos-token.key");
+    document.put("nacos.previous_token_key_until", &(now + Duration::days(MOVE_DAYS)).date().to_string());
+    document.remarks.push(format!(
+        "{name}: write the server's value into the file of nacos.previous_token_key_file. Running clients then keep their tokens"
+    ));
 }
 
 fn encryption(settings: &SourceSettings, document: &mut Document<'_>) -> bool {

@@ -7,6 +7,8 @@ use settings::translation::testing::{OneProtocol, Translated};
 use super::{Arguments, translate};
 use crate::FRONT_END;
 
+const PLAIN: &str = "server.port=8848\n";
+
 fn attempt(properties: &str, cluster: Option<&str>, options: &[&str]) -> Result<Translated, String> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("application.properties");
@@ -36,10 +38,10 @@ fn each_server_gets_the_same_members_in_any_order_of_its_list() {
         assert_eq!(translated.members("peer"), ["10.0.0.1:7271", "10.0.0.2:7271", "10.0.0.2:7272"]);
         assert_eq!(["member", "listen.nacos"].map(|key| translated.get(key).unwrap()), [member, listened]);
     }
-    assert!(attempt("", Some(lists[0]), &[]).err().unwrap().contains("add --host"));
+    assert!(attempt(PLAIN, Some(lists[0]), &[]).err().unwrap().contains("add --host"));
     let empty = tempfile::NamedTempFile::new().unwrap();
-    assert!(attempt("", None, &[empty.path().to_str().unwrap()]).err().unwrap().contains("lists no server"));
-    let alone = attempt("", Some(lists[0]), &["-Dnacos.standalone=true"]).unwrap();
+    assert!(attempt(PLAIN, None, &[empty.path().to_str().unwrap()]).err().unwrap().contains("lists no server"));
+    let alone = attempt(PLAIN, Some(lists[0]), &["-Dnacos.standalone=true"]).unwrap();
     assert_eq!(alone.members("nacos"), ["127.0.0.1:8848"]);
 }
 
@@ -67,7 +69,7 @@ fn the_placeholders_of_a_container_get_their_values_from_options() {
     let properties = "server.port=${PORT:8848}\nnacos.core.auth.enabled=${AUTH:false}\nnacos.config.retention.days=${DAYS}0\n\
                       db.password=${PASSWORD:hidden}\n";
     let refusal = attempt(properties, None, &[]).err().unwrap();
-    assert!(["-DPORT=", "-DAUTH=", "-DDAYS="].iter().all(|option| refusal.contains(option)), "{refusal}");
+    assert!(["-DAUTH=", "-DDAYS="].iter().all(|option| refusal.contains(option)), "{refusal}");
     let translated = attempt(properties, None, &["-Dserver.port=8850", "-DAUTH=true", "-DDAYS=9"]).unwrap();
     let stated = ["listen.nacos", "nacos.authentication", "nacos.history_days"].map(|key| translated.get(key).unwrap());
     assert_eq!(stated, ["0.0.0.0:8850", "true", "90"]);
@@ -98,9 +100,96 @@ fn a_setting_that_cannot_be_kept_stops_the_translation() {
         ("server.ssl.key-store=a.jks", "TLS needs a PEM file"),
         ("server.port=65000", "must be a port"),
         ("nacos.core.member.lookup.type=address-server", "cluster.conf"),
+        ("nacos.functionMode=config", "members lack this check"),
+        ("maxContent=10M", "must be a whole number"),
+        ("", "no line is a setting of Nacos"),
+        ("# server.port=8848", "no line is a setting of Nacos"),
         ("10.0.0.1:8848", "no line is a setting of Nacos"),
     ] {
         let refusal = attempt(properties, None, &[]).err().unwrap();
         assert!(refusal.contains(problem), "{refusal}");
+    }
+}
+
+/// The lines in which the files of the containers 1.4 to 2.2 differ, or that have placeholders.
+#[test]
+fn the_file_of_each_container_needs_only_the_variables_of_its_start_script() {
+    let common = "server.servlet.contextPath=${SERVER_SERVLET_CONTEXTPATH:/nacos}\nserver.contextPath=/nacos\n\
+                  server.port=${NACOS_APPLICATION_PORT:8848}\nnacos.core.auth.system.type=${NACOS_AUTH_SYSTEM_TYPE:nacos}\n\
+                  db.user=${MYSQL_SERVICE_USER}\nnacos.core.param.check.enabled=true\n";
+    let published = format!(":SecretKey{}", "0123456789".repeat(6));
+    let script =
+        ["-DMODE=standalone", "-DNACOS_AUTH_ENABLE=true", "-DPREFER_HOST_MODE=hostname", "-DFUNCTION_MODE=all"];
+    for (name, default) in
+        [("default", &*published), ("default", ":"), ("plugin.nacos", &published), ("plugin.nacos", "")]
+    {
+        let file = format!(
+            "{common}nacos.core.auth.{name}.token.expire.seconds=${{NACOS_AUTH_TOKEN_EXPIRE_SECONDS:18000}}\n\
+             nacos.core.auth.{name}.token.secret.key=${{NACOS_AUTH_TOKEN{default}}}\n"
+        );
+        let plain = attempt(&file, None, &script).unwrap();
+        assert_eq!(plain.get("nacos.previous_token_key_until").is_some(), default != published, "{}", plain.text);
+        assert!(plain.text.contains("add -DNACOS_APPLICATION_PORT=") && plain.get("nacos.context_path").is_none());
+        assert!(
+            ["unknown", "not supported", "SecretKey"].iter().all(|word| !plain.text.contains(word)),
+            "{}",
+            plain.text
+        );
+        let own = attempt(
+            &file,
+            None,
+            &[&script[..], &["-DNACOS_AUTH_TOKEN=hidden", "-DSERVER_SERVLET_CONTEXTPATH=/a/"]].concat(),
+        )
+        .unwrap();
+        let stated = ["nacos.previous_token_key_file", "nacos.context_path"].map(|key| own.get(key).unwrap());
+        assert!(stated == ["nacos-token.key", "/a"] && !own.text.contains("hidden"), "{}", own.text);
+    }
+    assert_eq!(attempt("server.servlet.context-path=", None, &[]).unwrap().get("nacos.context_path").unwrap(), "/");
+}
+
+#[test]
+fn each_setting_that_the_reference_names_as_a_counterpart_fills_its_key() {
+    let tls = "nacos.remote.server.rpc.tls";
+    let mut compared = 0;
+    for key in (FRONT_END.settings)().keys() {
+        let Some((_, theirs)) = key.help.split_once("Nacos: `") else { continue };
+        let theirs = theirs.trim_start_matches("-D").split('`').next().unwrap();
+        let value = if theirs.ends_with("compatibility") { "false" } else { "77" };
+        let file = format!(
+            "{tls}.enableTls=true\n{tls}.mutualAuthEnable=true\n{tls}.certChainFile=a\n{tls}.certPrivateKey=b\n\
+             {tls}.trustCollectionCertFile=c\n{theirs}={value}\n"
+        );
+        let translated = attempt(&file, None, &[]).unwrap();
+        assert!(
+            translated.get(key.name).is_some() && !translated.text.contains("unknown"),
+            "{theirs}: {}",
+            translated.text
+        );
+        compared += 1;
+    }
+    assert!(compared >= 10, "{compared}");
+}
+
+#[test]
+fn the_console_is_open_where_that_of_nacos_was() {
+    let with = |properties: &str| attempt(properties, Some("a\nb:8848\nb:8858"), &["--host", "b:8858"]).unwrap();
+    let plain = with(PLAIN);
+    assert_eq!(["listen.admin", "admin.anonymous_role"].map(|key| plain.get(key).unwrap()), ["0.0.0.0:7282", "local"]);
+    assert_eq!(plain.members("admin")[2], "b:7282");
+    let tls = ["enableTls=true", "certChainFile=file:c.pem", "certPrivateKey=k.pem", "trustCollectionCertFile=ca.pem"];
+    let tls = tls.map(|line| format!("nacos.remote.server.rpc.tls.{line}\n")).concat();
+    let encrypted = with(&format!("{tls}server.address=10.0.0.2"));
+    assert_eq!(
+        ["console.listen", "console.tls_certificate"].map(|key| encrypted.get(key).unwrap()),
+        ["10.0.0.2:7444", "c.pem"]
+    );
+    for closed in
+        ["nacos.console.ui.enabled=false".to_owned(), format!("{tls}nacos.remote.server.rpc.tls.mutualAuthEnable=true")]
+    {
+        let closed = with(&closed);
+        assert_eq!(
+            (closed.get("listen.admin").unwrap().as_str(), closed.get("console.listen")),
+            ("127.0.0.1:7282", None)
+        );
     }
 }

@@ -85,6 +85,12 @@ pub(crate) struct Host {
     pub(crate) instance_heart_beat_interval: u64,
     pub(crate) instance_heart_beat_time_out: u64,
     pub(crate) ip_delete_timeout: u64,
+    /// Nacos shows it for persistent instances. `simple` builds the ID from the address and the service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instance_id_generator: Option<&'static str>,
+    /// The catalog's name for `healthy`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) valid: Option<bool>,
 }
 
 impl Host {
@@ -105,6 +111,8 @@ impl Host {
             instance_heart_beat_interval: intervals.beat_milliseconds,
             instance_heart_beat_time_out: intervals.unhealthy_milliseconds,
             ip_delete_timeout: intervals.removal_milliseconds,
+            instance_id_generator: (!ephemeral).then_some("simple"),
+            valid: None,
         }
     }
 }

@@ -14,11 +14,11 @@ async fn log_in(member: &Member, username: &str, password: &str) -> HttpAnswer {
     member.http("POST", &format!("/nacos/v1/auth/users/login?username={username}"), &[("password", password)]).await
 }
 
-async fn token(member: &Member, username: &str, password: &str) -> String {
+pub(crate) async fn token(member: &Member, username: &str, password: &str) -> String {
     log_in(member, username, password).await.json()["accessToken"].as_str().unwrap().to_owned()
 }
 
-async fn status(member: &Member, token: &str, method: &str, path: &str) -> u16 {
+pub(crate) async fn status(member: &Member, token: &str, method: &str, path: &str) -> u16 {
     member.http(method, &format!("{path}&accessToken={token}"), &[]).await.status
 }
 
@@ -169,8 +169,10 @@ async fn a_token_expires() {
     member.http("POST", "/nacos/v3/auth/user/admin", &[("password", "secret")]).await;
     let (began, token) = (SystemTime::now(), token(&member, "nacos", "secret").await);
     let read = format!("{CONFIG}&accessToken={token}");
-    crate::eventually("the token expires", async || member.http("GET", &read, &[]).await.text() == "token expired!")
-        .await;
+    crate::eventually("the token expires", async || {
+        member.http("GET", &read, &[]).await.text().contains(r#""message":"token expired!""#)
+    })
+    .await;
     assert!(began.elapsed().unwrap() >= Duration::from_secs(1));
     let mut client = Client::connect(&member, "config").await;
     client.headers.insert("accessToken".to_owned(), token);

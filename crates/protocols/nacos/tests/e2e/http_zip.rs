@@ -57,6 +57,24 @@ async fn an_exported_zip_is_imported_by_each_policy() {
     assert_eq!(content(&target, "b").await.as_deref(), Some("new"));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_zip_beyond_one_request_is_imported_by_each_policy() {
+    let (member, text) = (Member::alone(&[]).await, "x".repeat(4000));
+    let names: Vec<String> = (0..600).map(|number| format!("G/{number:03}")).collect();
+    let archive = pack(&names.iter().map(|name| (name.as_str(), text.as_str())).collect::<Vec<_>>());
+    publish(&member, "599", "old").await;
+    let aborted = import(&member, "ABORT", &archive).await.json();
+    assert_eq!(aborted["data"]["failData"], json!([{"dataId": "599", "group": "G"}]));
+    assert_eq!(content(&member, "000").await, None);
+    let skipped = import(&member, "SKIP", &archive).await.json();
+    assert_eq!(
+        skipped["data"],
+        json!({"succCount": 599, "skipCount": 1, "skipData": [{"dataId": "599", "group": "G"}]})
+    );
+    assert_eq!(import(&member, "OVERWRITE", &archive).await.json()["data"]["succCount"], 600);
+    assert_eq!(content(&member, "599").await, Some(text));
+}
+
 #[test]
 fn a_zip_is_exported_and_imported_on_threads_that_have_a_scope_as_in_the_program() {
     let scope = Scope::new("nacos", ConnectionBudget::new(1024, 1, "").share(), Duration::from_secs(3600));

@@ -42,6 +42,8 @@ async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_ap
         let login = [("username", "nacos"), ("password", "secret")];
         assert_eq!(member.http("POST", &format!("/nacos/v1/{path}"), &login).await.status, 200, "{path}");
     }
+    let beta = "/nacos/v1/cs/configs?group=G&dataId=in-public&content=two&username=nacos&password=secret";
+    assert_eq!(member.http_with("POST", beta, &[("betaIps", "127.0.0.9")], Vec::new()).await.status, 200);
     let refusal = import(&member, &[]).await.unwrap_err();
     assert!(refusal.contains("403") && refusal.contains("--password-file"), "{refusal}");
     let folder = tempfile::tempdir().unwrap();
@@ -55,6 +57,8 @@ async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_ap
             report.starts_with("1 namespaces, 47 configurations, 1 services and 1 persistent instances\n"),
             "{report}"
         );
+        assert!(report.contains("\n1 beta variants, 96 versions, 0 users"), "{report}");
+        assert!(report.contains("user \"nacos\" is not copied: the server shows no password hash"), "{report}");
         assert_eq!(instances, 1);
     }
 }

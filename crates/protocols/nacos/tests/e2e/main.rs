@@ -14,6 +14,7 @@ mod http_zip;
 mod import;
 mod member;
 mod naming;
+mod old_installations;
 mod operations;
 mod ports;
 mod pushes;

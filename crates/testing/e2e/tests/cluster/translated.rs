@@ -144,3 +144,30 @@ fn a_zookeeper_server_for_encrypted_clients_becomes_a_member_without_a_plain_por
     let _ = plain.read_to_end(&mut answer);
     assert!(!String::from_utf8_lossy(&answer).contains("Mode: "));
 }
+
+#[test]
+fn the_console_of_translated_nacos_servers_hears_all_members_and_is_linked() {
+    let (folder, host) = (tempfile::tempdir().unwrap(), machine(0));
+    let (properties, servers) =
+        (folder.path().join("application.properties"), [18848, 18858, 18868].map(|port| format!("{host}:{port}")));
+    let lines = format!("server.address={host}\nmaxContent=3000000\nnacos.member.list={}\n", servers.join(","));
+    fs::write(&properties, lines).unwrap();
+    let _members = servers.each_ref().map(|server| {
+        let config = folder.path().join(format!("{}.toml", server.replace(':', "-")));
+        let translated = well(&["config", "from-nacos", text(&properties), "--host", server]);
+        // Another test has the usual ports at this address.
+        let translated = translated.replace(":72", ":172");
+        fs::write(&config, translated.replace("/var/lib/conclave", text(&config.with_extension("data")))).unwrap();
+        start(&config)
+    });
+    for port in 17281..=17283 {
+        wait_until_ready(&format!("{host}:{port}"));
+    }
+    let link = format!("http://{host}:17281/console/");
+    wait_until("the link", || admin::get(&servers[0], "/nacos").is_ok_and(|(_, page)| page.contains(&link)));
+    wait_until("an overview with all members", || {
+        let (_, page) = admin::get(&format!("{host}:17281"), "/console/overview").unwrap();
+        page.contains("One voter can fail")
+            && ["silent", "no answer", "is an operator"].iter().all(|word| !page.contains(word))
+    });
+}

@@ -10,7 +10,7 @@ use node::{Charge, Delivery, Interest, Mailbox};
 use state::State;
 use tokio::task::JoinHandle;
 
-use super::names::{DATA_ID_BYTES, GROUP_BYTES, check_key, check_namespace, covering, is_match};
+use super::names::{DATA_ID_LENGTH, GROUP_LENGTH, check_key, check_namespace, covering, fits, is_match};
 use super::{ConfigKey, newest_view, search};
 use crate::auth::{Action, Resource, authorize};
 use crate::error::Error;
@@ -64,7 +64,10 @@ impl Pattern {
     fn parse(text: &str) -> Result<Pattern, Error> {
         match text.splitn(4, ">>").collect::<Vec<_>>()[..] {
             [tenant, group, data_id]
-                if (1..=GROUP_BYTES).contains(&group.len()) && (1..=DATA_ID_BYTES).contains(&data_id.len()) =>
+                if !group.is_empty()
+                    && !data_id.is_empty()
+                    && fits(group, GROUP_LENGTH)
+                    && fits(data_id, DATA_ID_LENGTH) =>
             {
                 check_namespace(tenant)?;
                 Ok(Pattern {
@@ -74,7 +77,7 @@ impl Pattern {
                 })
             }
             _ => Err(Error::Invalid(format!(
-                "invalid groupKeyPattern: use NAMESPACE>>GROUP>>DATA_ID, with 1 to {GROUP_BYTES} and 1 to {DATA_ID_BYTES} bytes"
+                "invalid groupKeyPattern: use NAMESPACE>>GROUP>>DATA_ID, with 1 to {GROUP_LENGTH} and 1 to {DATA_ID_LENGTH} characters"
             ))),
         }
     }

@@ -19,7 +19,7 @@ use super::{ConfigKey, Listener, admit, catch_up};
 use crate::auth::{Action, Resource, authorize};
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
-use crate::serve::{Caller, Shared};
+use crate::serve::{Caller, Shared, now_milliseconds};
 use crate::tables::CHECKSUMS;
 use crate::tables::configs::checksums;
 use crate::tables::namespaces::stored_id;
@@ -32,6 +32,9 @@ const ENTRY_BYTES: usize = 512;
 const MD5_BYTES: usize = 64;
 
 const APPLICATION_CHARACTERS: usize = 64;
+
+/// The part of a refused name that is logged.
+const SUBJECT_CHARACTERS: usize = 256;
 
 /// A client's interest in a configuration.
 #[derive(Clone, Debug)]
@@ -73,7 +76,7 @@ pub(crate) async fn listen(
     listens: Vec<Listen>,
 ) -> Result<Vec<Listen>, Error> {
     let owner = owner(caller, OwnerId::Session(session.id), Channel::Session(Arc::clone(session)));
-    add(shared, caller, &owner, &listens).await?;
+    let (listens, _) = add(shared, caller, &owner, listens).await?;
     Ok(notified(shared, owner.id, listens))
 }
 
@@ -101,7 +104,8 @@ pub(crate) async fn long_poll(
     let _poll = Poll { shared, id };
     let woken = Arc::new(Notify::new());
     let owner = owner(caller, id, Channel::Poll(Arc::clone(&woken)));
-    if !add(shared, caller, &owner, &listens).await? && !hold.is_zero() {
+    let (listens, differs) = add(shared, caller, &owner, listens).await?;
+    if !differs && !hold.is_zero() {
         tokio::select! {
             () = woken.notified() => {}
             () = deadline => {}
@@ -128,31 +132,64 @@ fn owner(caller: &Caller, id: OwnerId, channel: Channel) -> Arc<Owner> {
     Arc::new(Owner { id, channel, audience: Audience::of(caller), application })
 }
 
-/// Adds or replaces listeners, and says whether the content of one differs.
-async fn add(shared: &Shared, caller: &Caller, owner: &Arc<Owner>, listens: &[Listen]) -> Result<bool, Error> {
-    if listens.len() > shared.settings.config.max_listeners {
-        return Err(too_many(shared));
-    }
-    let mut is_known = true;
-    for listen in listens {
-        admit(shared, caller, Action::Read, &listen.key)?;
-        if listen.md5.len() > MD5_BYTES || listen.tenant.len() > MD5_BYTES {
-            return Err(Error::Invalid(format!("the md5 or the tenant of a listener has more than {MD5_BYTES} bytes")));
+/// Adds or replaces listeners. Returns those that are accepted, and says whether the content of one differs.
+///
+/// A client sends all its listeners together, and reads no change from a refusal. So the request is refused only if all of them are.
+async fn add(
+    shared: &Shared,
+    caller: &Caller,
+    owner: &Arc<Owner>,
+    listens: Vec<Listen>,
+) -> Result<(Vec<Listen>, bool), Error> {
+    let mut refusal = None;
+    let mut refuse = |listen: &Listen, error: Error| {
+        let subject: String = listen.key.subject().chars().take(SUBJECT_CHARACTERS).collect();
+        if shared.configs.refused_listeners.note(now_milliseconds(), || subject.clone()) {
+            tracing::warn!(client = %caller.address, ?subject, "listener refused: {error}");
         }
-        // Java's client listens again after each push, with its old MD5. That needs no question to the leader.
-        is_known = is_known
-            && (listen.is_current(&shared.member.view(), &owner.audience)
-                || shared.configs.lock_listeners().is_confirmed(owner.id, &listen.key, &listen.md5));
+        refusal.get_or_insert(error);
+    };
+    let (mut admitted, mut is_known) = (Vec::with_capacity(listens.len()), true);
+    for listen in listens {
+        match check(shared, caller, &listen) {
+            Err(error @ Error::Denied(_)) if caller.user.is_none() => return Err(error),
+            Err(error) => refuse(&listen, error),
+            Ok(()) => {
+                // Java's client listens again after each push, with its old MD5. That needs no question to the leader.
+                is_known = is_known
+                    && (listen.is_current(&shared.member.view(), &owner.audience)
+                        || shared.configs.lock_listeners().is_confirmed(owner.id, &listen.key, &listen.md5));
+                admitted.push(listen);
+            }
+        }
         tokio::task::coop::consume_budget().await;
     }
     // If the member had the client's contents earlier, each difference is a newer change.
     let is_confirmed = is_known || catch_up(shared).await;
-    let mut differs = false;
-    for listen in listens {
-        differs |= add_one(shared, caller, owner, listen, is_confirmed)?;
+    let (mut added, mut differs) = (Vec::with_capacity(admitted.len()), false);
+    for listen in admitted {
+        match add_one(shared, caller, owner, &listen, is_confirmed) {
+            Err(error @ Error::OverLimit(_)) => refuse(&listen, error),
+            result => {
+                differs |= result?;
+                added.push(listen);
+            }
+        }
         tokio::task::coop::consume_budget().await;
     }
-    Ok(differs)
+    match refusal {
+        Some(error) if added.is_empty() => Err(error),
+        _ => Ok((added, differs)),
+    }
+}
+
+fn check(shared: &Shared, caller: &Caller, listen: &Listen) -> Result<(), Error> {
+    admit(shared, caller, Action::Read, &listen.key)?;
+    // Any blanks spell the public namespace.
+    if listen.md5.len() > MD5_BYTES || listen.tenant.len() > listen.key.namespace.len().max(MD5_BYTES) {
+        return Err(Error::Invalid(format!("the md5 or the tenant of a listener has more than {MD5_BYTES} bytes")));
+    }
+    Ok(())
 }
 
 fn add_one(

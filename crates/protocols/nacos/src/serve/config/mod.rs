@@ -27,9 +27,9 @@ pub(crate) use self::read::{by_ids, count, detail, query};
 pub(crate) use self::search::{Found, Paging, Search, search};
 pub(crate) use self::write::{
     Imported, Publication, check_publication, import, publish, publish_if_unchanged, remove, remove_by_ids,
-    remove_if_unchanged,
+    remove_if_unchanged, retention, retention_within,
 };
-use super::{Caller, Shared};
+use super::{Caller, Refusals, Shared};
 use crate::auth::{Action, Resource, authorize};
 pub(crate) use crate::command::Policy;
 use crate::command::{Kind, Outcome, Verdict};
@@ -41,6 +41,7 @@ pub(crate) use crate::tables::configs::{Config, ConfigKey, Details, Variant, Ver
 pub(crate) struct Configs {
     listeners: Mutex<listeners::Listeners>,
     watches: Mutex<fuzzy::Watches>,
+    pub(crate) refused_listeners: Refusals,
     pub(crate) queries: AtomicU64,
     pub(crate) publications: AtomicU64,
     /// Notifications of listeners, without their repetitions.

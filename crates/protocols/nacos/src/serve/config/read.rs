@@ -23,7 +23,7 @@ impl Audience {
     pub(super) fn of(caller: &Caller) -> Audience {
         let tag = ["Vipserver-Tag", "app_Vipserver-Tag"]
             .into_iter()
-            .find_map(|name| caller.label(name).filter(|tag| !tag.is_empty() && tag.len() <= names::TAG_BYTES));
+            .find_map(|name| caller.label(name).filter(|tag| !tag.is_empty() && names::fits(tag, names::TAG_LENGTH)));
         Audience { address: caller.address.to_canonical().to_string(), tag: tag.unwrap_or_default().to_owned() }
     }
 

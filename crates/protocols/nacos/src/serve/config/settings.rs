@@ -12,7 +12,7 @@ settings::section! {
     pub(crate) struct ConfigSettings {}
     pub(crate) const KEYS: "nacos" in Settings[config] {
         /// Maximum size of a configuration's content. Nacos: `maxContent`.
-        max_content_bytes: usize = 1 << 20 => Bytes(KIB, 10 * MIB);
+        max_content_bytes: usize = 1920 << 10 => Bytes(KIB, 10 * MIB);
         /// Maximum size of all other texts of a configuration or a namespace, such as its description and beta addresses.
         max_details_bytes: usize = 64 << 10 => Bytes(KIB, 256 * KIB);
         /// Maximum number of beta and tagged variants of one configuration. Nacos: `-Dnacos.config.gray.version.max.count`.

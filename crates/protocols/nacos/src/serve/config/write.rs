@@ -4,17 +4,23 @@ use std::sync::atomic::Ordering;
 
 use prost::Message as _;
 
+use super::settings::ConfigSettings;
 use super::{Config, ConfigKey, Details, Policy, Variant, admit, names, newest_view, read, submit};
 use crate::auth::Action;
+use crate::bridge::forward;
 use crate::command::{Kind, Outcome, Publish, Remove, Retention, Verdict, Write};
 use crate::error::Error;
 use crate::prepare::history;
 use crate::serve::{Caller, Shared};
-use crate::tables::NAMESPACES;
 use crate::tables::configs::{Author, md5_of};
+use crate::tables::{CONFIGS, NAMESPACES};
 
 /// The types of content. Any other becomes the first.
 const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+
+/// Room for all but the writes in a request to the leader, and for the tag and the length of one write.
+const FRAME_BYTES: usize = 16 << 10;
+const WRITE_FRAME_BYTES: usize = 8;
 
 const DAY_MILLISECONDS: u64 = 86_400_000;
 
@@ -73,7 +79,7 @@ pub(crate) async fn publish_if_unchanged(
     Ok(())
 }
 
-/// Writes formal variants into namespaces that exist, in one transaction.
+/// Writes formal variants into namespaces that exist. It is one transaction, unless that would exceed `limits.request_bytes`.
 pub(crate) async fn import(
     shared: &Shared,
     caller: &Caller,
@@ -91,19 +97,55 @@ pub(crate) async fn import(
         }
         keys.push(key);
     }
-    let outcome = write_all(shared, caller, writes, policy).await?;
-    let (mut existing, mut others) = (Vec::new(), Vec::new());
-    for (index, key) in (0..).zip(keys) {
-        if outcome.existing.binary_search(&index).is_ok() {
-            existing.push(key);
-        } else {
-            others.push(key);
+    let batches = batches(writes, shared.member.limits().request_bytes.saturating_sub(FRAME_BYTES));
+    if policy == Policy::Abort && batches.len() > 1 {
+        let exists = |key: &ConfigKey| view.get(CONFIGS, &key.encode()).is_some();
+        if keys.iter().any(exists) {
+            let (failed, skipped) = keys.into_iter().partition(exists);
+            return Ok(Imported { written: 0, skipped, failed });
         }
     }
-    Ok(match outcome.verdict() {
-        Verdict::Done => Imported { written: others.len(), skipped: existing, failed: Vec::new() },
-        _ => Imported { written: 0, skipped: others, failed: existing },
-    })
+    drop(view);
+    let (mut imported, mut keys) = (Imported::default(), keys.into_iter());
+    for batch in batches {
+        let count = batch.len() as u64;
+        let outcome = write_all(shared, caller, batch, policy).await.map_err(|error| match imported.written {
+            0 => error,
+            written => Error::Unavailable(format!(
+                "the import stops after {written} configurations: {error}; repeat it with SKIP or OVERWRITE"
+            )),
+        })?;
+        let is_done = outcome.verdict() == Verdict::Done;
+        for (index, key) in (0..count).zip(&mut keys) {
+            match (is_done, outcome.existing.binary_search(&index).is_ok()) {
+                (true, false) => imported.written += 1,
+                (false, true) => imported.failed.push(key),
+                _ => imported.skipped.push(key),
+            }
+        }
+        if !is_done {
+            break;
+        }
+    }
+    imported.skipped.extend(keys);
+    Ok(imported)
+}
+
+/// The writes in their order, in lists of at most `limit` bytes. A larger write has a list of its own.
+fn batches(writes: Vec<Write>, limit: usize) -> Vec<Vec<Write>> {
+    let (mut batches, mut room) = (Vec::<Vec<Write>>::new(), 0);
+    for write in writes {
+        let bytes = write.encoded_len() + WRITE_FRAME_BYTES;
+        match batches.last_mut() {
+            Some(last) if bytes <= room => last.push(write),
+            _ => {
+                batches.push(vec![write]);
+                room = limit;
+            }
+        }
+        room = room.saturating_sub(bytes);
+    }
+    batches
 }
 
 /// Names the configuration in the refusal of an import.
@@ -120,14 +162,13 @@ fn with_name(error: Error, key: &ConfigKey) -> Error {
 }
 
 /// Checks the names and sizes of a publication, and no right.
-pub(crate) fn check_publication(shared: &Shared, publication: &Publication) -> Result<(), Error> {
+pub(crate) fn check_publication(settings: &ConfigSettings, publication: &Publication) -> Result<(), Error> {
     let Publication { key, content, details, beta_addresses, cas_md5, source_user, .. } = publication;
     names::check_key(key)?;
     names::check_variant(&publication.variant())?;
     if content.trim().is_empty() {
         return Err(Error::Missing("content"));
     }
-    let settings = &shared.settings.config;
     let details_bytes = details.encoded_len() + beta_addresses.len() + cas_md5.len() + source_user.len();
     for (what, bytes, name, limit) in [
         ("content has", content.len(), "max_content_bytes", settings.max_content_bytes),
@@ -142,7 +183,7 @@ pub(crate) fn check_publication(shared: &Shared, publication: &Publication) -> R
 
 fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result<Write, Error> {
     admit(shared, caller, Action::Write, &publication.key)?;
-    check_publication(shared, &publication)?;
+    check_publication(&shared.settings.config, &publication)?;
     let variant = publication.variant();
     let Publication { key, content, mut details, beta_addresses, cas_md5, source_user, .. } = publication;
     details.kind =
@@ -162,7 +203,7 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
 async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {
     let max_variants = shared.settings.config.max_variants as u64;
     let publish = Publish { writes, policy: policy.into(), retention: retention(shared), max_variants };
-    let outcome = submit(caller, Kind::Publish(publish)).await?;
+    let outcome = submit(caller, forward(shared, Kind::Publish(publish)).await?).await?;
     match outcome.verdict() {
         // Applications look for this text, because gRPC has no code for a conflict.
         Verdict::Changed => Err(Error::Conflict("Cas publish fail, server md5 may have changed.".to_owned())),
@@ -212,7 +253,7 @@ async fn remove_all(
         retention: retention(shared),
         cas_md5,
     };
-    if submit(caller, Kind::Remove(remove)).await?.verdict() == Verdict::Changed {
+    if submit(caller, forward(shared, Kind::Remove(remove)).await?).await?.verdict() == Verdict::Changed {
         return Err(Error::Conflict("the configuration was changed or deleted after it was read".to_owned()));
     }
     Ok(())
@@ -222,11 +263,15 @@ fn author(caller: &Caller, source_user: String) -> Author {
     Author { user: caller.user.clone().unwrap_or(source_user), address: caller.address.to_canonical().to_string() }
 }
 
-fn retention(shared: &Shared) -> Retention {
-    let settings = &shared.settings.config;
+pub(crate) fn retention(shared: &Shared) -> Retention {
+    retention_within(&shared.settings.config, history::room(&shared.member.view(), shared.member.limits()))
+}
+
+/// The limits of a history that has at most `room` bytes.
+pub(crate) fn retention_within(settings: &ConfigSettings, room: u64) -> Retention {
     Retention {
         milliseconds: settings.history_days as u64 * DAY_MILLISECONDS,
         versions: settings.history_versions as u64,
-        bytes: settings.history_bytes.min(history::room(&shared.member.view(), shared.member.limits())),
+        bytes: settings.history_bytes.min(room),
     }
 }

@@ -42,14 +42,6 @@ struct PermissionAnswer {
     action: String,
 }
 
-/// A refusal that Nacos sends with the status 200.
-#[derive(Serialize)]
-struct Failed {
-    code: u16,
-    message: &'static str,
-    data: (),
-}
-
 pub(super) async fn route(call: &Call) -> Reply {
     let (method, path) = call.route();
     let below = path.strip_prefix("/v1/auth/").or_else(|| path.strip_prefix("/v3/auth/")).unwrap_or_default();
@@ -81,9 +73,10 @@ async fn users(call: &Call, method: &str, operation: &str) -> Reply {
         ("POST", "login") => log_in(call).await,
         ("POST", "admin") => match accounts::create_administrator(shared, caller, parameters.text("password")).await? {
             Some(password) => Ok(call.data(&UserAnswer { username: ADMINISTRATOR, password: &password })),
+            // Nacos sends this refusal with the status 200.
             None => {
-                let code = StatusCode::CONFLICT.as_u16();
-                Ok(response::json(&Failed { code, message: "have admin user cannot use it", data: () }))
+                let (code, text) = (StatusCode::CONFLICT.as_u16().into(), "have admin user cannot use it");
+                Ok(response::envelope(code, (call.version != Version::V1).then_some(text), text))
             }
         },
         ("POST", "") => {
@@ -93,7 +86,8 @@ async fn users(call: &Call, method: &str, operation: &str) -> Reply {
         }
         ("PUT", "") => {
             let (name, password) = (parameters.required("username")?, parameters.required("newPassword")?);
-            accounts::set_password(shared, caller, name, password).await?;
+            accounts::set_password(shared, caller, name, password, parameters.flag("keepTokens")? == Some(true))
+                .await?;
             Ok(done(call, "update user ok!"))
         }
         ("DELETE", "") => {

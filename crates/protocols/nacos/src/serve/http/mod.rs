@@ -13,6 +13,7 @@ mod multipart;
 mod namespaces;
 mod naming;
 mod parameters;
+mod prometheus;
 mod proxies;
 mod response;
 
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, Request};
+use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
 use grpc::budget::{Account, SMALL_BYTES, with_guard};
 use serde::Serialize;
@@ -32,9 +33,6 @@ use self::response::{Refusal, Reply, Response};
 use super::{Caller, Shared};
 use crate::auth::{Credentials, authenticate};
 use crate::error::Error;
-
-/// The start of every path.
-const CONTEXT_PATH: &str = "/nacos";
 
 /// The header, and the label of a caller, that selects a tagged configuration.
 const TAG_LABEL: &str = "Vipserver-Tag";
@@ -53,7 +51,7 @@ pub(crate) struct Call {
     pub(crate) shared: Arc<Shared>,
     pub(crate) caller: Caller,
     pub(crate) method: Method,
-    /// The path below [`CONTEXT_PATH`], without a trailing slash.
+    /// The path below `nacos.context_path`, without a trailing slash.
     pub(crate) path: String,
     pub(crate) version: Version,
     pub(crate) headers: HeaderMap,
@@ -119,6 +117,10 @@ impl Call {
         // In the calls on accounts, these parameters name the account that changes.
         let [username, password] =
             ["username", "password"].map(|name| self.parameters.get(name).filter(|_| area != Area::Auth));
+        let basic =
+            self.header("authorization").filter(|_| area == Area::Prometheus).and_then(prometheus::basic_credentials);
+        let (username, password) =
+            basic.as_ref().map_or((username, password), |(name, password)| (Some(name), Some(password)));
         let user = authenticate(&self.shared, &self.caller, Credentials { token, username, password }).await?;
         self.caller.member.note_user(user.as_deref());
         self.caller.user = user;
@@ -135,10 +137,11 @@ enum Area {
     Console,
     Namespaces,
     Naming,
+    Prometheus,
 }
 
 /// The first prefix that a path has gives its area. [`Area::Console`] refuses the paths that have none.
-const AREAS: [(&str, Area); 19] = [
+const AREAS: [(&str, Area); 20] = [
     ("/v1/ns/health/server", Area::Console),
     ("/v1/ns/", Area::Naming),
     ("/v1/cs/", Area::Config),
@@ -158,6 +161,7 @@ const AREAS: [(&str, Area); 19] = [
     ("/v2/core/", Area::Cluster),
     ("/v3/admin/core/", Area::Cluster),
     ("/actuator/", Area::Cluster),
+    ("/prometheus", Area::Prometheus),
 ];
 
 /// Answers a request that is no gRPC call. `caller` is that of the connection: the peer's address and no user.
@@ -168,11 +172,11 @@ pub(crate) async fn serve(
     request: Request<Body>,
 ) -> Response {
     let (Parts { method, uri, headers, .. }, body) = request.into_parts();
-    let path = match uri.path().trim_end_matches('/').strip_prefix(CONTEXT_PATH) {
-        Some(path) if path.starts_with('/') => path.to_owned(),
-        _ => {
-            return response::not_found(uri.path(), "all paths begin with /nacos: set the client's context path to it");
-        }
+    let Some(path) = shared.settings.http.below(uri.path()).map(str::to_owned) else {
+        let start = shared.settings.http.context_path();
+        let message =
+            format!("all paths begin with {start}: set the client's context path to it, or change nacos.context_path");
+        return response::spring_error(StatusCode::NOT_FOUND, uri.path(), &message);
     };
     let version = match path.get(..4) {
         Some("/v2/") => Version::V2,
@@ -182,7 +186,14 @@ pub(crate) async fn serve(
     let parameters = Parameters::default();
     let mut call = Call { shared, caller, method, path, version, headers, parameters, body: Bytes::new(), account };
     let reply = read_and_route(&mut call, uri.query().unwrap_or_default(), body).await;
-    charged(reply.unwrap_or_else(|refusal| refusal.into_response(version)), &call.account).await
+    let response = reply.unwrap_or_else(|refusal| {
+        // In Nacos a filter refuses these requests, so Spring writes the answer. Tools read its `message`.
+        if version == Version::V1 && refusal.status == StatusCode::FORBIDDEN && !call.path.ends_with("/login") {
+            return response::spring_error(refusal.status, uri.path(), &refusal.message);
+        }
+        refusal.into_response(version)
+    });
+    charged(response, &call.account).await
 }
 
 async fn read_and_route(call: &mut Call, query: &str, body: Body) -> Reply {
@@ -198,6 +209,7 @@ async fn read_and_route(call: &mut Call, query: &str, body: Body) -> Reply {
         Area::Console => Box::pin(console::route(call)).await,
         Area::Namespaces => Box::pin(namespaces::route(call)).await,
         Area::Naming => Box::pin(naming::route(call)).await,
+        Area::Prometheus => Box::pin(prometheus::route(call)).await,
     }
 }
 

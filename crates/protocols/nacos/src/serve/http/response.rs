@@ -157,20 +157,26 @@ pub(crate) fn with_status(status: StatusCode, mut response: Response) -> Respons
 
 /// The 404 of Spring. Clients try an older path for the login after it.
 pub(crate) fn unknown_path(call: &Call) -> Response {
-    not_found(&format!("{}{}", super::CONTEXT_PATH, call.path), "No message available")
+    spring_error(
+        StatusCode::NOT_FOUND,
+        &format!("{}{}", call.shared.settings.http.context_path(), call.path),
+        "No message available",
+    )
 }
 
-pub(super) fn not_found(path: &str, message: &str) -> Response {
+/// A refusal in the JSON of Spring.
+pub(super) fn spring_error(status: StatusCode, path: &str, message: &str) -> Response {
     #[derive(Serialize)]
-    struct NotFound<'a> {
+    struct Refused<'a> {
         timestamp: String,
         status: u16,
         error: &'static str,
         message: &'a str,
         path: &'a str,
     }
-    let body = NotFound { timestamp: timestamp(now_milliseconds()), status: 404, error: "Not Found", message, path };
-    with_status(StatusCode::NOT_FOUND, json(&body))
+    let error = status.canonical_reason().unwrap_or_default();
+    let body = Refused { timestamp: timestamp(now_milliseconds()), status: status.as_u16(), error, message, path };
+    with_status(status, json(&body))
 }
 
 /// A time as Spring writes it in JSON.

@@ -5,7 +5,7 @@ mod checks;
 mod fuzzy;
 mod instances;
 mod lists;
-mod names;
+pub(crate) mod names;
 mod probe;
 mod publishers;
 mod pushes;

@@ -12,7 +12,7 @@ const DEFAULT_CLUSTER: &str = "DEFAULT";
 pub(super) const SEPARATOR: &str = "@@";
 
 // The lengths are those of Nacos, in characters.
-const NAMESPACE_LENGTH: usize = 64;
+const NAMESPACE_LENGTH: usize = 128;
 const GROUP_LENGTH: usize = 128;
 const SERVICE_LENGTH: usize = 512;
 const CLUSTER_LENGTH: usize = 64;
@@ -59,16 +59,19 @@ pub(super) fn group_or_default(group: &str) -> &str {
 /// The name of a service. A group in `name`, as `group@@name`, wins over `group`.
 ///
 /// # Errors
-/// The name is empty, or a part is too long or has a character that Nacos refuses.
+/// The name is empty, or a part is too long or has a character that would make it ambiguous. Nacos up to 2.2 checks no character.
 pub(crate) fn service_name(namespace: &str, group: &str, name: &str) -> Result<ServiceName, Error> {
     let (group, name) = name.split_once(SEPARATOR).unwrap_or((group, name));
     let (namespace, group) = (namespace_or_default(namespace), group_or_default(group));
     if name.is_empty() {
         return Err(Error::Missing("serviceName"));
     }
-    check_word("namespaceId", namespace, NAMESPACE_LENGTH, "_-")?;
-    check_word("groupName", group, GROUP_LENGTH, "_-.:")?;
-    check_text("serviceName", name, SERVICE_LENGTH)?;
+    check_name("namespaceId", namespace, NAMESPACE_LENGTH, &["/", "*", "##"])?;
+    check_name("groupName", group, GROUP_LENGTH, &["/", "*", SEPARATOR])?;
+    check_name("serviceName", name, SERVICE_LENGTH, &[])?;
+    if group.ends_with('@') {
+        return Err(Error::Invalid(format!("invalid groupName {group:?}: remove the '@' at its end")));
+    }
     if name.starts_with('@') || name.contains(SEPARATOR) {
         return Err(Error::Invalid(format!("invalid serviceName '{name:.80}': remove the leading '@' or the '@@'")));
     }
@@ -89,8 +92,8 @@ pub(crate) fn address(ip: &str, port: i64, cluster: &str) -> Result<Address, Err
 }
 
 /// The name of a cluster, or its default.
-pub(super) fn cluster_name(cluster: &str) -> Result<&str, Error> {
-    check_word("clusterName", cluster, CLUSTER_LENGTH, "_-")?;
+pub(crate) fn cluster_name(cluster: &str) -> Result<&str, Error> {
+    check_name("clusterName", cluster, CLUSTER_LENGTH, &["/", "@", "#", ","])?;
     Ok(if cluster.is_empty() { DEFAULT_CLUSTER } else { cluster })
 }
 
@@ -114,7 +117,7 @@ pub(crate) fn instance_id(service: &ServiceName, instance: &Instance) -> String 
 }
 
 /// Checks all but the address, and rounds the weight.
-pub(super) fn check_instance(instance: &mut Instance, metadata_bytes: usize) -> Result<(), Error> {
+pub(crate) fn check_instance(instance: &mut Instance, metadata_bytes: usize) -> Result<(), Error> {
     instance.weight = weight(instance.weight)?;
     check_length("instanceId", &instance.id, ID_LENGTH)?;
     check_metadata(&instance.metadata, metadata_bytes)?;
@@ -131,19 +134,19 @@ pub(super) fn check_instance(instance: &mut Instance, metadata_bytes: usize) -> 
 }
 
 /// The weight as it is stored.
-pub(super) fn weight(weight: f64) -> Result<f64, Error> {
+pub(crate) fn weight(weight: f64) -> Result<f64, Error> {
     if !(0.0..=LARGEST_WEIGHT).contains(&weight) {
         return Err(Error::Invalid(format!("invalid weight {weight:?}: use 0 to {LARGEST_WEIGHT}")));
     }
     Ok(if weight > 0.0 { weight.max(SMALLEST_WEIGHT) } else { 0.0 })
 }
 
-pub(super) fn check_metadata(metadata: &Metadata, limit: usize) -> Result<(), Error> {
+pub(crate) fn check_metadata(metadata: &Metadata, limit: usize) -> Result<(), Error> {
     check_size("metadata", metadata.iter().map(|(key, value)| key.len() + value.len()).sum(), limit)
 }
 
 /// Checks free text of a service or a cluster against `nacos.metadata_bytes`.
-pub(super) fn check_size(field: &str, bytes: usize, limit: usize) -> Result<(), Error> {
+pub(crate) fn check_size(field: &str, bytes: usize, limit: usize) -> Result<(), Error> {
     if bytes > limit {
         return Err(Error::Invalid(format!("{field} has {bytes} bytes: the limit is nacos.metadata_bytes = {limit}")));
     }
@@ -157,12 +160,16 @@ fn check_length(field: &str, value: &str, limit: usize) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_word(field: &str, value: &str, limit: usize, signs: &str) -> Result<(), Error> {
+/// `separators` stand between this name and others in lists, subjects and permissions.
+fn check_name(field: &str, value: &str, limit: usize, separators: &[&str]) -> Result<(), Error> {
     check_length(field, value, limit)?;
-    if !value.chars().all(|sign| sign.is_ascii_alphanumeric() || signs.contains(sign)) {
-        return Err(Error::Invalid(format!("invalid {field} {value:?}: use only letters, digits and {signs}")));
+    if value.trim() != value || value.contains(char::is_control) {
+        return Err(Error::Invalid(format!("invalid {field} {value:?}: remove outer spaces and control characters")));
     }
-    Ok(())
+    match separators.iter().find(|separator| value.contains(**separator)) {
+        Some(separator) => Err(Error::Invalid(format!("invalid {field} {value:?}: remove the '{separator}'"))),
+        None => Ok(()),
+    }
 }
 
 fn check_text(field: &str, value: &str, limit: usize) -> Result<(), Error> {
@@ -186,13 +193,22 @@ mod tests {
 
     #[test]
     fn names_that_would_be_ambiguous_or_too_long_are_refused() {
-        for name in ["", "g@@", "g@@a@@b", "@a", "g@@@a", "a b", "a\0b", "a".repeat(513).as_str()] {
+        for name in ["", "g@@", "g@@a@@b", "@a", "g@@@a", "a ", "a\0b", "a".repeat(513).as_str()] {
             assert!(service_name("", "", name).is_err(), "{name:?}");
         }
         assert!(service_name("", "", &"é".repeat(512)).is_ok());
         assert!(service_name("a/b", "", "a").is_err());
         assert!(address("10.0.0.1", 65_536, "").is_err());
         assert!(address("10.0.0.1", 80, "a,b").is_err());
+    }
+
+    #[test]
+    fn the_names_that_nacos_up_to_2_2_takes_are_taken() {
+        assert_eq!(service_name("v1.0", "订单 (北京)", "order service").unwrap().group, "订单 (北京)");
+        assert_eq!(address("10.0.0.1", 80, "杭州.1").unwrap().cluster, "杭州.1");
+        for group in ["a/b", "*", "g@", "a@@b", "a\0", " g"] {
+            assert!(service_name("", group, "a").is_err(), "{group:?}");
+        }
     }
 
     #[test]

@@ -285,6 +285,7 @@ pub(super) fn closed(shared: &Arc<Shared>, session: &Session) {
 /// Repeats the request during an election. After `nacos.session_timeout` the lease is left to expire.
 async fn end_lease(shared: Arc<Shared>, publisher: Arc<Publisher>) {
     let _no_publication = publisher.publishing.write().await;
+    crate::bridge::let_client_move(&shared, publisher.id).await;
     let (session, settings, started) = (&publisher.session, &shared.settings.naming, Instant::now());
     let cause = format!("connection {} closed: {}", session.name, session.close_cause().unwrap_or("the client left"));
     let is_silent = matches!(session.close_cause(), Some(SILENT | UNACKNOWLEDGED));

@@ -8,7 +8,7 @@ use super::shapes::{Basic, Info, gray_rule, optional};
 use super::{key, range};
 use crate::error::Error;
 use crate::serve::config::{self, ConfigKey};
-use crate::serve::http::response::{Reply, timestamp};
+use crate::serve::http::response::{self, JSON, Reply, timestamp};
 use crate::serve::http::{Call, Version};
 
 /// The largest page, as in Nacos.
@@ -102,14 +102,21 @@ pub(super) async fn list(call: &Call) -> Reply {
 pub(super) async fn one(call: &Call) -> Reply {
     let (key, id) = (key(call)?, call.parameters.required_number::<u64>("nid")?);
     let found = config::version(&call.shared, &call.caller, &key, id).await?;
-    let version = found.ok_or_else(|| Error::NotFound(format!("the configuration has no version with nid {id}")))?;
-    Ok(call.data(&show(call.version, &key, &version, true)))
+    detail(call, &key, found.as_ref(), format!("the configuration has no version with nid {id}"))
 }
 
 pub(super) async fn previous(call: &Call) -> Reply {
     let (key, id) = (key(call)?, call.parameters.required_number::<u64>("id")?);
     let found = config::previous_version(&call.shared, &call.caller, &key, id).await?;
-    let version =
-        found.ok_or_else(|| Error::NotFound(format!("the configuration with id {id} has no previous version")))?;
-    Ok(call.data(&show(call.version, &key, &version, true)))
+    detail(call, &key, found.as_ref(), format!("the configuration with id {id} has no previous version"))
+}
+
+/// The APIs v1 and v2 report an absent version by an empty answer with status 200.
+fn detail(call: &Call, key: &ConfigKey, found: Option<&config::Version>, if_absent: String) -> Reply {
+    match (found, call.version) {
+        (Some(version), api) => Ok(call.data(&show(api, key, version, true))),
+        (None, Version::V1) => Ok(response::bytes(JSON, "")),
+        (None, Version::V2) => Ok(response::success(&())),
+        (None, Version::V3) => Err(Error::NotFound(if_absent).into()),
+    }
 }

@@ -1,5 +1,6 @@
 //! Serves the details of configurations, searches and counts, as consoles and tools ask for them. Changes nothing.
 
+use axum::http::StatusCode;
 use serde::Serialize;
 
 use super::shapes::{Basic, Info, gray_rule, optional};
@@ -164,6 +165,13 @@ pub(super) async fn search(call: &Call) -> Reply {
 
 /// All configurations of a namespace, without their content.
 pub(super) async fn names(call: &Call) -> Reply {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Dated<'a> {
+        #[serde(flatten)]
+        typed: Typed<'a>,
+        last_modified: u64,
+    }
     let filter = Search { namespace: namespace(call).to_owned(), ..Search::default() };
     let found = config::search(&call.shared, &call.caller, filter, config::Paging::ALL).await?;
     if call.version == Version::V3 {
@@ -171,7 +179,8 @@ pub(super) async fn names(call: &Call) -> Reply {
     }
     let items = found.items.iter().map(|(key, config)| {
         let info = Info { content: None, encrypted_data_key: None, ..Info::new(key, config) };
-        Typed { info, kind: Some(config.details.kind.as_str()), beta_ips: None }
+        let typed = Typed { info, kind: Some(config.details.kind.as_str()), beta_ips: None };
+        Dated { typed, last_modified: config.modified_milliseconds }
     });
     Ok(call.data(&items.collect::<Vec<_>>()))
 }
@@ -197,6 +206,11 @@ pub(super) fn capacity(call: &Call) -> Reply {
     let tenant = optional(namespace(call));
     let group = call.parameters.get(group_parameter(call)).filter(|_| tenant.is_none());
     if tenant.is_none() && group.is_none() {
+        if call.version == Version::V1 {
+            let refusal =
+                response::envelope(400, Some("the parameters group and tenant are missing: give one of them"), &());
+            return Ok(response::with_status(StatusCode::BAD_REQUEST, refusal));
+        }
         return Err(Refusal::missing(group_parameter(call)));
     }
     let key = ConfigKey::new(namespace(call), group.unwrap_or_default(), "");

@@ -3,7 +3,7 @@
 //! Each configuration is the entry `GROUP/DATA_ID`. `.metadata.yml` lists them with their attributes. The older `.meta.yml` has only
 //! lines `GROUP.DATA~ID.app=NAME`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
@@ -107,14 +107,19 @@ fn quote(text: &str) -> String {
 
 /// The configurations in `entries`. The metadata may list `limit` of them. The error names the entry.
 pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents, String> {
-    let mut files: BTreeMap<_, _> = entries.into_iter().map(|entry| (entry.name, entry.content)).collect();
+    let (root, mut files, mut contents) = (root(&entries)?, BTreeMap::new(), Contents::default());
+    for Entry { name, content } in entries {
+        match name.strip_prefix(&root) {
+            Some(below) => drop(files.insert(below.to_owned(), content)),
+            None => contents.unrecognized.push(name),
+        }
+    }
     let mut take = |name: &str| files.remove(name).map(|content| text(name, content)).transpose();
     let (metadata, old_metadata) = (take(METADATA)?, take(OLD_METADATA)?);
     let listed = match metadata {
         Some(metadata) => parse_metadata(&metadata, limit).map_err(|problem| invalid(METADATA, &problem))?,
         None => list_by_names(files.keys(), &old_metadata.unwrap_or_default())?,
     };
-    let mut contents = Contents::default();
     for item in listed {
         let name = item.name();
         match files.remove(&name) {
@@ -124,6 +129,29 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
     }
     contents.unrecognized.extend(files.into_keys());
     Ok(contents)
+}
+
+/// The folder of the groups, with its slash: that of the manifest. An archive that was unpacked and packed again may have one.
+fn root(entries: &[Entry]) -> Result<String, String> {
+    let names = || entries.iter().map(|entry| entry.name.as_str());
+    let folders = names().filter_map(|name| name.strip_suffix(METADATA).or_else(|| name.strip_suffix(OLD_METADATA)));
+    let folders: BTreeSet<&str> = folders.filter(|folder| folder.is_empty() || folder.ends_with('/')).collect();
+    match folders.into_iter().collect::<Vec<_>>()[..] {
+        [] => Ok(if names().all(|name| name.starts_with("./")) { "./" } else { "" }.to_owned()),
+        // Below a manifest at the root, a configuration may have the name of a manifest.
+        [folder] | [folder @ "", ..] => Ok(folder.to_owned()),
+        [first, second, ..] => Err(format!(
+            "the zip file has manifests in the folders {:?} and {:?}: import one folder at a time",
+            excerpt(first),
+            excerpt(second)
+        )),
+    }
+}
+
+/// Whether macOS or Windows has added this file to a folder.
+fn is_of_the_system(folder: &str, name: &str) -> bool {
+    let is_known = [".DS_Store", "desktop.ini", "Thumbs.db"].iter().any(|known| known.eq_ignore_ascii_case(name));
+    is_known || folder == "__MACOSX" || name.starts_with("._")
 }
 
 fn text(name: &str, content: Vec<u8>) -> Result<String, String> {
@@ -138,7 +166,7 @@ fn invalid(name: &str, problem: &str) -> String {
 fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str) -> Result<Vec<Item>, String> {
     let mut items = BTreeMap::<String, Vec<Item>>::new();
     for (group, data_id) in names.filter_map(|name| name.split_once('/')) {
-        if data_id.contains('/') || group == "__MACOSX" || data_id == ".DS_Store" {
+        if data_id.contains('/') || is_of_the_system(group, data_id) {
             continue;
         }
         let content_type = match data_id.rsplit_once('.').map_or("", |(_, extension)| extension) {
@@ -254,6 +282,30 @@ mod tests {
     fn the_files_that_macos_adds_are_no_configurations() {
         let contents = from_entries(entries([("G/a", "1"), ("G/.DS_Store", "\0"), ("__MACOSX/._G", "\0")]), 3).unwrap();
         assert_eq!(contents.unrecognized, ["G/.DS_Store", "__MACOSX/._G"]);
+    }
+
+    #[test]
+    fn the_files_that_finder_and_explorer_put_beside_a_configuration_are_skipped() {
+        let contents = from_entries(entries([("./G/a", "1"), ("./G/._a", "\0"), ("./G/Desktop.ini", "")]), 3).unwrap();
+        assert_eq!(contents.items.iter().map(Item::name).collect::<Vec<_>>(), ["G/a"]);
+        assert_eq!(contents.unrecognized, ["G/._a", "G/Desktop.ini"]);
+    }
+
+    #[test]
+    fn the_groups_lie_beside_the_manifest_in_any_folder() {
+        for (folder, is_old) in [("./", false), ("export/", false), ("/a/b/", true)] {
+            let mut moved = to_entries(vec![item()], is_old);
+            for entry in &mut moved {
+                entry.name.insert_str(0, folder);
+            }
+            moved.extend(entries([("__MACOSX/export/._.metadata.yml", "\0")]));
+            let contents = from_entries(moved, 3).unwrap();
+            assert_eq!((contents.items, contents.unrecognized.len()), (vec![item()], 1), "{folder}");
+        }
+        let two = entries([("a/.metadata.yml", ""), ("b/.meta.yml", "")]);
+        assert!(from_entries(two, 2).unwrap_err().contains("\"a/\" and \"b/\""));
+        let named_so = Item { data_id: METADATA.to_owned(), ..item() };
+        assert_eq!(from_entries(to_entries(vec![named_so.clone()], false), 1).unwrap().items, [named_so]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Serves the export, import and cloning of configurations. An import or a clone writes all of its configurations or none.
+//! Serves the export, import and cloning of configurations. An import or a clone checks all configurations before it writes one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +23,8 @@ const NOTHING_SELECTED: i32 = 100_006;
 
 /// The directory of a zip file takes up to this multiple of the file's size in memory.
 const DIRECTORY_FACTOR: usize = 8;
+/// The usual memory of a configuration beside its content.
+const ITEM_BYTES: usize = 1024;
 
 pub(super) async fn export(call: &Call) -> Reply {
     let ids = ids(call)?;
@@ -96,7 +98,8 @@ pub(super) async fn import(call: &Call) -> Reply {
         // The call holds the memory of its body, so it may not wait for more. The number of passes bounds these charges.
         let mut charge = account.charge(2 * limits.bytes + DIRECTORY_FACTOR * packed.len());
         let contents = unpack(&packed, limits);
-        charge.resize(2 * limits.bytes);
+        let items = contents.iter().flat_map(|contents| &contents.items);
+        charge.resize(items.map(|item| 2 * item.content.len() + ITEM_BYTES).sum());
         (contents, charge)
     });
     let (contents, _charge) = unpacked.await?;
@@ -110,7 +113,7 @@ pub(super) async fn import(call: &Call) -> Reply {
     let mut publications = Vec::with_capacity(items.len());
     for item in items {
         let (name, publication) = (item.name(), publication(call, namespace, item));
-        if let Err(error) = config::check_publication(&call.shared, &publication) {
+        if let Err(error) = config::check_publication(&settings.config, &publication) {
             return Ok(failure(PARSING_FAILED, &format!("zip entry {:?} is invalid: {error}", excerpt(&name))));
         }
         publications.push(publication);
@@ -161,7 +164,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
         }
         // Each publication has a copy of the call's parameters, so an oversized one ends the loop.
         let (name, publication) = (item.name(), publication(call, namespace(call), item));
-        if let Err(error) = config::check_publication(&call.shared, &publication) {
+        if let Err(error) = config::check_publication(&call.shared.settings.config, &publication) {
             return Err(Refusal::invalid(format!("cannot clone to {:?}: {error}", excerpt(&name))));
         }
         publications.push(publication);

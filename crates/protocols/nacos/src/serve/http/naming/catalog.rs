@@ -22,16 +22,6 @@ struct Overviews {
     service_list: Vec<Box<RawValue>>,
 }
 
-/// An instance in the catalog.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct CatalogHost {
-    #[serde(flatten)]
-    host: Host,
-    /// `simple` builds the ID from the address and the service.
-    instance_id_generator: &'static str,
-}
-
 /// A page of the services whose name and group contain the given parts.
 pub(super) async fn services(call: &Call) -> Reply {
     let (parameters, version) = (&call.parameters, call.version);
@@ -118,7 +108,7 @@ pub(super) fn instances(call: &Call) -> Reply {
     let page = call
         .parameters
         .paging(PAGE_SIZE)?
-        .cut(hosts.into_iter().map(|host| CatalogHost { host, instance_id_generator: "simple" }));
+        .cut(hosts.into_iter().map(|host| Host { instance_id_generator: Some("simple"), ..host }));
     Ok(call.data(&match call.version {
         Version::V1 => json!({"count": page.total_count, "list": page.page_items}),
         _ if page.page_items.is_empty() => json!({"count": page.total_count}),

@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use super::code;
 use crate::error::Error;
+use crate::serve::http::Call;
 use crate::serve::http::response::{Refusal, excerpt};
-use crate::serve::http::{Call, Version};
 use crate::serve::naming;
 use crate::wire::lenient;
 
@@ -89,10 +89,10 @@ pub(super) fn enabled(call: &Call) -> Result<Option<bool>, Refusal> {
     Ok(call.parameters.flag("enabled")?.or(call.parameters.flag("enable")?))
 }
 
-/// `weight`. Version 1 moves a weight into the range, and later versions refuse it.
+/// `weight`. One out of range is refused.
 pub(super) fn weight(call: &Call) -> Result<Option<f64>, Refusal> {
     match call.parameters.number::<f64>("weight")? {
-        Some(weight) if weight.is_nan() || (call.version != Version::V1 && !(0.0..=WEIGHT_MAX).contains(&weight)) => {
+        Some(weight) if !(0.0..=WEIGHT_MAX).contains(&weight) => {
             let message = "instance format invalid: The weights range from 0.0 to 10000.0";
             Err(Refusal::new(StatusCode::BAD_REQUEST, code::WEIGHT, message))
         }
@@ -100,6 +100,7 @@ pub(super) fn weight(call: &Call) -> Result<Option<f64>, Refusal> {
     }
 }
 
+/// Nacos does not refuse the weight in a beat.
 pub(super) fn clamp_weight(weight: f64) -> f64 {
     if weight > 0.0 { weight.clamp(POSITIVE_WEIGHT_MIN, WEIGHT_MAX) } else { 0.0 }
 }

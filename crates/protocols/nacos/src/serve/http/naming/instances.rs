@@ -142,7 +142,7 @@ pub(super) fn list_hosts(call: &Call) -> Reply {
 pub(super) fn get(call: &Call) -> Reply {
     let (service, address) = (input::service(call)?, input::address(call)?);
     let Some(listed) = naming::instance(&call.shared, &call.caller, &service, &address)? else {
-        return Err(Refusal::new(StatusCode::NOT_FOUND, code::NO_INSTANCE, "no matched ip found!"));
+        return Err(Refusal::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "no matched ip found!"));
     };
     let service_key = match call.version {
         Version::V1 => "service",

@@ -110,7 +110,8 @@ impl Detail {
     pub(super) fn to_json(&self, version: Version, has_hosts: bool) -> Value {
         let mut hosts: BTreeMap<&str, Vec<Host>> = BTreeMap::new();
         for listed in self.instances.iter().filter(|_| has_hosts) {
-            hosts.entry(&listed.instance.address.cluster).or_default().push(Host::new(&self.name, listed.clone()));
+            let host = Host { valid: Some(listed.instance.healthy), ..Host::new(&self.name, listed.clone()) };
+            hosts.entry(&listed.instance.address.cluster).or_default().push(host);
         }
         let clusters = self.clusters().into_iter().map(|(name, cluster)| {
             let described = json!({

@@ -1,0 +1,123 @@
+//! Changes of configurations while the old servers own them: a member sends them there first, and stores them afterwards.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::Semaphore;
+
+use super::{QUICK_TIMEOUT, connect};
+use crate::command::{Kind, Policy, Publish, Remove, Write};
+use crate::error::Error;
+use crate::migration::client::Failure;
+use crate::migration::source::Source;
+use crate::prepare::moving::Change;
+use crate::serve::Shared;
+use crate::tables::bridge::{OldServers, bridge};
+use crate::tables::configs::{ConfigKey, md5_of};
+
+/// The changes that one member forwards at a time. Further ones are refused.
+const FORWARDS_MAX: usize = 64;
+
+/// A member's connections for forwarded changes.
+pub(crate) struct Forwarder {
+    source: Mutex<Option<(OldServers, Arc<Source>)>>,
+    turns: Semaphore,
+}
+
+impl Default for Forwarder {
+    fn default() -> Forwarder {
+        Forwarder { source: Mutex::default(), turns: Semaphore::new(FORWARDS_MAX) }
+    }
+}
+
+impl Forwarder {
+    fn source(&self, old: OldServers) -> Result<Arc<Source>, Failure> {
+        let mut kept = self.source.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, source)) = kept.as_ref().filter(|(known, _)| *known == old) {
+            return Ok(Arc::clone(source));
+        }
+        let source = Arc::new(connect(&old, QUICK_TIMEOUT)?);
+        Ok(Arc::clone(&kept.insert((old, source)).1))
+    }
+}
+
+/// The command to submit for a publication or a removal. With a bridge, the old servers have made the change by then.
+pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Error> {
+    let Some(bridge) = bridge(&shared.member.view()) else { return Ok(command) };
+    let Ok(_turn) = shared.forwarder.turns.try_acquire() else {
+        return Err(Error::OverLimit(format!(
+            "too many changes wait for the old servers: the limit is {FORWARDS_MAX}"
+        )));
+    };
+    let source = shared.forwarder.source(bridge.old).map_err(failed)?;
+    // Boxed, so that the future of each request stays small.
+    Ok(match command {
+        Kind::Publish(publish) => Change::Publish(Box::pin(self::publish(&source, publish)).await?).unguarded(),
+        Kind::Remove(remove) => Change::Remove(Box::pin(self::remove(&source, remove)).await?).unguarded(),
+        other => other,
+    })
+}
+
+async fn publish(source: &Source, mut publish: Publish) -> Result<Publish, Error> {
+    let is_creation = publish.policy() != Policy::Overwrite;
+    let [Write { key, config, cas_md5, must_exist }] = &mut publish.writes[..] else {
+        return Err(not_forwarded("imports and clones"));
+    };
+    let key = formal_key(key, &config.variant)?;
+    // The old servers would encrypt the content again, or drop its key.
+    if key.data_id.starts_with("cipher-") {
+        return Err(not_forwarded("encrypted contents"));
+    }
+    // Most old servers ignore `casMd5` over HTTP.
+    if is_creation || !cas_md5.is_empty() {
+        match present_md5(source, &key).await? {
+            Some(_) if is_creation => return Err(Error::Conflict("the configuration exists already".to_owned())),
+            Some(md5) if md5 != *cas_md5 => return Err(changed()),
+            None if *must_exist => return Err(changed()),
+            _ => {}
+        }
+    }
+    source.publish(&key, config, &std::mem::take(cas_md5)).await.map_err(failed)?;
+    *must_exist = false;
+    Ok(Publish { policy: Policy::Overwrite.into(), ..publish })
+}
+
+async fn remove(source: &Source, remove: Remove) -> Result<Remove, Error> {
+    for key in &remove.keys {
+        let key = formal_key(key, &remove.variant)?;
+        if remove.cas_md5.is_some() && present_md5(source, &key).await?.is_some_and(|md5| Some(md5) != remove.cas_md5) {
+            return Err(changed());
+        }
+        source.remove(&key).await.map_err(failed)?;
+    }
+    Ok(Remove { cas_md5: None, ..remove })
+}
+
+/// `rnacos` would take a variant for the formal content.
+fn formal_key(key: &[u8], variant: &str) -> Result<ConfigKey, Error> {
+    ConfigKey::decode(key).filter(|_| variant.is_empty()).ok_or_else(|| not_forwarded("beta and tagged variants"))
+}
+
+async fn present_md5(source: &Source, key: &ConfigKey) -> Result<Option<String>, Error> {
+    Ok(source.config(key).await.map_err(failed)?.map(|config| md5_of(&config.content)))
+}
+
+fn not_forwarded(changes: &str) -> Error {
+    Error::Invalid(format!("the old servers own the configurations: send {changes} to them until the bridge has ended"))
+}
+
+/// Applications look for this text.
+fn changed() -> Error {
+    Error::Conflict("Cas publish fail, server md5 may have changed.".to_owned())
+}
+
+fn failed(failure: Failure) -> Error {
+    match failure {
+        Failure::Refused(cause) if cause.contains("Cas publish fail") => changed(),
+        Failure::Refused(cause) => {
+            Error::Invalid(format!("the old servers own the configurations, and refuse: {cause}"))
+        }
+        Failure::Broken(cause) => {
+            Error::Unavailable(format!("the old servers own the configurations, and fail: {cause}"))
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Pages of the bridge on the admin address, for `conclave import follow nacos`. No answer holds the old servers' password.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use frontend::Pages;
+use node::StreamId;
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+
+use super::{QUICK_TIMEOUT, connect, end_copies, failure, old_services};
+use crate::command::{Outcome, Verdict};
+use crate::prepare::moving::Change;
+use crate::serve::Shared;
+use crate::tables::PROTOCOL;
+use crate::tables::bridge::{self, OldServers};
+
+pub(crate) const STATUS: &str = "/nacos/bridge";
+pub(crate) const BEGIN: &str = "/nacos/bridge/begin";
+pub(crate) const FINISH: &str = "/nacos/bridge/finish";
+pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
+
+/// The answer of each page.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Standing {
+    /// The old servers. `None` without a bridge.
+    pub(crate) addresses: Option<String>,
+    pub(crate) is_copied: bool,
+    pub(crate) is_finishing: bool,
+    /// The cause for which the last attempt to finish failed.
+    pub(crate) obstacle: String,
+    pub(crate) failure: Option<String>,
+    pub(crate) old_services: Vec<String>,
+    pub(crate) refusals: Vec<String>,
+    /// Whether clients must log in. `None`: they must once the administrator exists.
+    pub(crate) authentication: Option<bool>,
+    /// Whether the tokens of the old servers are accepted.
+    pub(crate) has_previous_key: bool,
+    /// `nacos.max_content_bytes`
+    pub(crate) content_bytes: usize,
+    /// `nacos.metadata_bytes`
+    pub(crate) metadata_bytes: usize,
+}
+
+type Answer = Result<Json<Standing>, (StatusCode, String)>;
+
+/// Adds the pages of the bridge.
+pub(crate) fn add(pages: Pages, shared: &Arc<Shared>) -> Pages {
+    let private = Router::new().route(STATUS, get(show));
+    let changing = Router::new().route(BEGIN, post(begin)).route(FINISH, post(finish)).route(ABANDON, post(abandon));
+    Pages {
+        private: pages.private.merge(private.with_state(Arc::clone(shared))),
+        changing: pages.changing.merge(changing.with_state(Arc::clone(shared))),
+        ..pages
+    }
+}
+
+fn unavailable(cause: &dyn ToString) -> (StatusCode, String) {
+    (StatusCode::SERVICE_UNAVAILABLE, cause.to_string())
+}
+
+async fn show(State(shared): State<Arc<Shared>>) -> Answer {
+    let view = shared.member.barrier().await.map_err(|failure| unavailable(&failure))?;
+    let settings = &shared.settings;
+    let limits = Standing {
+        authentication: settings.auth.authentication.or(crate::auth::is_enabled(&shared).then_some(true)),
+        has_previous_key: crate::auth::has_previous_key(&shared),
+        content_bytes: settings.config.max_content_bytes,
+        metadata_bytes: settings.naming.metadata_bytes,
+        ..Standing::default()
+    };
+    let Some((bridge, report)) = bridge::bridge(&view).zip(bridge::report(&view)) else { return Ok(Json(limits)) };
+    Ok(Json(Standing {
+        is_copied: report.is_copied,
+        is_finishing: bridge.finishing.is_some(),
+        failure: failure(&report),
+        old_services: old_services(&view, &bridge).iter().map(ToString::to_string).collect(),
+        refusals: report.refusals,
+        obstacle: bridge.obstacle,
+        addresses: Some(bridge.old.addresses),
+        ..limits
+    }))
+}
+
+async fn begin(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
+    let tried = async { connect(&old, QUICK_TIMEOUT)?.services("").await }.await;
+    tried.map_err(|failure| (StatusCode::BAD_GATEWAY, format!("cannot read the old servers: {failure}")))?;
+    submit(&shared, Change::Begin(old)).await?;
+    show(State(shared)).await
+}
+
+async fn finish(State(shared): State<Arc<Shared>>, Json(skips_refused): Json<bool>) -> Answer {
+    submit(&shared, Change::Finish(skips_refused)).await?;
+    show(State(shared)).await
+}
+
+async fn abandon(State(shared): State<Arc<Shared>>) -> Answer {
+    let present = bridge::bridge(&*shared.member.barrier().await.map_err(|failure| unavailable(&failure))?);
+    if let Some(present) = present {
+        submit(&shared, Change::End("was abandoned".to_owned())).await?;
+        end_copies(&shared, &present).await;
+    }
+    show(State(shared)).await
+}
+
+async fn submit(shared: &Shared, change: Change) -> Result<(), (StatusCode, String)> {
+    let decided = shared.member.submit(PROTOCOL, StreamId::NONE, change.unguarded().request()).await;
+    match Outcome::decode(decided.map_err(|failure| unavailable(&failure))?.bytes).unwrap_or_default().verdict() {
+        Verdict::Unknown => Err(unavailable(&"the leader knows no bridge: finish the upgrade of all members")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,182 @@
+//! The plan against a model of both sides, while clients move and leaders change.
+
+use std::collections::BTreeMap;
+
+use registry::{Address, Instance};
+use test_kit::Random;
+
+use super::plan::{Here, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, Steps};
+use crate::migration::source::Verb;
+
+const TICK: u64 = 500;
+const PORTS: u32 = 4;
+
+fn instance(port: u32) -> Instance {
+    Instance::new(Address::new("127.0.0.1", port, "DEFAULT"))
+}
+
+fn row(port: u32) -> Old {
+    Old { instance: instance(port), is_ephemeral: true }
+}
+
+/// A client with an even port has a connection. The others send beats.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Place {
+    Stopped,
+    Members,
+    OldServers,
+}
+
+/// One service. The old servers have one row for each port, as `rnacos` does.
+#[derive(Default)]
+struct World {
+    now: u64,
+    clients: BTreeMap<u32, (Place, u64)>,
+    /// The last beat at the members, or `None` for a connection.
+    own: BTreeMap<u32, Option<u64>>,
+    copies: Vec<Instance>,
+    /// The same at the old servers.
+    old: BTreeMap<u32, (Old, Option<u64>)>,
+    plan: Plan,
+}
+
+impl World {
+    fn place(&self, port: u32) -> Place {
+        self.clients.get(&port).map_or(Place::Stopped, |(place, _)| *place)
+    }
+
+    /// A client that sends beats tells nobody that it moves. It deregisters only if it stops.
+    fn move_client(&mut self, port: u32, to: Place) {
+        if port.is_multiple_of(2) || to == Place::Stopped {
+            match self.place(port) {
+                Place::Members => _ = self.own.remove(&port),
+                Place::OldServers => _ = self.old.remove(&port),
+                Place::Stopped => {}
+            }
+        }
+        self.clients.insert(port, (to, self.now));
+        if port.is_multiple_of(2) && to == Place::OldServers {
+            self.old.insert(port, (row(port), None));
+        }
+    }
+
+    fn tick(&mut self) {
+        self.now += TICK;
+        let now = self.now;
+        for (port, (place, _)) in self.clients.clone() {
+            let beat = (!port.is_multiple_of(2)).then_some(now);
+            match place {
+                Place::Members => _ = self.own.insert(port, beat),
+                Place::OldServers if beat.is_some() => self.old.entry(port).or_insert((row(port), beat)).1 = beat,
+                _ => {}
+            }
+        }
+        self.own.retain(|_, beat| beat.is_none_or(|beat| now - beat < 30_000));
+        self.old.retain(|_, (_, beat)| beat.is_none_or(|beat| now - beat < 30_000));
+        for (row, beat) in self.old.values_mut() {
+            row.instance.healthy = beat.is_none_or(|beat| now - beat < 15_000);
+        }
+    }
+
+    fn here(&self) -> Here {
+        let life = |beat: Option<u64>| match beat {
+            None => Life::Connection,
+            Some(beat) if self.now - beat < 7500 => Life::Beats,
+            Some(_) => Life::Silent,
+        };
+        let own = self.own.iter().map(|(port, beat)| (instance(*port), life(*beat))).collect();
+        Here { own, copies: self.copies.iter().map(|copy| (copy.clone(), false)).collect() }
+    }
+
+    fn round(&mut self) {
+        let old: Vec<Old> = self.old.values().map(|(row, _)| row.clone()).collect();
+        let Steps { copies, requests } = self.plan.step(self.now, &self.here(), &old);
+        self.copies = copies.unwrap_or_else(|| self.copies.clone());
+        assert!(self.copies.iter().all(|copy| copy.metadata.is_empty()), "a copy has the metadata of the bridge");
+        for (verb, row) in requests {
+            let port = row.instance.address.port;
+            assert!(
+                self.old.get(&port).is_none_or(|(_, beat)| beat.is_some()),
+                "{verb:?} hits the connection of {port}"
+            );
+            match verb {
+                Verb::Register => _ = self.old.insert(port, (row, Some(self.now))),
+                Verb::Beat => self.old.get_mut(&port).unwrap().1 = Some(self.now),
+                Verb::Deregister => {
+                    assert_ne!(self.place(port), Place::OldServers, "the client at {port} loses its registration");
+                    self.old.remove(&port);
+                }
+            }
+        }
+    }
+
+    /// Whether the members and the old servers list this port as healthy.
+    fn lists(&self, port: u32) -> [bool; 2] {
+        let is_own = self.own.get(&port).is_some_and(|beat| beat.is_none_or(|beat| self.now - beat < 15_000));
+        let is_copied = self.copies.iter().any(|copy| copy.address.port == port && copy.healthy);
+        [is_own || is_copied, self.old.get(&port).is_some_and(|(row, _)| row.instance.healthy)]
+    }
+}
+
+fn move_at_random(seed: u64) {
+    let (mut random, mut world) = (Random::new(seed), World::default());
+    for _ in 0..60 {
+        let port = u32::try_from(random.below(PORTS.into())).unwrap();
+        // A client stays for a while. One that stops and starts within a round has a gap of one beat.
+        if world.clients.get(&port).is_none_or(|(_, since)| world.now - since > 10_000) {
+            world.move_client(port, random.pick(&[Place::Stopped, Place::Members, Place::OldServers]));
+        }
+        if random.one_in(4) {
+            world.plan = Plan::default();
+            (0..random.below(8)).for_each(|_| world.tick());
+        }
+        for _ in 0..=random.below(40) {
+            world.tick();
+            world.round();
+            for port in (0..PORTS).filter(|port| world.place(*port) != Place::Stopped) {
+                assert_eq!(world.lists(port), [true; 2], "port {port} at {:?}", world.place(port));
+            }
+        }
+    }
+    // No copy keeps another one alive.
+    (0..PORTS).for_each(|port| world.move_client(port, Place::Stopped));
+    for _ in 0..120_000 / TICK {
+        world.tick();
+        world.round();
+    }
+    assert_eq!((world.copies.len(), world.old.len()), (0, 0));
+}
+
+#[test]
+fn both_sides_list_each_running_client_while_clients_move_and_leaders_change() {
+    let chosen = std::env::var("CONCLAVE_SEED").ok().and_then(|seed| seed.parse().ok());
+    for seed in chosen.map_or(0..40, |seed: u64| seed..seed + 1) {
+        let has_passed = std::panic::catch_unwind(|| move_at_random(seed)).is_ok();
+        assert!(has_passed, "replay: CONCLAVE_SEED={seed} cargo test -p conclave-nacos --lib both_sides_list");
+    }
+}
+
+#[test]
+fn the_last_copies_linger_and_others_end_at_once() {
+    let (mut plan, copies) = (Plan::default(), vec![(instance(1), false), (instance(2), false)]);
+    assert_eq!(plan.step(0, &Here { own: Vec::new(), copies }, &[row(1)]).copies, Some(vec![instance(1)]));
+    let here = Here { own: Vec::new(), copies: vec![(instance(1), false)] };
+    assert_eq!(plan.step(1, &here, &[]), Steps::default());
+    assert_eq!(plan.step(LINGER_MILLISECONDS, &here, &[]), Steps::default());
+    assert_eq!(plan.step(LINGER_MILLISECONDS + 1, &here, &[]).copies, Some(Vec::new()));
+}
+
+#[test]
+fn a_registration_that_inherits_the_metadata_of_a_copy_is_not_deregistered() {
+    let (mut plan, own) = (Plan::default(), vec![(instance(1), Life::Connection)]);
+    let [(Verb::Register, copy)] = &plan.step(0, &Here { own, copies: Vec::new() }, &[]).requests[..] else { panic!() };
+    assert!(copy.instance.metadata.contains_key(ORIGIN));
+    let old = [copy.clone()];
+    assert_eq!(plan.step(1, &Here::default(), &old).requests, [(Verb::Deregister, copy.clone())]);
+    // The list of the old servers may be behind.
+    assert_eq!(plan.step(2, &Here::default(), &old), Steps::default());
+    assert_eq!(
+        plan.step(5000, &Here::default(), &old),
+        Steps { copies: Some(vec![instance(1)]), requests: Vec::new() }
+    );
+}

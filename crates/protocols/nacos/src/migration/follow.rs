@@ -1,0 +1,146 @@
+//! `conclave import follow nacos`: begins, shows and ends the bridge through the members' admin addresses. The members run it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use frontend::{AdminClient, CommandError, CommandResult, ProtocolCommand};
+use serde_json::json;
+
+use super::source::Api;
+use super::{Options, TOKENS, copy};
+use crate::bridge::pages::{ABANDON, BEGIN, FINISH, STATUS, Standing};
+use crate::settings::Settings;
+use crate::tables::accounts::has_administrator;
+
+/// The pause between two questions to the members.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The questions in a row that may fail, as they do during an election.
+const FAILURES_MAX: usize = 120;
+
+/// Bridge running Nacos servers and the members, so that applications move one by one
+#[derive(clap::Parser)]
+#[command(name = "import follow nacos")]
+#[command(group = clap::ArgGroup::new("step").required(true).args(["source", "status", "finish", "abandon"]))]
+struct Arguments {
+    /// The old servers' main ports, separated by commas: HOST:PORT, or a URL with the context path
+    source: Option<String>,
+    #[command(flatten)]
+    options: Options,
+    /// Show the bridge, and all services that still register at the old servers
+    #[arg(long)]
+    status: bool,
+    /// Copy the last changes and end the bridge. It refuses while an application registers at the old servers
+    #[arg(long, conflicts_with = "dry_run")]
+    finish: bool,
+    /// End the bridge at once, without any check. The members keep the copied configurations and users
+    #[arg(long, conflicts_with = "dry_run")]
+    abandon: bool,
+}
+
+pub(crate) fn command() -> ProtocolCommand {
+    ProtocolCommand::admin::<Arguments>(|arguments, members| Box::pin(run(arguments, members)))
+}
+
+async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResult {
+    let (members, options) = (&*members, &arguments.options);
+    let standing = ask(members, STATUS, None).await?;
+    if let Some(addresses) = &arguments.source {
+        return begin(members, addresses, options, &standing).await;
+    }
+    if standing.addresses.is_none() {
+        return Ok("There is no bridge. The members own the configurations.\n".to_owned());
+    }
+    if arguments.abandon {
+        ask(members, ABANDON, Some(json!({}))).await?;
+        let count = standing.old_services.len();
+        return Ok(format!(
+            "The bridge is abandoned. Services that lose their instances of the old servers: {count}.\n"
+        ));
+    }
+    if !arguments.finish {
+        return Ok(describe(&standing));
+    }
+    ask(members, FINISH, Some(json!(options.skip_refused))).await?;
+    let standing = wait(members, |standing| !standing.is_finishing).await?;
+    if standing.addresses.is_some() {
+        return Err(CommandError::Remote(format!(
+            "cannot finish: {}\n{}",
+            standing.obstacle,
+            describe(&standing).trim_end()
+        )));
+    }
+    Ok("The bridge has ended. The members own the configurations and the users. Stop the old servers.\n".to_owned())
+}
+
+async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, standing: &Standing) -> CommandResult {
+    let (old, mut settings) = (options.old_servers(addresses)?, Settings::default());
+    (settings.config.max_content_bytes, settings.naming.metadata_bytes) =
+        (standing.content_bytes, standing.metadata_bytes);
+    let copied = copy(&old, Some(Api::V1), settings, false).await;
+    let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
+    rows.findings.notes.retain(|note| note != TOKENS || !standing.has_previous_key);
+    let report = options.accept(&rows)?;
+    if rows.demands_login && !standing.authentication.unwrap_or_else(|| has_administrator(&rows.state)) {
+        let cause = "the old servers demand logins, and the members would not: set nacos.admin_password_file";
+        return Err(CommandError::Remote(format!("{cause}\n{}", report.trim_end())));
+    }
+    if options.dry_run {
+        return Ok(report + "dry run: nothing was changed\n");
+    }
+    report.lines().for_each(|line| members.progress(line));
+    ask(members, BEGIN, Some(json!(old))).await?;
+    members.progress("The members copy the data. They go on if you stop this command.");
+    let standing = wait(members, |standing| standing.is_copied || standing.addresses.is_none()).await?;
+    if standing.addresses.is_none() {
+        return Err(CommandError::Remote("another command has ended the bridge".to_owned()));
+    }
+    Ok(describe(&standing) + "Applications can move now.\n")
+}
+
+/// Asks until the bridge has reached a state, or is broken.
+async fn wait(members: &dyn AdminClient, is_reached: fn(&Standing) -> bool) -> Result<Standing, CommandError> {
+    let mut failures = 0;
+    loop {
+        match ask(members, STATUS, None).await {
+            Ok(standing) if is_reached(&standing) => return Ok(standing),
+            Ok(Standing { failure: Some(failure), .. }) => {
+                return Err(CommandError::Remote(format!(
+                    "the bridge is broken, and the members keep trying: {failure}"
+                )));
+            }
+            Ok(_) => failures = 0,
+            Err(error) if failures == FAILURES_MAX => return Err(error),
+            Err(_) => failures += 1,
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Any member that serves Nacos can answer. A repeated order does no harm.
+async fn ask(members: &dyn AdminClient, path: &str, body: Option<serde_json::Value>) -> Result<Standing, CommandError> {
+    let mut failures = Vec::new();
+    for member in members.members() {
+        match members.request(&member, path, body.as_ref().map(ToString::to_string)).await {
+            Ok(answer) => {
+                return serde_json::from_str(&answer).map_err(|error| CommandError::Remote(error.to_string()));
+            }
+            Err(error) if error.status == Some(404) => {
+                failures.push(format!("{member} does not serve Nacos, or its version has no bridge"));
+            }
+            Err(error) => failures.push(format!("{member}: {error}")),
+        }
+    }
+    Err(CommandError::Remote(format!("no member answers {path}:\n{}", failures.join("\n"))))
+}
+
+fn describe(standing: &Standing) -> String {
+    let state = match &standing.failure {
+        Some(failure) => format!("is broken: {failure}"),
+        None if standing.is_copied => "works. The old servers own the configurations".to_owned(),
+        None => "makes its first copy".to_owned(),
+    };
+    let mut lines = vec![format!("The bridge to {} {state}.", standing.addresses.as_deref().unwrap_or_default())];
+    lines.extend(standing.old_services.iter().map(|service| format!("on the old servers: {service}")));
+    lines.extend(standing.refusals.iter().map(|line| format!("refused: {line}")));
+    lines.iter().map(|line| line.replace(char::is_control, " ") + "\n").collect()
+}

@@ -1,0 +1,106 @@
+//! The rows of the bridge to old servers. They lie among the counters, where older programs ignore them. Decides nothing.
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+use state::{State, TableId};
+
+use super::{COUNTERS, decode};
+
+/// The key of the [`Bridge`], and the prefix of all its rows.
+pub(crate) const BRIDGE: &[u8] = b"bridge";
+/// The key of the [`Report`].
+pub(crate) const REPORT: &[u8] = b"bridge/report";
+/// The first key behind the rows of the bridge.
+pub(crate) const END: &[u8] = b"bridge0";
+
+/// The way to the old servers.
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+#[prost(skip_debug)]
+pub(crate) struct OldServers {
+    /// Separated by commas.
+    #[prost(string, tag = "1")]
+    pub(crate) addresses: String,
+    #[prost(string, optional, tag = "2")]
+    pub(crate) username: Option<String>,
+    #[prost(string, optional, tag = "3")]
+    pub(crate) password: Option<String>,
+    /// The path of a PEM file on each member.
+    #[prost(string, optional, tag = "4")]
+    pub(crate) authorities: Option<String>,
+    /// Namespaces that the servers do not list.
+    #[prost(string, repeated, tag = "5")]
+    pub(crate) namespaces: Vec<String>,
+}
+
+impl std::fmt::Debug for OldServers {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("OldServers")
+    }
+}
+
+/// The row exists while the old servers own the configurations.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Bridge {
+    /// The registry's session that holds the copies of ephemeral instances. It also tells this bridge from earlier ones.
+    #[prost(uint64, tag = "1")]
+    pub(crate) session: u64,
+    #[prost(message, required, tag = "2")]
+    pub(crate) old: OldServers,
+    /// Rises with each order to begin. The leader then starts anew.
+    #[prost(uint64, tag = "3")]
+    pub(crate) generation: u64,
+    /// Set while an operator waits for the end: whether refused items may stay behind.
+    #[prost(bool, optional, tag = "4")]
+    pub(crate) finishing: Option<bool>,
+    /// The cause for which the last attempt to finish failed.
+    #[prost(string, tag = "5")]
+    pub(crate) obstacle: String,
+}
+
+/// The leader's last word about the bridge.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Report {
+    #[prost(uint64, tag = "1")]
+    pub(crate) time_milliseconds: u64,
+    /// Whether all data have been copied once.
+    #[prost(bool, tag = "2")]
+    pub(crate) is_copied: bool,
+    #[prost(string, optional, tag = "3")]
+    pub(crate) failure: Option<String>,
+    /// The services with ephemeral instances at the old servers.
+    #[prost(uint64, tag = "4")]
+    pub(crate) old_count: u64,
+    /// The subjects of the first ones.
+    #[prost(string, repeated, tag = "5")]
+    pub(crate) old_services: Vec<String>,
+    /// The items that one side refuses.
+    #[prost(uint64, tag = "6")]
+    pub(crate) refused_count: u64,
+    /// The first ones, each with its cause.
+    #[prost(string, repeated, tag = "7")]
+    pub(crate) refusals: Vec<String>,
+}
+
+pub(crate) fn bridge(state: &State) -> Option<Bridge> {
+    state.get(COUNTERS, BRIDGE).map(decode)
+}
+
+pub(crate) fn report(state: &State) -> Option<Report> {
+    state.get(COUNTERS, REPORT).map(decode)
+}
+
+/// The key of the mark on a configuration or an account that the old servers have. The bridge deletes only marked rows.
+pub(crate) fn mark_key(table: TableId, key: &[u8]) -> Vec<u8> {
+    [b"bridge/copied/", &[table.0][..], key].concat()
+}
+
+pub(crate) fn is_marked(state: &State, table: TableId, key: &[u8]) -> bool {
+    state.get(COUNTERS, &mark_key(table, key)).is_some()
+}
+
+/// The keys of the marked rows of a table.
+pub(crate) fn marked(state: &State, table: TableId) -> Vec<Vec<u8>> {
+    let prefix = mark_key(table, b"");
+    let mut rows = state.prefix(COUNTERS, &prefix);
+    std::iter::from_fn(|| rows.next().map(|(key, _)| key[prefix.len()..].to_vec())).collect()
+}
