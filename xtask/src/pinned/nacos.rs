@@ -19,9 +19,19 @@ pub(super) const GO: GoProgram = GoProgram {
 /// The client of 1.4 leaves the choice of this jar to the application.
 const LOGGING: Jar = ("org.slf4j", "slf4j-api", "2.0.17");
 
+/// Passes the client's log to the JDK's, in which the applications of a ring look for refused logins.
+const JDK_LOGGING: Jar = ("org.slf4j", "slf4j-jdk14", "2.0.17");
+
+/// The clients of a ring: the folder, the variable with the class path, and the client.
+const RING: [(&str, &str, Jar); 2] = [
+    ("nacos-ring-1.4", "CONCLAVE_NACOS_RING_1", ("com.alibaba.nacos", "nacos-client", "1.4.8")),
+    ("nacos-ring-2.2", "CONCLAVE_NACOS_RING_2", ("com.alibaba.nacos", "nacos-client", "2.2.3")),
+];
+
 /// Scenarios in Java: the name, the variable with the class path, and the jars.
-const JAVA: [(&str, &str, &[Jar]); 5] = [
+const JAVA: [(&str, &str, &[Jar]); 6] = [
     ("nacos-java-1.4", "CONCLAVE_NACOS_JAVA_1", &[("com.alibaba.nacos", "nacos-client", "1.4.8"), LOGGING]),
+    ("nacos-java-2.2", "CONCLAVE_NACOS_JAVA_2_2", &[("com.alibaba.nacos", "nacos-client", "2.2.3"), LOGGING]),
     ("nacos-java-2.5", "CONCLAVE_NACOS_JAVA_2", &[("com.alibaba.nacos", "nacos-client", "2.5.1"), LOGGING]),
     ("nacos-java-3.2", "CONCLAVE_NACOS_JAVA_3", &[("com.alibaba.nacos", "nacos-client", "3.2.1"), LOGGING]),
     (
@@ -85,6 +95,14 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
         if wanted(name) || (name == "nacos-java-3.2" && wanted("nacos-features")) {
             variables.push((variable, copied(&folder(root).join(name), jars)?.join("*")));
         }
+    }
+    if wanted("nacos-move") || wanted("nacos-switch") {
+        for (name, variable, client) in RING {
+            variables.push((variable, copied(&folder(root).join(name), &[client, LOGGING, JDK_LOGGING])?.join("*")));
+        }
+    }
+    if wanted("nacos-move") {
+        variables.push(("CONCLAVE_RNACOS", rnacos(root)?));
     }
     if wanted("nacos-go") {
         variables.push(("CONCLAVE_NACOS_GO", go(root, &GO)?));

@@ -1,4 +1,4 @@
-//! TCP relay on this machine. It can delay all bytes, cut its connections, and hold answers back.
+//! TCP relay on this machine. It can delay all bytes, cut its connections, change its target, and hold answers back.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -21,10 +21,21 @@ pub struct Relay {
 
 #[derive(Default)]
 struct Connections {
+    /// The address that new connections reach.
+    target: String,
     /// The ends of those that dialled.
     open: Vec<TcpStream>,
     /// New connections carry nothing back yet.
     holds_answers: bool,
+}
+
+impl Connections {
+    fn cut(&mut self) {
+        for dialler in self.open.drain(..) {
+            // It fails for a connection that has ended by itself.
+            let _ = dialler.shutdown(Shutdown::Both);
+        }
+    }
 }
 
 impl Relay {
@@ -43,11 +54,12 @@ impl Relay {
     pub fn delaying(address: &str, target: String, delay: Duration) -> io::Result<Relay> {
         let listener = TcpListener::bind(address)?;
         let relay = Relay { address: listener.local_addr()?.to_string(), delay, shared: Arc::default() };
+        relay.lock().target = target;
         let accepting = Relay { address: relay.address.clone(), delay, shared: Arc::clone(&relay.shared) };
         spawn(move || {
             for dialler in listener.incoming().map_while(Result::ok) {
                 // If the target cannot be reached, the dialler sees its connection closed.
-                let _ = accepting.connect(dialler, &target);
+                let _ = accepting.connect(dialler);
             }
         });
         Ok(relay)
@@ -57,10 +69,14 @@ impl Relay {
     pub fn cut_and_hold_answers(&self) {
         let mut connections = self.lock();
         connections.holds_answers = true;
-        for dialler in connections.open.drain(..) {
-            // It fails for a connection that has ended by itself.
-            let _ = dialler.shutdown(Shutdown::Both);
-        }
+        connections.cut();
+    }
+
+    /// Cuts all connections. New ones reach this target.
+    pub fn switch_to(&self, target: &str) {
+        let mut connections = self.lock();
+        target.clone_into(&mut connections.target);
+        connections.cut();
     }
 
     /// Lets the answers through.
@@ -69,12 +85,14 @@ impl Relay {
         self.shared.1.notify_all();
     }
 
-    fn connect(&self, dialler: TcpStream, target: &str) -> io::Result<()> {
-        let (target, delay) = (TcpStream::connect(target)?, self.delay);
+    fn connect(&self, dialler: TcpStream) -> io::Result<()> {
+        // The lock is held meanwhile, so no connection to the old target outlasts a switch.
+        let mut connections = self.lock();
+        let (target, delay) = (TcpStream::connect(&connections.target)?, self.delay);
         target.set_nodelay(true)?;
         dialler.set_nodelay(true)?;
         let (back_from, back_to) = (target.try_clone()?, dialler.try_clone()?);
-        self.lock().open.push(dialler.try_clone()?);
+        connections.open.push(dialler.try_clone()?);
         spawn(move || pass(&dialler, &target, delay));
         let shared = Arc::clone(&self.shared);
         spawn(move || {

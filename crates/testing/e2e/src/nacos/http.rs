@@ -75,6 +75,16 @@ impl Client {
         Ok(body)
     }
 
+    /// The token of the user `nacos`.
+    ///
+    /// # Errors
+    /// Fails if the server refuses the login.
+    pub fn login(&self, password: &str) -> anyhow::Result<String> {
+        let answer = self.call("POST", &format!("/v1/auth/login?username=nacos&password={password}"))?;
+        let answer: Value = serde_json::from_str(&answer)?;
+        Ok(answer["accessToken"].as_str().context("the login has no token")?.to_owned())
+    }
+
     /// The sorted ports of the healthy instances of a service.
     ///
     /// # Errors

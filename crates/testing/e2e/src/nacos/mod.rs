@@ -3,6 +3,7 @@
 pub mod failover;
 pub mod grpc;
 pub mod http;
+pub mod rnacos;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -21,6 +22,20 @@ pub fn grpc_address(main: &str) -> anyhow::Result<String> {
     let mut address: SocketAddr = main.parse().with_context(|| format!("{main:?} is no address"))?;
     address.set_port(address.port().checked_add(GRPC_OFFSET).context("the port is too high")?);
     Ok(address.to_string())
+}
+
+/// A main address and its address of gRPC, on which nobody listens.
+///
+/// # Errors
+/// Fails if a free port is too high.
+pub fn free_addresses_of_a_server() -> anyhow::Result<[String; 2]> {
+    loop {
+        let main = test_kit::free_address();
+        let grpc = grpc_address(&main)?;
+        if test_kit::occupy(grpc.parse::<SocketAddr>()?.port()).is_some() {
+            return Ok([main, grpc]);
+        }
+    }
 }
 
 /// The path of one of our programs with an official client.

@@ -4,16 +4,13 @@
 mod rates;
 mod scale;
 
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::nacos::{grpc_address, http};
-use conclave_e2e::process::Process;
+use conclave_e2e::nacos::rnacos::Rnacos;
 use conclave_e2e::statistics::with_commas;
-use conclave_e2e::{admin, free_addresses};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 
@@ -46,12 +43,15 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
-    let (runtime, folder) = (Runtime::new()?, tempfile::tempdir()?);
+    let runtime = Runtime::new()?;
     let ensemble = Ensemble::start_as_shipped(3, &[])?;
     let members = ensemble.members().iter();
     let (addresses, processes) = members.map(|member| (member.nacos.clone(), member.pid)).unzip();
-    let (rnacos, address) = start_rnacos(folder.path())?;
-    let sides = [Side { addresses, processes }, Side { addresses: vec![address], processes: vec![rnacos.number()] }];
+    let rnacos = Rnacos::start(None)?;
+    let sides = [
+        Side { addresses, processes },
+        Side { addresses: vec![rnacos.address.clone()], processes: vec![rnacos.process.number()] },
+    ];
     let leader = &ensemble.member(&ensemble.leader_known_by("m1")?).admin;
     let entries = || admin::status(leader)?["commit"].as_u64().context("the status has no commit");
 
@@ -89,24 +89,4 @@ pub(crate) fn main() -> anyhow::Result<()> {
 fn row(title: &str, figures: [f64; 2], unit: &str, ratio: f64) -> anyhow::Result<()> {
     let [ours, theirs] = figures.map(with_commas);
     say(&format!("| {title} | {ours}{unit} | {theirs}{unit} | {ratio:.2} |"))
-}
-
-/// Starts `rnacos` on loopback without its console. Returns it with its main address.
-fn start_rnacos(folder: &Path) -> anyhow::Result<(Process, String)> {
-    let program = std::env::var_os("CONCLAVE_RNACOS").context("CONCLAVE_RNACOS is not set: cargo xtask sets it")?;
-    let (main, grpc) = loop {
-        let [main] = free_addresses();
-        let grpc = grpc_address(&main)?;
-        if std::net::TcpListener::bind(&grpc).is_ok() {
-            break (main, grpc);
-        }
-    };
-    let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
-    let mut command = Command::new(program);
-    command.current_dir(folder).env("RNACOS_DATA_DIR", folder).env("RUST_LOG", "error");
-    command.env("RNACOS_SDK_HOST", "127.0.0.1").env("RNACOS_HTTP_CONSOLE_PORT", "0");
-    command.env("RNACOS_HTTP_PORT", port(&main)).env("RNACOS_GRPC_PORT", port(&grpc));
-    let process = Process::start("rnacos", command.env("RNACOS_RAFT_NODE_ADDR", &grpc))?;
-    http::Client::when_up(&main)?;
-    Ok((process, main))
 }
