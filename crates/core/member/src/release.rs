@@ -66,6 +66,12 @@ impl Release {
         Release { name: String::new(), oldest: FIRST_VERSION, newest: FIRST_VERSION, tables: BTreeSet::new() }
     }
 
+    /// Whether it has a [late table](TableId::LATE) that is not among these.
+    pub(crate) fn has_late_table_beyond(&self, tables: &BTreeSet<TableId>) -> bool {
+        self.newest > FIRST_VERSION
+            && TableId::LATE.iter().any(|late| self.tables.contains(late) && !tables.contains(late))
+    }
+
     /// Writes what a member tells of its release when it connects.
     pub fn write(&self, writer: &mut Writer) {
         writer.u32(self.oldest.into());

@@ -17,6 +17,8 @@ pub struct Status {
     pub ensemble: String,
     /// The version of the peer protocol that all members use: see [`crate::release`].
     pub peer_version: u16,
+    /// This member has [late tables](state::TableId::LATE) that only the end of an upgrade enables.
+    pub awaits_tables: bool,
     /// Why an upgrade cannot be finished by this member if it leads; none if all members use what all of them understand, or can.
     pub upgrade_waits: Option<String>,
     /// What it is at present.

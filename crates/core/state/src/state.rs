@@ -40,6 +40,8 @@ pub struct State {
     pub(crate) time_milliseconds: u64,
     pub(crate) hash: RunningHash,
     pub(crate) formats: Formats,
+    /// Whether all members have each of [`TableId::LATE`].
+    pub(crate) is_enabled: [bool; TableId::LATE.len()],
 }
 
 impl State {
@@ -62,12 +64,23 @@ impl State {
             time_milliseconds: 0,
             hash: RunningHash::default(),
             formats: Formats::default(),
+            is_enabled: Default::default(),
         }
     }
 
     /// From now on, deltas and snapshots of this state are written in these formats.
     pub fn write_as(&mut self, formats: Formats) {
         self.formats = formats;
+    }
+
+    /// Names the [late tables](TableId::LATE) that all members have.
+    pub fn enable_tables(&mut self, is_enabled: impl Fn(TableId) -> bool) {
+        self.is_enabled = TableId::LATE.map(is_enabled);
+    }
+
+    /// False for a [late table](TableId::LATE) that is not enabled.
+    pub fn may_write(&self, table: TableId) -> bool {
+        TableId::LATE.into_iter().zip(self.is_enabled).all(|(late, is_enabled)| is_enabled || late != table)
     }
 
     /// The formats in which deltas and snapshots of this state are written.

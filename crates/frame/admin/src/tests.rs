@@ -31,6 +31,7 @@ pub(crate) fn leading() -> Status {
         name: "m2".to_owned(),
         ensemble: "e".to_owned(),
         peer_version: 3,
+        awaits_tables: false,
         upgrade_waits: None,
         role: MemberRole::Leader,
         term: 5,

@@ -58,7 +58,7 @@ impl UpgradeReport {
             newest_peer_protocol: member.release.as_ref().map(|(_, newest)| *newest),
         };
         let own = status.member(status.id).and_then(|own| own.release.as_ref());
-        let finished = own.is_some_and(|(_, newest)| status.peer_version >= *newest);
+        let finished = own.is_some_and(|(_, newest)| status.peer_version >= *newest) && !status.awaits_tables;
         UpgradeReport {
             ensemble: status.ensemble.clone(),
             peer_protocol: status.peer_version,

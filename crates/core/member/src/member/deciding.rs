@@ -129,6 +129,7 @@ impl Member {
         let (formats, may_reserve) = (self.level().formats(), self.level().version >= BACKGROUND_VERSION);
         let Some(leading) = &mut self.leading else { return };
         leading.mark_formats(formats, now.unix_milliseconds);
+        leading.newest_mut().enable_tables(|table| self.membership.level().tables.contains(&table));
         let random = &mut self.random;
         let mut context = DecisionContext {
             protocols: &self.protocols,

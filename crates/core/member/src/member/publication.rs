@@ -34,6 +34,7 @@ impl Member {
         // Backups are written from it, also on a follower.
         let mut state = self.committed.clone();
         state.write_as(self.level().formats());
+        state.enable_tables(|table| self.level().tables.contains(&table));
         Published { state, index: self.applied.0, term: self.soft_state.term.0, members: self.membership.members() }
     }
 

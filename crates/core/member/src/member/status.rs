@@ -46,6 +46,7 @@ impl Member {
             name: self.diary.name(self.options.id),
             ensemble: self.options.ensemble.clone(),
             peer_version: self.membership.level().version,
+            awaits_tables: self.awaits_tables(),
             upgrade_waits: self.final_level().err(),
             role: role_of(self.soft_state.role),
             term: self.soft_state.term.0,

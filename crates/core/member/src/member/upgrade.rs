@@ -139,7 +139,8 @@ impl Member {
             format!("the upgrade cannot be finished: {unknown} not connected to the leader. Start all members first")
         })?;
         let own = &self.ensemble.releases.own;
-        let is_older = |id: &NodeId| self.ensemble.releases.of(*id).is_some_and(|other| other.newest < own.newest);
+        let lacks = |other: &Release| other.newest < own.newest || own.has_late_table_beyond(&other.tables);
+        let is_older = |id: &NodeId| self.ensemble.releases.of(*id).is_some_and(lacks);
         let older: Vec<String> =
             self.raft.membership().members().iter().filter(|id| is_older(id)).map(|id| self.diary.name(*id)).collect();
         if !older.is_empty() {
@@ -169,6 +170,11 @@ impl Member {
     /// What it does not understand, as the end of a sentence about this version.
     pub fn check_release(&self) -> Result<(), String> {
         Roster::check(self.raft.membership(), &self.ensemble.releases.own)
+    }
+
+    /// Whether this release has a late table that the ensemble does not use yet.
+    pub(super) fn awaits_tables(&self) -> bool {
+        self.ensemble.releases.own.has_late_table_beyond(&self.level().tables)
     }
 
     /// The level in force.

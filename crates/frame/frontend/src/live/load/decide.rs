@@ -131,7 +131,7 @@ fn stage(
     let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
     let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
     super::cutover::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
-    if target.rules.formats_of(table, key) > transaction.state().formats() {
+    if target.rules.formats_of(table, key) > transaction.state().formats() || !transaction.state().may_write(table) {
         let why = "the backup has rows that older members cannot read";
         return Err(format!("{why}: upgrade all members, and run `conclave upgrade finish`. Nothing was changed"));
     }

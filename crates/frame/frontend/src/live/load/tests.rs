@@ -14,8 +14,9 @@ use crate::live::{LiveImport, NoAnswer, TABLES, Target};
 
 const OWN: ProtocolId = ProtocolId(1);
 const OTHER: ProtocolId = ProtocolId(2);
-static SPECS: [TableSpec; 2] = [
+static SPECS: [TableSpec; 3] = [
     TableSpec { id: TableId(0x10), name: "own", history: History::Kept },
+    TableSpec { id: TableId::LATE[0], name: "late", history: History::Unversioned },
     TableSpec { id: TableId(0x20), name: "other", history: History::Kept },
 ];
 const CONTEXT: Context = Context { random: 77, origin: NodeId(1), term: 1, expiry: None };
@@ -34,7 +35,7 @@ impl Protocol for Keys {
     }
 
     fn tables(&self) -> &'static [TableSpec] {
-        std::slice::from_ref(&SPECS[usize::from(self.0.0) - 1])
+        if self.0 == OWN { &SPECS[..2] } else { &SPECS[2..] }
     }
 
     fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, key: &[u8]) -> Bytes {
@@ -277,5 +278,11 @@ async fn a_row_is_loaded_only_if_all_members_can_read_it() {
     assert!(older.load(&backup, false).await.unwrap_err().contains("older members cannot read"));
     assert_eq!(rows(&older.state(), OWN), []);
     upgraded.write_as(Formats::Sixth);
+    Leader::new(upgraded.clone()).load(&backup, false).await.unwrap();
+    write(&mut backup, |transaction| transaction.put(TableId::LATE[0], b"key", b"", LeaseId::NONE));
+    assert!(
+        Leader::new(upgraded.clone()).load(&backup, false).await.unwrap_err().contains("older members cannot read")
+    );
+    upgraded.enable_tables(|_| true);
     Leader::new(upgraded).load(&backup, false).await.unwrap();
 }
