@@ -30,10 +30,7 @@ impl Machine<'_> {
             Instruction::Compare(comparison) => self.compare(comparison),
             Instruction::Concatenate(parts) => self.concatenate(parts),
             Instruction::SetGlobal => Err(read_only()),
-            Instruction::Call(results) => {
-                let start = self.pop_mark();
-                return self.begin_call(start, results);
-            }
+            Instruction::Call(results) => return self.call_above_mark(results),
             Instruction::Jump(condition, target) => {
                 if self.holds(condition, base) {
                     self.frame().next = target;
@@ -88,6 +85,17 @@ impl Machine<'_> {
 
     fn pop_mark(&mut self) -> usize {
         self.marks.pop().expect("the compiler marks the start of each list")
+    }
+
+    fn call_above_mark(&mut self, results: Results) -> Result<(), Error> {
+        let (start, frame) = (self.pop_mark(), self.frame());
+        let is_returned = results == Results::All && matches!(frame.prototype.code[frame.next].0, Instruction::Return);
+        // No other value stands before it in the `return`.
+        if is_returned && self.marks.last() == Some(&(start - 1)) {
+            self.begin_tail_call(start)
+        } else {
+            self.begin_call(start, results)
+        }
     }
 
     fn adjust(&mut self, count: usize) -> Result<(), Error> {

@@ -10,8 +10,8 @@
 //! `pcall` catches no [`Refusal`]. The same script with the same host gives the same result: `pairs` visits the list, and then
 //! the other keys in the order of their insertion.
 //!
-//! The subset has all syntax, and the usual functions of the base library, `string`, `table` and `math`. A script that uses
-//! metatables, coroutines, environments, `load` or `math.random` is refused by that name. Globals are read-only.
+//! The subset has all syntax, and the usual functions of the base library, `string`, `table`, `math` and `struct`. A script that
+//! uses metatables, coroutines, environments, `load` or `math.random` is refused by that name. Globals are read-only.
 
 mod code;
 mod compiler;

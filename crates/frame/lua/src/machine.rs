@@ -24,6 +24,16 @@ pub(crate) struct Frame<'a> {
     pub(crate) base: usize,
     pub(crate) varargs: Vec<Value>,
     results: Results,
+    /// [`Machine::callbacks`] at its start.
+    callbacks: usize,
+    /// The frames that it has replaced by tail calls.
+    tail_calls: usize,
+}
+
+impl Frame<'_> {
+    fn line(&self) -> usize {
+        self.prototype.code[self.next.saturating_sub(1)].1
+    }
 }
 
 struct Closure<'a> {
@@ -84,7 +94,10 @@ impl<'a> Machine<'a> {
         let main = self.closure(self.prototypes.len() - 1)?;
         match self.call(main, &[]) {
             Ok(results) => Ok(results.first().copied().unwrap_or(Value::Nil)),
-            Err(error) => Err(Failure::Raised { value: self.error_value(error)?, line: self.line(1).unwrap_or(1) }),
+            Err(error) => {
+                let line = self.frames.last().map_or(1, Frame::line);
+                Err(Failure::Raised { value: self.error_value(error)?, line })
+            }
         }
     }
 
@@ -98,6 +111,8 @@ impl<'a> Machine<'a> {
         self.push_all(arguments, Results::All)?;
         self.callbacks += 1;
         let outcome = self.begin_call(height + 1, Results::All).and_then(|()| self.run_down_to(frames));
+        // A message gets its position while the levels are still those of the error.
+        let outcome = outcome.map_err(|error| self.error_value(error).map_or_else(Error::Refused, Error::Raised));
         self.callbacks -= 1;
         outcome.map(|()| self.stack.split_off(height))
     }
@@ -151,6 +166,22 @@ impl<'a> Machine<'a> {
         Ok(self.push_all(&values, results)?)
     }
 
+    /// The same for `return f(...)`. A Lua function replaces the running one, so that it adds no depth.
+    pub(crate) fn begin_tail_call(&mut self, base: usize) -> Result<(), Error> {
+        if !matches!(self.stack[base - 1], Value::Function(Function(Callee::Closure(_)))) {
+            return self.begin_call(base, Results::All);
+        }
+        // That of the `return`.
+        self.marks.pop();
+        let call = self.stack.split_off(base - 1);
+        let frame = self.frames.pop().expect("an instruction runs in a frame");
+        self.truncate(frame.base - 1);
+        self.push_all(&call, Results::All)?;
+        self.begin_call(frame.base, frame.results)?;
+        self.frame().tail_calls = frame.tail_calls + 1;
+        Ok(())
+    }
+
     fn push_frame(&mut self, closure: usize, base: usize, results: Results) -> Result<(), Refusal> {
         if self.frames.len() == CALLS_MAX {
             return Err(Refusal::Depth { of: "calls", limit: CALLS_MAX });
@@ -161,7 +192,16 @@ impl<'a> Machine<'a> {
         self.heap.charge_memory(size_of_val(extra))?;
         let varargs = extra.to_vec();
         self.resize(end)?;
-        self.frames.push(Frame { prototype, closure, next: 0, base, varargs, results });
+        self.frames.push(Frame {
+            prototype,
+            closure,
+            next: 0,
+            base,
+            varargs,
+            results,
+            callbacks: self.callbacks,
+            tail_calls: 0,
+        });
         Ok(())
     }
 
@@ -258,16 +298,24 @@ impl<'a> Machine<'a> {
         Ok(value)
     }
 
-    /// The line at which a function is. Level 1 is the running function, and level 2 its caller.
+    /// The line at which a function is. Level 1 is the running function, and level 2 its caller. A library function that calls
+    /// back is a level without a line, and so is a function that a tail call has replaced.
     fn line(&self, level: usize) -> Option<usize> {
-        let frame = self.frames.iter().rev().nth(level.checked_sub(1)?)?;
-        Some(frame.prototype.code[frame.next.saturating_sub(1)].1)
+        let (mut above, mut callbacks) = (level.checked_sub(1)?, self.callbacks);
+        for frame in self.frames.iter().rev() {
+            above = above.checked_sub(callbacks - frame.callbacks)?;
+            if above == 0 {
+                return Some(frame.line());
+            }
+            (above, callbacks) = (above.checked_sub(1 + frame.tail_calls)?, frame.callbacks);
+        }
+        None
     }
 
     /// A message with the script's name and the line of a level before it.
     pub(crate) fn with_position(&mut self, level: usize, message: &[u8]) -> Result<Value, Refusal> {
         let mut text = self.line(level).map(|line| format!("{}:{line}: ", self.name)).unwrap_or_default().into_bytes();
-        self.heap.charge_steps(text.len())?;
+        self.heap.charge_steps(text.len() + level.min(self.frames.len()))?;
         self.heap.append(&mut text, message)?;
         self.heap.string(&text)
     }

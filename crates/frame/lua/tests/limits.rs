@@ -50,6 +50,7 @@ fn loops_end_at_the_limit_of_steps_and_pcall_does_not_catch_it() {
         "for i in math.abs, 1 do end",
         "while true do pcall(function() while true do end end) end",
         "xpcall(error, function() while true do end end)",
+        "local function f() return f() end f()",
         "table.sort({2, 1}, function() while true do end end)",
     ] {
         assert_refused(source, &Refusal::Steps);
@@ -65,6 +66,8 @@ fn one_call_of_the_library_ends_at_the_limit_of_steps() {
         "string.find(('a'):rep(1e3), '[' .. ('b'):rep(1e4) .. ']')",
         "string.gsub(('a'):rep(1e3), '', ('%0'):rep(1e3))",
         "table.insert({}, -2^31, 1)",
+        "struct.size((' '):rep(1e6))",
+        "local s = ('a'):rep(1e6) for i = 1, 100 do pcall(struct.unpack, 's', s) end",
         "tonumber(('1'):rep(1e6))",
         "for i = 1, 1000 do tonumber('2.4703282292062327208e-324') end",
         "local s = ('a'):rep(1e6) local t = s .. 'b' for i = 1, 100 do local less = s < t end",
@@ -95,6 +98,8 @@ fn a_script_holds_at_most_twice_its_limit_of_memory_and_frees_all_of_it() {
         "local f while true do local g = f f = function() return g end end",
         "local function f(...) return f(1, 2, 3, 4, 5, 6, 7, 8, ...) end f()",
         "while true do string.gmatch(1, 2) end",
+        "local s = ('x'):rep(5e4) struct.pack('ssssssss', s, s, s, s, s, s, s, s)",
+        "struct.unpack(('b'):rep(4e4), ('x'):rep(4e4))",
         "local s = ('x'):rep(1e4) s:gsub('.', function() return s end)",
     ] {
         let counts = allocation_counter::measure(|| {
@@ -117,7 +122,9 @@ fn deep_nesting_is_refused_on_a_small_stack() {
     }
     assert_refused("local function f() return 1 + f() end f()", &Refusal::Depth { of: "calls", limit: 1000 });
     let in_library = Refusal::Depth { of: "calls from pcall, sort and gsub", limit: 32 };
-    for call in ["pcall(f)", "xpcall(error, f)", "table.sort({1, 2}, f)", "string.gsub('a', 'a', f)"] {
+    for call in
+        ["pcall(f)", "xpcall(error, f)", "table.sort({1, 2}, f)", "string.gsub('a', 'a', f)", "table.foreach({1}, f)"]
+    {
         assert_refused(&format!("local function f() {call} end f()"), &in_library);
     }
     let in_pattern = Refusal::Depth { of: "repetitions and captures in a pattern", limit: 100 };
@@ -135,6 +142,7 @@ fn long_chains_need_no_stack() {
     assert_eq!(run(&format!("return #(''{})", "..'a'".repeat(5000))), number(5000));
     assert_eq!(run(&format!("local t = {{7}} t.t = t return t{}[1]", ".t".repeat(5000))), number(7));
     assert_eq!(run(&format!("if nil then {} else return 1 end", "elseif nil then ".repeat(5000))), number(1));
+    assert_eq!(run("local function f(n) if n == 3000 then return n end return f(n + 1) end return f(0)"), number(3000));
     assert_eq!(run("local t for i = 1, 8000 do t = {t} end return 1"), number(1));
 }
 
@@ -164,7 +172,8 @@ const STATEMENTS: &str = "local a , b = { 1 , 2 , x = 3 } , 'text' local functio
 
 const FUNCTIONS: &str = "assert error ipairs next pairs pcall rawget rawset select tonumber tostring unpack xpcall \
     string.byte string.char string.find string.format string.gmatch string.gsub string.match string.rep string.sub \
-    table.concat table.insert table.maxn table.remove table.sort math.fmod math.max math.modf";
+    table.concat table.insert table.maxn table.remove table.sort math.fmod math.max math.modf \
+    table.foreach table.foreachi math.frexp math.ldexp struct.pack struct.size struct.unpack";
 
 const ARGUMENTS: &str = "nil true 0 1 -1 3 0.5 2^31 -2^63 1e308 1/0 0/0 '' 'a(b)c' '#' {} {1,nil,'a'} {3,1,2} next";
 
@@ -213,6 +222,13 @@ proptest! {
     #[test]
     fn no_arguments_make_the_library_panic(function in word(FUNCTIONS), arguments in prop::collection::vec(word(ARGUMENTS), 0..5)) {
         assert_compiles_and_ends(&format!("return {function}({})", arguments.join(", ")));
+    }
+
+    #[test]
+    fn no_format_of_a_record_makes_the_library_panic(format in "[bBhlTiIfdxcs<>! 0123]{0,8}", value in word(ARGUMENTS)) {
+        for call in ["struct.pack(f, v, v, v, v)", "struct.size(f)", "struct.unpack(f, s)", "struct.unpack(f, s, v)"] {
+            assert_compiles_and_ends(&format!(r"local f, s, v = '{format}', ('\2\255\0'):rep(20), {value} {call}"));
+        }
     }
 
     #[test]

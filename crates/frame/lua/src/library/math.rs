@@ -22,8 +22,8 @@ pub(super) const FUNCTIONS: &[Entry] = &[
     ("exp", |call| unary(call, f64::exp)),
     ("floor", |call| unary(call, f64::floor)),
     ("fmod", fmod),
-    ("frexp", |_| Err(Refusal::Unsupported("math.frexp").into())),
-    ("ldexp", |_| Err(Refusal::Unsupported("math.ldexp").into())),
+    ("frexp", frexp),
+    ("ldexp", ldexp),
     ("log", |call| unary(call, f64::ln)),
     ("log10", |call| unary(call, f64::log10)),
     ("max", |call| extreme(call, f64::gt)),
@@ -52,6 +52,28 @@ fn binary(call: &mut Call<'_, '_>, function: fn(f64, f64) -> f64) -> Returned {
 fn fmod(call: &mut Call<'_, '_>) -> Returned {
     call.heap().charge_steps(REMAINDER_STEPS)?;
     binary(call, |dividend, divisor| dividend % divisor)
+}
+
+/// A fraction from 0.5 to below 1, and the power of two that restores the number.
+fn frexp(call: &mut Call<'_, '_>) -> Returned {
+    let number = call.number(0)?;
+    if number == 0.0 || !number.is_finite() {
+        return Ok(vec![Value::Number(number), Value::Number(0.0)]);
+    }
+    let shift = if number.is_normal() { 0 } else { 64 };
+    let exponent = (scaled(number, shift).to_bits() >> 52 & 0x7ff).cast_signed() - 1022 - shift;
+    Ok(vec![Value::Number(scaled(number, -exponent)), Value::Number(exponent as f64)])
+}
+
+fn ldexp(call: &mut Call<'_, '_>) -> Returned {
+    Ok(vec![Value::Number(scaled(call.number(0)?, call.integer(1)?))])
+}
+
+/// The number times two to the power of `exponent`. That power alone may be out of range, so it has three factors.
+fn scaled(number: f64, exponent: i64) -> f64 {
+    let power = |exponent: i64| f64::from_bits((exponent + 1023).cast_unsigned() << 52);
+    let exponent = exponent.clamp(-3000, 3000);
+    number * power(exponent / 3) * power(exponent / 3) * power(exponent / 3 + exponent % 3)
 }
 
 fn modf(call: &mut Call<'_, '_>) -> Returned {

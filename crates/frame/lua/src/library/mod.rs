@@ -3,6 +3,7 @@
 mod base;
 mod format;
 mod math;
+mod packing;
 mod pattern;
 mod search;
 mod string;
@@ -21,8 +22,13 @@ type Returned = Result<Vec<Value>, Error>;
 type Entry = (&'static str, fn(&mut Call<'_, '_>) -> Returned);
 
 /// The modules by name. The first one has the global functions.
-const MODULES: [(&str, &[Entry]); 4] =
-    [("", base::FUNCTIONS), ("string", string::FUNCTIONS), ("table", table::FUNCTIONS), ("math", math::FUNCTIONS)];
+const MODULES: [(&str, &[Entry]); 5] = [
+    ("", base::FUNCTIONS),
+    ("string", string::FUNCTIONS),
+    ("table", table::FUNCTIONS),
+    ("math", math::FUNCTIONS),
+    ("struct", packing::FUNCTIONS),
+];
 
 /// Globals of Lua 5.1 that the subset lacks.
 const UNSUPPORTED: [&str; 12] = [

@@ -3,12 +3,12 @@
 use std::cmp::Ordering;
 
 use super::{Call, Entry, Returned, key, signed};
-use crate::{Error, Refusal, TableId, Value};
+use crate::{Error, TableId, Value};
 
 pub(super) const FUNCTIONS: &[Entry] = &[
     ("concat", concat),
-    ("foreach", |_| Err(Refusal::Unsupported("table.foreach").into())),
-    ("foreachi", |_| Err(Refusal::Unsupported("table.foreachi").into())),
+    ("foreach", foreach),
+    ("foreachi", foreachi),
     ("getn", |call| Ok(vec![key(list(call)?.1)])),
     ("insert", insert),
     ("maxn", maxn),
@@ -39,6 +39,38 @@ fn concat(call: &mut Call<'_, '_>) -> Returned {
         }
     }
     call.return_string(&joined)
+}
+
+/// The second argument, which visits the entries.
+fn visitor(call: &Call<'_, '_>) -> Result<Value, Error> {
+    if let function @ Value::Function(_) = call.get(1) { Ok(function) } else { Err(call.wrong_type(1, "function")) }
+}
+
+/// Visits an entry. Any result but `nil` ends the visits.
+fn visit(call: &mut Call<'_, '_>, function: Value, key: Value, value: Value) -> Result<Option<Value>, Error> {
+    Ok(call.machine.call(function, &[key, value])?.first().copied().filter(|result| *result != Value::Nil))
+}
+
+fn foreach(call: &mut Call<'_, '_>) -> Returned {
+    let (table, function, mut last) = (call.table(0)?, visitor(call)?, Value::Nil);
+    while let Some((key, value)) = call.heap().entry_after(table, last)? {
+        if let Some(result) = visit(call, function, key, value)? {
+            return Ok(vec![result]);
+        }
+        last = key;
+    }
+    Ok(Vec::new())
+}
+
+fn foreachi(call: &mut Call<'_, '_>) -> Returned {
+    let ((table, length), function) = (list(call)?, visitor(call)?);
+    for index in 1..=length {
+        let value = call.heap().get(table, key(index));
+        if let Some(result) = visit(call, function, key(index), value)? {
+            return Ok(vec![result]);
+        }
+    }
+    Ok(Vec::new())
 }
 
 fn insert(call: &mut Call<'_, '_>) -> Returned {
