@@ -60,6 +60,8 @@ const PINNED: &str = "\
 15 0xd2 Unversioned redis_scripts
 15 0xd3 Unversioned redis_script_order
 15 0xd4 Unversioned redis_scan_order
+15 0xd5 EventsOnly redis_other_keys
+15 0xd6 Unversioned redis_other_scan_order
 ";
 
 #[test]

@@ -126,6 +126,17 @@ impl FramedConnection {
         }
     }
 
+    /// Reads ahead while the last request waits, and resolves when the client has left. Behind [`READ_BYTES`] of further requests,
+    /// it notices nothing. Nothing is lost if the future is dropped.
+    pub async fn until_left(&mut self) -> io::Error {
+        while self.input.len() < READ_BYTES {
+            if let Err(error) = self.fill().await {
+                return error;
+            }
+        }
+        std::future::pending().await
+    }
+
     async fn fill(&mut self) -> io::Result<()> {
         let room = match &mut self.large {
             Large::Waiting(length, reserved) => {

@@ -16,11 +16,14 @@ use resp::{Password, Value, format_double};
 use state::{State, TableId};
 
 use crate::command::{self, Watch};
-use crate::tables::{self, Data, PROTOCOL, Shape};
+use crate::tables::{self, Data, Database, PROTOCOL, Shape};
 use crate::view;
 
 const KEYS: Collection =
     Collection { separator: Some(b':'), has_values: true, ..Collection::new("keys", Text::new("Keys", "键")) };
+/// The name of a key begins with its database, such as `db1:`. So each database is a folder.
+const DATABASES: Collection =
+    Collection { name: "databases", title: Text::new("Databases 1 to 15", "数据库 1 至 15"), ..KEYS };
 const SCRIPTS: Collection =
     Collection { has_values: true, ..Collection::new("scripts", Text::new("Scripts", "脚本")) };
 
@@ -28,6 +31,8 @@ frontend::labels! {
     problems {
         CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
             advice: "Raise redis.connections.", "请调大 redis.connections。";
+        WAITER_LIMIT = "waiter_limit": "members that let no further client wait for a list", "不再接受客户端等待列表的节点";
+            advice: "Raise redis.max_waiters.", "请调大 redis.max_waiters。";
     }
     fields {
         channels: "Channels", "订阅的频道";
@@ -54,7 +59,7 @@ pub(crate) struct RedisBrowser {
 
 impl Browser for RedisBrowser {
     fn collections(&self) -> &'static [Collection] {
-        &[KEYS, SCRIPTS]
+        &[KEYS, DATABASES, SCRIPTS]
     }
 
     fn has_login(&self) -> bool {
@@ -70,7 +75,10 @@ impl Browser for RedisBrowser {
     }
 
     fn kinds(&self) -> &'static [ResourceKind] {
-        &[ResourceKind { name: "keys", about: "keys with their types and TTLs" }]
+        &[
+            ResourceKind { name: "keys", about: "keys with their types and TTLs" },
+            ResourceKind { name: "databases", about: "keys of the databases 1 to 15" },
+        ]
     }
 
     fn list_all(&self, kind: &str, query: &Query) -> Listing {
@@ -79,8 +87,9 @@ impl Browser for RedisBrowser {
             scan.table(&view, tables::SCRIPTS, None, script_row);
             return scan.finish_of(view.len(tables::SCRIPTS));
         }
-        list_keys(&view, &mut scan, query.searches_values());
-        scan.finish_of(view.len(tables::KEYS))
+        let table = if kind == DATABASES.name { tables::OTHER_KEYS } else { tables::KEYS };
+        list_keys(&view, table, &mut scan, query.searches_values());
+        scan.finish_of(view.len(table))
     }
 
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
@@ -110,11 +119,11 @@ impl Browser for RedisBrowser {
         Box::pin(async move {
             let (_, table) = self.admit(caller, collection)?;
             match change {
-                Change::Put { name, value, expected: Some(expected) } if table == tables::KEYS => {
-                    self.replace(name.into(), Some(value.into()), &expected).await
+                Change::Put { name, value, expected: Some(expected) } if table != tables::SCRIPTS => {
+                    self.replace(table, &name, Some(value.into()), &expected).await
                 }
-                Change::Delete { name, expected } if table == tables::KEYS => {
-                    self.replace(name.into(), None, &expected).await
+                Change::Delete { name, expected } if table != tables::SCRIPTS => {
+                    self.replace(table, &name, None, &expected).await
                 }
                 _ => Err(BrowseError::unsupported("this change")),
             }
@@ -127,23 +136,24 @@ impl RedisBrowser {
     fn admit(&self, caller: &Caller, collection: &str) -> BrowseResult<(Arc<View>, TableId)> {
         self.password.admit(caller)?;
         caller.check_certificate(self.demands_certificates)?;
-        let known = [(KEYS.name, tables::KEYS), (SCRIPTS.name, tables::SCRIPTS)];
+        let known = [(KEYS.name, tables::KEYS), (DATABASES.name, tables::OTHER_KEYS), (SCRIPTS.name, tables::SCRIPTS)];
         let table = known.into_iter().find_map(|(name, table)| (name == collection).then_some(table));
         Ok((readable_state(&self.member)?, table.ok_or_else(|| BrowseError::not_found("collection"))?))
     }
 
     /// Sets a string and keeps its TTL, or deletes a key. A renewal changes the version, so the lock of a live holder is a conflict.
-    async fn replace(&self, key: Bytes, value: Option<Bytes>, expected: &str) -> BrowseResult<()> {
+    async fn replace(&self, table: TableId, name: &[u8], value: Option<Bytes>, expected: &str) -> BrowseResult<()> {
         let conflict = || BrowseError::new(BrowseErrorKind::Conflict, "a client has changed or renewed the key");
-        let view = newest_state(&self.member).await?;
-        let stored = view.get(tables::KEYS, &key).filter(|row| row.modified().to_string() == expected);
+        let (database, key) = Database::of_row(table, name).ok_or_else(|| BrowseError::not_found("database"))?;
+        let (key, view) = (Bytes::copy_from_slice(key), newest_state(&self.member).await?);
+        let stored = view.get(table, name).filter(|row| row.modified().to_string() == expected);
         let is_string = matches!(tables::Entry::header_of(stored.ok_or_else(conflict)?).data, Data::String(_));
         let words = match value {
             Some(value) if is_string => vec!["SET".into(), key.clone(), value, "KEEPTTL".into()],
             Some(_) => return Err(BrowseError::unsupported("editing a hash, a list or a sorted set")),
             None => vec!["DEL".into(), key.clone()],
         };
-        let request = command::exec(vec![words], vec![Watch { key, revision: view.revision() }]);
+        let request = command::exec(database, vec![words], vec![Watch::new(database, key, view.revision())]);
         drop(view);
         let reply = command::reply(&self.member.submit(PROTOCOL, StreamId::NONE, request).await?.bytes);
         if reply == Value::NullArray {
@@ -155,17 +165,17 @@ impl RedisBrowser {
 }
 
 /// [`Scan::table`], with a search that also sees the elements of spread values.
-fn list_keys(state: &State, scan: &mut Scan<'_>, searches_values: bool) {
+fn list_keys(state: &State, table: TableId, scan: &mut Scan<'_>, searches_values: bool) {
     /// The bytes that can be searched in the time of reading an element's row.
     const ELEMENT_BYTES: usize = 256;
-    let mut rows = state.range(tables::KEYS, Bound::Included(&scan.start()), Bound::Unbounded);
+    let mut rows = state.range(table, Bound::Included(&scan.start()), Bound::Unbounded);
     while let Some((name, stored)) = rows.next() {
         let spread = tables::Entry::spread_of(stored).filter(|_| searches_values);
         let lines = spread.map(|spread| text(state, &Data::Spread(spread)));
         let value = lines.as_deref().unwrap_or(stored.value());
         match scan.offer(name, value, KEYS.separator, |row| key_row(state, &row.name, stored)) {
             Step::Next => scan.charge(spread.map_or(0, |spread| spread.elements * ELEMENT_BYTES)),
-            Step::Seek(next) => rows = state.range(tables::KEYS, Bound::Included(&next), Bound::Unbounded),
+            Step::Seek(next) => rows = state.range(table, Bound::Included(&next), Bound::Unbounded),
             Step::Stop => break,
         }
     }

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use prost::{Message, Oneof};
 use resp::Value;
 
+use crate::tables::Database;
+
 /// One atomic decision.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     /// `None` for a kind that only a newer version knows.
-    #[prost(oneof = "Kind", tags = "1, 2")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3")]
     pub(crate) kind: Option<Kind>,
 }
 
@@ -18,6 +20,19 @@ pub(crate) enum Kind {
     Single(Words),
     #[prost(message, tag = "2")]
     Exec(Exec),
+    #[prost(message, tag = "3")]
+    Selected(Selected),
+}
+
+/// A request that names a database other than 0. An older leader would skip a new field, but it refuses a new kind.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Selected {
+    /// The database in which the request starts.
+    #[prost(uint32, tag = "1")]
+    pub(crate) database: u32,
+    /// A [`Command`] of another kind.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) request: Bytes,
 }
 
 /// A command's name and arguments, as the client sent them.
@@ -44,17 +59,36 @@ pub(crate) struct Watch {
     /// The revision of the state at `WATCH`.
     #[prost(uint64, tag = "2")]
     pub(crate) revision: u64,
+    #[prost(uint32, tag = "3")]
+    pub(crate) database: u32,
+}
+
+impl Watch {
+    pub(crate) fn new(database: Database, key: Bytes, revision: u64) -> Watch {
+        Watch { key, revision, database: database.number().into() }
+    }
+}
+
+fn encode(database: Database, kind: Kind) -> Bytes {
+    let watches_others = matches!(&kind, Kind::Exec(exec) if exec.watches.iter().any(|watch| watch.database != 0));
+    let request = Command { kind: Some(kind) }.encode_to_vec().into();
+    if database == Database::FIRST && !watches_others {
+        return request;
+    }
+    Command { kind: Some(Kind::Selected(Selected { database: database.number().into(), request })) }
+        .encode_to_vec()
+        .into()
 }
 
 /// The request for one command.
-pub(crate) fn single(words: Vec<Bytes>) -> Bytes {
-    Command { kind: Some(Kind::Single(Words { words })) }.encode_to_vec().into()
+pub(crate) fn single(database: Database, words: Vec<Bytes>) -> Bytes {
+    encode(database, Kind::Single(Words { words }))
 }
 
 /// The request for `EXEC`. The reply is an array, or the null array if a watched key has changed.
-pub(crate) fn exec(commands: Vec<Vec<Bytes>>, watches: Vec<Watch>) -> Bytes {
+pub(crate) fn exec(database: Database, commands: Vec<Vec<Bytes>>, watches: Vec<Watch>) -> Bytes {
     let commands = commands.into_iter().map(|words| Words { words }).collect();
-    Command { kind: Some(Kind::Exec(Exec { commands, watches })) }.encode_to_vec().into()
+    encode(database, Kind::Exec(Exec { commands, watches }))
 }
 
 /// Decodes the leader's reply.

@@ -3,16 +3,18 @@
 use frontend::{Explanation, SubjectForm, UnknownSubject};
 use state::State;
 
-use crate::tables::{self, DECISIONS, Data};
+use crate::tables::{DECISIONS, Data, Entry, KEYS, OTHER_KEYS};
 use crate::view::remaining_milliseconds;
 
 /// The subjects that [`explain`] accepts.
-pub(crate) const SUBJECTS: &[SubjectForm] = &[SubjectForm { form: "KEY", meaning: "a lock or another key" }];
+pub(crate) const SUBJECTS: &[SubjectForm] =
+    &[SubjectForm { form: "KEY", meaning: "a lock or another key; db1:KEY is one of database 1" }];
 
 /// Explains a key. Only its expiries have records.
 pub(crate) fn explain(state: &State, key: &str) -> Result<Explanation, UnknownSubject> {
     let decisions = DECISIONS.about(state, key);
-    let Some(entry) = tables::entry(state, key.as_bytes()) else {
+    let row = [KEYS, OTHER_KEYS].into_iter().find_map(|table| state.get(table, key.as_bytes()));
+    let Some(entry) = row.map(Entry::of) else {
         if decisions.is_empty() {
             return Err(UnknownSubject::NotFound(format!("Redis key {key}")));
         }

@@ -1,5 +1,6 @@
 //! The rows, and the numbers that the log and the snapshots hold. These numbers never change. Decides nothing.
 
+mod database;
 mod entry;
 mod spread;
 
@@ -7,6 +8,7 @@ use frontend::DecisionLog;
 use node::ProtocolId;
 use state::{History, State, TableId, TableSpec};
 
+pub(crate) use self::database::Database;
 pub(crate) use self::entry::{Data, Entry};
 pub(crate) use self::spread::{End, Shape, Spread};
 
@@ -29,13 +31,19 @@ pub(crate) const SCAN_ORDER: TableId = TableId(0xd4);
 pub(crate) const ELEMENTS: TableId = SCAN_ORDER;
 /// Each [`scan_key`] is lower.
 pub(crate) const FIRST_ELEMENT: &[u8] = &[0x80];
+/// [`KEYS`] for the databases 1 to 15, each behind its [prefix](Database::prefix). It is a [late table](TableId::LATE).
+pub(crate) const OTHER_KEYS: TableId = TableId(0xd5);
+/// The same for the keys in [`SCAN_ORDER`]. All databases share [`ELEMENTS`].
+pub(crate) const OTHER_SCAN_ORDER: TableId = TableId(0xd6);
 
-pub(crate) const SPECS: [TableSpec; 5] = [
+pub(crate) const SPECS: [TableSpec; 7] = [
     TableSpec { id: KEYS, name: "redis_keys", history: History::EventsOnly },
     TableSpec { id: MESSAGES, name: "redis_messages", history: History::EventsOnly },
     TableSpec { id: SCRIPTS, name: "redis_scripts", history: History::Unversioned },
     TableSpec { id: SCRIPT_ORDER, name: "redis_script_order", history: History::Unversioned },
     TableSpec { id: SCAN_ORDER, name: "redis_scan_order", history: History::Unversioned },
+    TableSpec { id: OTHER_KEYS, name: "redis_other_keys", history: History::EventsOnly },
+    TableSpec { id: OTHER_SCAN_ORDER, name: "redis_other_scan_order", history: History::Unversioned },
 ];
 
 /// The record of decisions, for `conclave why`.
@@ -46,9 +54,9 @@ pub(crate) fn subject(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
 
-/// The value and the TTL of a key.
-pub(crate) fn entry<'a>(state: &'a State, key: &[u8]) -> Option<Entry<'a>> {
-    state.get(KEYS, key).map(Entry::of)
+/// The keys of all databases.
+pub(crate) fn key_count(state: &State) -> usize {
+    state.len(KEYS) + state.len(OTHER_KEYS)
 }
 
 /// A key's row in [`SCAN_ORDER`]: 63 bits of its SHA-1 in eight bytes, then the key. Some clients read a cursor as a signed number.

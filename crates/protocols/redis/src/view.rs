@@ -7,26 +7,28 @@ use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
-use crate::browser::{CONNECTION_LIMIT, RedisBrowser};
+use crate::browser::{CONNECTION_LIMIT, RedisBrowser, WAITER_LIMIT};
 use crate::serve::{NAME, Shared};
-use crate::tables::{Entry, KEYS, PROTOCOL, SCRIPTS};
+use crate::tables::{Entry, PROTOCOL, SCRIPTS, key_count};
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
         let (view, limit) = (self.member.view(), self.settings.listener.connections);
         let is_full = limit > 0 && self.server.client_count() >= limit;
         Summary::default()
-            .figure("keys", view.len(KEYS))
+            .figure("keys", key_count(&view))
             .figure("expiring_keys", view.lease_count_of(PROTOCOL.0))
             .figure("scripts", view.len(SCRIPTS))
             .problem(CONNECTION_LIMIT.warning().with_count(is_full.into()).local())
+            .problem(WAITER_LIMIT.warning().with_count(self.waiters.is_full().into()).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
         let view = self.member.view();
-        page.gauge("redis_keys", "Keys.", view.len(KEYS));
+        page.gauge("redis_keys", "Keys.", key_count(&view));
         page.gauge("redis_expiring_keys", "Keys with a TTL, such as locks.", view.lease_count_of(PROTOCOL.0));
         page.gauge("redis_scripts", "Cached scripts.", view.len(SCRIPTS));
+        page.gauge("redis_waiters", "Clients that wait for a list.", self.waiters.count());
         self.server.write_metrics(NAME, page);
     }
 

@@ -16,7 +16,7 @@ use super::input::take_command;
 use super::output::Output;
 use super::subscribe::Subscriber;
 use super::subscriptions::Kind;
-use super::{Answer, Client, ClientInfo, End, Server, Service, command_list, count};
+use super::{Answer, Client, ClientInfo, Departure, End, Server, Service, command_list, count};
 use crate::request::{Scanner, Unreadable};
 use crate::{ProtocolError, Request, Value, Version, errors};
 
@@ -45,7 +45,14 @@ pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: 
         identity: Identity::default(),
         subscriber: Subscriber::new(server, id, member.share()),
         output: Output::new(server, connection, member.share().clone()),
-        client: Client { id, address, member, version: Version::Resp2, is_subscribed: false },
+        client: Client {
+            id,
+            address,
+            member,
+            version: Version::Resp2,
+            is_subscribed: false,
+            departure: Departure::default(),
+        },
     };
     link.update_list();
     let Err(end) = link.run().await;
@@ -160,6 +167,7 @@ impl<S: Service> Link<'_, S> {
             ("client", _) => self.client_command(&arguments[0], &arguments[1..]),
             ("command", _) => command_list::reply(self.service.commands(), arguments),
             ("pubsub", _) if !S::ANSWERS_PUBSUB => self.server.pubsub_command(&arguments[0], &arguments[1..]),
+            _ if S::blocks(&name) => return Box::pin(self.block(request)).await,
             _ => return self.execute(request).await,
         };
         Ok(Some(reply))
@@ -167,6 +175,7 @@ impl<S: Service> Link<'_, S> {
 
     /// Has the service answer. Earlier replies leave while it waits.
     async fn execute(&mut self, request: Request) -> Result<Option<Value>, End> {
+        let database = S::database(&self.session);
         let answer = {
             let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
             match poll_once(answered.as_mut()).await {
@@ -179,6 +188,32 @@ impl<S: Service> Link<'_, S> {
                 }
             }
         };
+        if S::database(&self.session) != database {
+            self.update_list();
+        }
+        self.deliver(answer).await
+    }
+
+    /// The same for a command that may wait without end. The service learns that the client has left, and still ends its work.
+    async fn block(&mut self, request: Request) -> Result<Option<Value>, End> {
+        // A client that does not read its replies takes nothing.
+        self.output.flush().await?;
+        let answer = {
+            let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
+            tokio::select! {
+                biased;
+                error = self.output.framed.until_left() => {
+                    self.client.departure.announce();
+                    answered.await;
+                    return Err(error.into());
+                }
+                answer = &mut answered => answer,
+            }
+        };
+        self.deliver(answer).await
+    }
+
+    async fn deliver(&mut self, answer: Answer) -> Result<Option<Value>, End> {
         match answer {
             Answer::Reply(reply) => Ok(Some(reply)),
             Answer::Reserved(reply, charge) => {
@@ -215,6 +250,7 @@ impl<S: Service> Link<'_, S> {
             name: name.clone(),
             library: format!("{library} {library_version}").trim_end().to_owned(),
             version: self.client.version,
+            database: S::database(&self.session),
             channels: self.subscriber.count_of(Kind::Channel),
             patterns: self.subscriber.count_of(Kind::Pattern),
         }

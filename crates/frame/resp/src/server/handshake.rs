@@ -152,10 +152,10 @@ fn checked_name(what: &str, text: &[u8]) -> Result<String, Value> {
 }
 
 fn line(client: &ClientInfo) -> String {
-    let ClientInfo { id, address, name, library, version, channels, patterns } = client;
+    let ClientInfo { id, address, name, library, version, database, channels, patterns } = client;
     let ((library, release), version) = (library.split_once(' ').unwrap_or((library, "")), version.number());
     format!(
-        "id={id} addr={address} name={name} db=0 sub={channels} psub={patterns} resp={version} \
+        "id={id} addr={address} name={name} db={database} sub={channels} psub={patterns} resp={version} \
          lib-name={library} lib-ver={release}\n"
     )
 }

@@ -6,12 +6,12 @@ use super::{Mode, Server};
 use crate::Value;
 
 /// The version of Redis whose commands and errors the server follows. Libraries choose their features by it.
-pub(super) const REDIS_VERSION: &str = "7.4.0";
+pub const REDIS_VERSION: &str = "7.4.0";
 
 impl Server {
     /// The sections `Server`, `Clients` and `Stats`. An empty line follows each.
     #[must_use]
-    pub fn info(&self, mode: Mode) -> String {
+    pub fn info(&self, mode: Mode, blocked_clients: usize) -> String {
         let (counts, uptime) = (self.counts(), self.started.elapsed().as_secs());
         let lines = [
             "# Server".to_owned(),
@@ -22,7 +22,7 @@ impl Server {
             format!("uptime_in_days:{}", uptime / 86_400),
             "\r\n# Clients".to_owned(),
             format!("connected_clients:{}", self.client_count()),
-            "blocked_clients:0".to_owned(),
+            format!("blocked_clients:{blocked_clients}"),
             "\r\n# Stats".to_owned(),
             format!("total_commands_processed:{}", counts.commands),
             format!("total_error_replies:{}", counts.errors),

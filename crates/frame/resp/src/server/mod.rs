@@ -21,8 +21,8 @@ use node::{Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
 
 pub use self::command_list::is_connection_command;
-pub use self::info::select_sections;
-pub use self::service::{Answer, Client, CommandInfo, Mode, Service};
+pub use self::info::{REDIS_VERSION, select_sections};
+pub use self::service::{Answer, Client, CommandInfo, Departure, Mode, Service};
 use self::subscriptions::Subscriptions;
 use crate::{Password, PortSettings, ProtocolError, Version};
 
@@ -57,6 +57,8 @@ pub struct ClientInfo {
     pub library: String,
     /// The version that it speaks.
     pub version: Version,
+    /// Its selected database.
+    pub database: u8,
     /// The number of its subscribed channels.
     pub channels: usize,
     /// The number of its subscribed patterns.

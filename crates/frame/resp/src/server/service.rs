@@ -1,9 +1,11 @@
 //! The commands that a protocol adds to a server, as a trait. Knows none of them.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use frontend::ConnectionId;
 use node::{Charge, Handle};
+use tokio::sync::Notify;
 
 use crate::{Request, Value, Version};
 
@@ -72,6 +74,35 @@ pub struct Client {
     pub version: Version,
     /// Whether it has a subscription.
     pub is_subscribed: bool,
+    /// Tells a command that [blocks](Service::blocks) that the client has left.
+    pub departure: Departure,
+}
+
+/// The end of a connection during a command that blocks.
+#[derive(Default)]
+pub struct Departure {
+    has_happened: AtomicBool,
+    happened: Notify,
+}
+
+impl Departure {
+    /// Whether the client has left. It gets no reply then.
+    #[must_use]
+    pub fn has_happened(&self) -> bool {
+        self.has_happened.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once the client has left.
+    pub async fn wait(&self) {
+        if !self.has_happened() {
+            self.happened.notified().await;
+        }
+    }
+
+    pub(super) fn announce(&self) {
+        self.has_happened.store(true, Ordering::Relaxed);
+        self.happened.notify_one();
+    }
 }
 
 /// The commands of one port. The server itself answers the handshake, `PING`, `ECHO`, `COMMAND` and subscriptions.
@@ -100,6 +131,16 @@ pub trait Service: Send + Sync + 'static {
         session: &mut Self::Session,
         request: Request,
     ) -> impl Future<Output = Answer> + Send;
+
+    /// Whether the command with this name may wait without end. It must then end after [`Client::departure`] and at the shutdown.
+    fn blocks(_name: &str) -> bool {
+        false
+    }
+
+    /// The selected database, for `CLIENT LIST`.
+    fn database(_session: &Self::Session) -> u8 {
+        0
+    }
 
     /// Whether a transaction is open. All commands but `QUIT` and `RESET` then go to [`Service::execute`].
     fn is_queueing(_session: &Self::Session) -> bool {

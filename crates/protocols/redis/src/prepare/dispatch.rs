@@ -3,9 +3,11 @@
 use bytes::Bytes;
 use resp::{Value, errors};
 
-use self::Handler::{Leader, Read, Script, Write};
+use self::Handler::{Leader, Read, Script, Select, Write};
 use super::keyspace::{Reader, Writer};
-use super::{Outcome, Refusal, arguments, expiry, hashes, keys, lists, scripts, server, sorted_sets, strings};
+use super::{
+    Outcome, Refusal, arguments, expiry, hashes, intersection, keys, lists, scripts, server, sorted_sets, strings,
+};
 
 /// The function of a command. It gets the arguments without the name, in a number that the arity allows.
 #[derive(Clone, Copy)]
@@ -14,6 +16,8 @@ enum Handler {
     /// Reads with the leader's clock. The clocks of other members may differ from it.
     Leader(fn(&Writer<'_, '_>, &[Bytes]) -> Outcome),
     Write(fn(&mut Writer<'_, '_>, &[Bytes]) -> Outcome),
+    /// Changes no key, but the database of the request.
+    Select(fn(&mut Writer<'_, '_>, &[Bytes]) -> Outcome),
     /// No script may call it.
     Script(fn(&mut Writer<'_, '_>, &[Bytes]) -> Outcome),
 }
@@ -42,6 +46,8 @@ static COMMANDS: &[Definition] = &[
     ("delifeq", 3, Write(strings::delifeq)),
     ("del", -2, Write(keys::del)),
     ("unlink", -2, Write(keys::del)),
+    ("rename", 3, Write(keys::rename)),
+    ("flushdb", -1, Write(keys::flushdb)),
     ("exists", -2, Read(keys::exists)),
     ("type", 2, Read(keys::type_of)),
     ("dbsize", 1, Read(keys::dbsize)),
@@ -76,6 +82,9 @@ static COMMANDS: &[Definition] = &[
     ("rpush", -3, Write(lists::rpush)),
     ("lpop", -2, Write(lists::lpop)),
     ("rpop", -2, Write(lists::rpop)),
+    ("blpop", -3, Write(lists::blpop)),
+    ("brpop", -3, Write(lists::brpop)),
+    ("ltrim", 4, Write(lists::ltrim)),
     ("lrem", 4, Write(lists::lrem)),
     ("lindex", 3, Read(lists::lindex)),
     ("llen", 2, Read(lists::llen)),
@@ -84,6 +93,7 @@ static COMMANDS: &[Definition] = &[
     ("zincrby", 4, Write(sorted_sets::zincrby)),
     ("zrem", -3, Write(sorted_sets::zrem)),
     ("zremrangebyscore", 4, Write(sorted_sets::zremrangebyscore)),
+    ("zinterstore", -4, Write(intersection::zinterstore)),
     ("zscore", 3, Read(sorted_sets::zscore)),
     ("zcard", 2, Read(sorted_sets::zcard)),
     ("zcount", 4, Read(sorted_sets::zcount)),
@@ -93,7 +103,7 @@ static COMMANDS: &[Definition] = &[
     ("time", 1, Leader(server::time)),
     ("ping", -1, Read(server::ping)),
     ("echo", 2, Read(server::echo)),
-    ("select", 2, Read(server::select)),
+    ("select", 2, Select(server::select)),
     ("unwatch", 1, Script(server::unwatch)),
 ];
 
@@ -160,7 +170,10 @@ pub(super) fn run(writer: &mut Writer<'_, '_>, words: &[Bytes]) -> Outcome {
 pub(super) fn run_in_script(writer: &mut Writer<'_, '_>, words: &[Bytes], is_read_only: bool) -> Outcome {
     writer.reader().spend(1)?;
     let line = match find(words) {
-        None => "ERR Unknown Redis command called from script",
+        None => {
+            let name = words.first().map(|name| resp::printable(name)).unwrap_or_default();
+            return Err(Refusal::error(format!("ERR Unknown Redis command called from script: '{name}'")));
+        }
         Some(&(_, arity, _)) if !fits(arity, words) => "ERR Wrong number of args calling Redis command from script",
         Some((_, _, Script(_))) => "ERR This Redis command is not allowed from script",
         Some((_, _, Write(_))) if is_read_only => "ERR Write commands are not allowed from read-only scripts.",
@@ -173,6 +186,6 @@ fn call(writer: &mut Writer<'_, '_>, handler: Handler, arguments: &[Bytes]) -> O
     match handler {
         Read(handler) => handler(&writer.reader(), arguments),
         Leader(handler) => handler(writer, arguments),
-        Write(handler) | Script(handler) => handler(writer, arguments),
+        Write(handler) | Select(handler) | Script(handler) => handler(writer, arguments),
     }
 }

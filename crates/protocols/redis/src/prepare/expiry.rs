@@ -9,7 +9,7 @@ use state::{LeaseId, Transaction};
 use super::arguments::{integer, option};
 use super::keyspace::{self, Ttl, Writer};
 use super::{Outcome, Refusal};
-use crate::tables::{self, DECISIONS, Entry, KEYS};
+use crate::tables::{self, DECISIONS, Database, Entry};
 
 /// The unit of a time in a command.
 #[derive(Clone, Copy)]
@@ -119,12 +119,15 @@ pub(super) fn pttl(writer: &Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
 /// Deletes the key of a lease that ran out. The record has no value: a lock's value is the token that releases it.
 pub(super) fn end_lease(context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
     let state = transaction.state();
-    let key = state.lease_rows(lease).next().map(|(_, key)| key.to_vec());
-    if let (Some(key), Some(granted)) = (key, state.lease(lease)) {
-        let kind = tables::entry(state, &key).map_or("none", |entry| entry.data.type_name());
-        let spread = state.get(KEYS, &key).and_then(Entry::spread_of);
+    let owned = |(table, row_key)| Database::of_row(table, row_key).map(|(database, key)| (database, key.to_vec()));
+    let key = state.lease_rows(lease).next().and_then(owned);
+    if let (Some((database, key)), Some(granted)) = (key, state.lease(lease)) {
+        let row = database.get(state, &key);
+        let kind = row.map_or("none", |row| Entry::header_of(row).data.type_name());
+        let spread = row.and_then(Entry::spread_of);
         let evidence = format!("type {kind}, TTL {} ms", granted.ttl_milliseconds);
-        let (subject, action, cause) = (tables::subject(&key), "expired", "no renewal or deletion within the TTL");
+        let (subject, action, cause) =
+            (tables::subject(&database.row_key(&key)), "expired", "no renewal or deletion within the TTL");
         // A renewal of a key is a new grant, which the leader's facts about renewals do not count.
         let context = Context { expiry: None, ..*context };
         let decision = Decision { subject: &subject, action, cause, evidence: &evidence, is_routine: false };
@@ -132,7 +135,7 @@ pub(super) fn end_lease(context: &Context, transaction: &mut Transaction<'_>, le
         if let Some(spread) = spread {
             spread.delete(transaction);
         }
-        keyspace::remove(transaction, &key, lease);
+        keyspace::remove(transaction, database, &key, lease);
     }
     transaction.revoke(lease);
 }

@@ -10,7 +10,7 @@ use super::arguments::{integer, is, option};
 use super::keyspace::{Reader, Writer};
 use super::limits::Replies;
 use super::{Outcome, Refusal};
-use crate::tables::{BYTES_PER_WORK, Entry, FIRST_ELEMENT, KEYS, SCAN_ORDER, split_scan_key};
+use crate::tables::{BYTES_PER_WORK, Entry, FIRST_ELEMENT, split_scan_key};
 
 /// The keys that `SCAN` looks at without `COUNT`, as in Redis.
 const DEFAULT_COUNT: usize = 10;
@@ -24,6 +24,35 @@ pub(super) fn del(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
         deleted += i64::from(writer.delete(key, row.as_ref()));
     }
     Ok(Value::Integer(deleted))
+}
+
+pub(super) fn rename(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let row = writer.reader().row(&arguments[0])?.ok_or_else(|| Refusal::error("ERR no such key"))?;
+    if arguments[0] != arguments[1] {
+        writer.rename(&arguments[0], &row, &arguments[1])?;
+    }
+    Ok(Value::ok())
+}
+
+/// It is one decision with `ASYNC` too, so the limit of work bounds the number of keys.
+pub(super) fn flushdb(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome {
+    if options.len() > 1 || options.iter().any(|word| option(word, &["sync", "async"]).is_none()) {
+        return Err(Refusal::syntax());
+    }
+    let (table, prefix) = (writer.database.keys(), writer.database.prefix());
+    loop {
+        let first = writer.reader().state.prefix(table, prefix).next().map(|(key, row)| (key.to_vec(), row.clone()));
+        let Some((row_key, row)) = first else { return Ok(Value::ok()) };
+        writer.reader().spend(0).map_err(|refusal| advised(refusal, "SCAN and DEL delete any number of keys"))?;
+        writer.delete(&row_key[prefix.len()..], Some(&row));
+    }
+}
+
+fn advised(refusal: Refusal, advice: &str) -> Refusal {
+    match refusal {
+        Refusal::Limit(line) => Refusal::Limit(format!("{line}. {advice}")),
+        Refusal::Error(_) => refusal,
+    }
 }
 
 pub(super) fn exists(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
@@ -43,7 +72,7 @@ pub(super) fn type_of(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 }
 
 pub(super) fn dbsize(reader: &Reader<'_>, _: &[Bytes]) -> Outcome {
-    Ok(Value::count(reader.state.len(KEYS)))
+    Ok(Value::count(reader.database.key_count(reader.state)))
 }
 
 /// The most work that a comparison with a pattern takes.
@@ -55,12 +84,11 @@ pub(super) fn keys(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let pattern = &arguments[0];
     reader.spend(match_work(pattern, &[]))?;
     let prefix = pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default();
-    let (mut rows, mut replies) = (reader.state.prefix(KEYS, prefix), Replies::new(reader.limits));
-    let advise = |refusal| match refusal {
-        Refusal::Limit(line) => Refusal::Limit(format!("{line}. SCAN lists any number of keys")),
-        Refusal::Error(_) => refusal,
-    };
-    while let Some((key, _)) = rows.next() {
+    let (database, mut replies) = (reader.database, Replies::new(reader.limits));
+    let mut rows = reader.state.prefix(database.keys(), &database.row_key(prefix));
+    let advise = |refusal| advised(refusal, "SCAN lists any number of keys");
+    while let Some((row_key, _)) = rows.next() {
+        let key = &row_key[database.prefix().len()..];
         reader.spend(match_work(pattern, key)).map_err(advise)?;
         if resp::glob_matches(pattern, key) {
             replies.push(Value::bulk(key)).map_err(advise)?;
@@ -98,7 +126,7 @@ impl<'a> ScanOptions<'a> {
 
     fn accepts(&self, reader: &Reader<'_>, key: &[u8]) -> bool {
         self.pattern.is_none_or(|pattern| resp::glob_matches(pattern, key))
-            && self.type_name.is_none_or(|wanted| is(wanted, type_name(reader.state.get(KEYS, key))))
+            && self.type_name.is_none_or(|wanted| is(wanted, type_name(reader.database.get(reader.state, key))))
     }
 }
 
@@ -107,14 +135,16 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let cursor = str::from_utf8(&arguments[0]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
     let start = cursor.ok_or_else(|| Refusal::error("ERR invalid cursor"))?.to_be_bytes();
     let options = ScanOptions::parse(&arguments[1..])?;
-    let mut rows =
-        reader.state.range(SCAN_ORDER, Bound::Included(FIRST_ELEMENT.min(&start)), Bound::Excluded(FIRST_ELEMENT));
+    let database = reader.database;
+    let (first, end) = (database.row_key(FIRST_ELEMENT.min(&start)), database.row_key(FIRST_ELEMENT));
+    let mut rows = reader.state.range(database.scan_order(), Bound::Included(&first), Bound::Excluded(&end));
     // A page ends early instead of failing, and leaves half of each limit to the script that may have asked.
     let work_kept = (reader.work_left() / 2).max(reader.work_left().saturating_sub(PAGE_WORK));
     let most_bytes = reader.limits.max_reply_bytes / 2;
     let (mut found, mut bytes, mut seen, mut last, mut next) = (Vec::new(), 0, 0, None, 0);
     while let Some((row_key, _)) = rows.next() {
-        let (position, key) = split_scan_key(row_key).expect("each row begins with a cursor");
+        let (position, key) =
+            split_scan_key(&row_key[database.prefix().len()..]).expect("each row begins with a cursor");
         let work = options.work(key);
         let is_full = seen >= options.count || bytes >= most_bytes || reader.work_left() <= work_kept + work;
         // A cursor cannot point between two keys of one position.

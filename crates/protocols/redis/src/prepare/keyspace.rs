@@ -1,13 +1,13 @@
 //! Reads and writes of keys for one request, within its limits. Knows no command.
 //!
-//! **Invariant.** Each key has one row in `SCAN_ORDER`. A key has a deadline exactly if it has a lease, and no other key has that lease.
+//! **Invariant.** Each key has one row in its order of `SCAN`. A key has a deadline exactly if it has a lease, and no other key has that lease.
 
 use state::{LeaseId, Row, State, Transaction, Work};
 
 use super::limits::PACKED_ELEMENTS;
 use super::load_rules::FENCING_TOKENS;
-use super::{Limits, Outcome};
-use crate::tables::{BYTES_PER_WORK, Data, Entry, KEYS, PROTOCOL, SCAN_ORDER, Spread, scan_key};
+use super::{Limits, Outcome, Refusal};
+use crate::tables::{BYTES_PER_WORK, Data, Database, Entry, PROTOCOL, Spread};
 
 /// Elements that can be compared in the time of reading a row.
 const COMPARED_PER_WORK: usize = 64;
@@ -48,13 +48,14 @@ impl<T> Elements<T> {
 pub(super) struct Reader<'a> {
     pub(super) state: &'a State,
     pub(super) limits: &'a Limits,
+    pub(super) database: Database,
     began: Work,
     exempt_work: u64,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(state: &'a State, limits: &'a Limits) -> Reader<'a> {
-        Reader { state, limits, began: Work::so_far(), exempt_work: 0 }
+    pub(super) fn new(state: &'a State, limits: &'a Limits, database: Database) -> Reader<'a> {
+        Reader { state, limits, database, began: Work::so_far(), exempt_work: 0 }
     }
 
     pub(super) fn work_left(&self) -> usize {
@@ -85,7 +86,7 @@ impl<'a> Reader<'a> {
     /// A key's row. It shares the state's memory and does not borrow the state, so a command can write while it holds the row.
     pub(super) fn row(&self, key: &[u8]) -> Outcome<Option<Row>> {
         self.spend(0)?;
-        Ok(self.state.get(KEYS, key).cloned())
+        Ok(self.database.get(self.state, key).cloned())
     }
 
     pub(super) fn data<'r>(&self, row: Option<&'r Row>) -> Outcome<Option<Data<'r>>> {
@@ -110,6 +111,7 @@ pub(super) enum Ttl {
 pub(super) struct Writer<'a, 'state> {
     pub(super) transaction: &'a mut Transaction<'state>,
     pub(super) limits: &'a Limits,
+    pub(super) database: Database,
     began: Work,
     /// The part of the work so far that `redis.max_work` does not limit. The leader counts it like any other.
     pub(super) exempt_work: u64,
@@ -118,7 +120,7 @@ pub(super) struct Writer<'a, 'state> {
 
 impl<'a, 'state> Writer<'a, 'state> {
     pub(super) fn new(transaction: &'a mut Transaction<'state>, limits: &'a Limits, random: u64) -> Self {
-        Writer { transaction, limits, began: Work::so_far(), exempt_work: 0, random }
+        Writer { transaction, limits, database: Database::FIRST, began: Work::so_far(), exempt_work: 0, random }
     }
 
     /// Sees the writes so far.
@@ -126,6 +128,7 @@ impl<'a, 'state> Writer<'a, 'state> {
         Reader {
             state: self.transaction.state(),
             limits: self.limits,
+            database: self.database,
             began: self.began,
             exempt_work: self.exempt_work,
         }
@@ -150,8 +153,7 @@ impl<'a, 'state> Writer<'a, 'state> {
             self.delete_elements(before);
         }
         if before.is_none() {
-            self.limits.check_name("key", key)?;
-            self.transaction.put(SCAN_ORDER, &scan_key(key), &[], LeaseId::NONE);
+            self.add_name(key)?;
         }
         let old_lease = before.map_or(LeaseId::NONE, Row::lease);
         let (lease, deadline) = match ttl {
@@ -169,11 +171,30 @@ impl<'a, 'state> Writer<'a, 'state> {
         let is_repeated = is_spread
             && before.is_some_and(|row| row.value() == value && row.modified() == self.transaction.revision());
         if !is_repeated {
-            self.transaction.put(KEYS, key, &value, lease);
+            self.transaction.put(self.database.keys(), &self.database.row_key(key), &value, lease);
         }
         if old_lease != lease && old_lease != LeaseId::NONE {
             self.transaction.revoke(old_lease);
         }
+        Ok(())
+    }
+
+    fn add_name(&mut self, key: &[u8]) -> Outcome<()> {
+        self.limits.check_name("key", key)?;
+        self.transaction.put(self.database.scan_order(), &self.database.scan_key(key), &[], LeaseId::NONE);
+        Ok(())
+    }
+
+    /// Moves a row to another key, and replaces that key. The lease and the rows of elements go with it.
+    pub(super) fn rename(&mut self, key: &[u8], row: &Row, new_key: &[u8]) -> Outcome<()> {
+        if new_key.starts_with(FENCING_TOKENS) && Entry::spread_of(row).is_some() {
+            return Err(Refusal::error("ERR a large hash, list or sorted set cannot have the name of a fencing token"));
+        }
+        let replaced = self.reader().row(new_key)?;
+        self.delete(new_key, replaced.as_ref());
+        self.add_name(new_key)?;
+        remove(self.transaction, self.database, key, LeaseId::NONE);
+        self.transaction.put(self.database.keys(), &self.database.row_key(new_key), row.value(), row.lease());
         Ok(())
     }
 
@@ -204,7 +225,7 @@ impl<'a, 'state> Writer<'a, 'state> {
     pub(super) fn delete(&mut self, key: &[u8], before: Option<&Row>) -> bool {
         self.delete_elements(before);
         if let Some(row) = before {
-            remove(self.transaction, key, row.lease());
+            remove(self.transaction, self.database, key, row.lease());
         }
         before.is_some()
     }
@@ -217,9 +238,9 @@ impl<'a, 'state> Writer<'a, 'state> {
 }
 
 /// Deletes a key with its lease. The caller deletes the elements of a spread value.
-pub(super) fn remove(transaction: &mut Transaction<'_>, key: &[u8], lease: LeaseId) {
-    transaction.delete(KEYS, key);
-    transaction.delete(SCAN_ORDER, &scan_key(key));
+pub(super) fn remove(transaction: &mut Transaction<'_>, database: Database, key: &[u8], lease: LeaseId) {
+    transaction.delete(database.keys(), &database.row_key(key));
+    transaction.delete(database.scan_order(), &database.scan_key(key));
     if lease != LeaseId::NONE {
         transaction.revoke(lease);
     }

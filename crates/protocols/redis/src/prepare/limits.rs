@@ -30,6 +30,8 @@ settings::section! {
         /// Maximum number of elements in a hash, list or sorted set.
         /// With 0, it follows from the limits of work, steps and memory: 4096 by default.
         max_elements: usize = 0 => Count(0, 100_000);
+        /// Maximum number of clients that wait in `BLPOP` or `BRPOP` at one member. A client counts once for each 256 bytes of each key.
+        max_waiters: usize = 10_000 => Count(1, 1_000_000);
         /// Maximum size of the reply to a command, a transaction or a script.
         max_reply_bytes: usize = 1 << 20 => Bytes(64 * KIB, 16 * MIB);
         // Beyond an eighth of the default, the leader decides in the background.

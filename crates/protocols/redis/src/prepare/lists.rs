@@ -1,12 +1,13 @@
-//! Commands on lists, for the queues of fair locks. Knows no row's format, and no command that blocks.
+//! Commands on lists, for the queues and signals of locks. Knows no row's format, and no client that waits.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use resp::{Value, errors};
 use state::Row;
 
-use super::arguments::{integer, places};
+use super::arguments::{double, integer, places};
 use super::keyspace::{Elements, Reader, Ttl, Writer};
 use super::{Outcome, Refusal};
 use crate::tables::{Data, End, Shape};
@@ -46,7 +47,6 @@ fn remove(
     unwanted: &[Found],
 ) -> Outcome<()> {
     match &mut elements {
-        _ if unwanted.is_empty() => return Ok(()),
         List::Packed(elements) => {
             let (mut places, mut unwanted) = (0.., unwanted.iter().peekable());
             elements.retain(|_| {
@@ -125,7 +125,9 @@ fn pop(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End, command: &str
     let taken = count.unwrap_or(1).min(elements.len());
     let first = if matches!(end, End::Head) { 0 } else { elements.len() - taken };
     let mut popped = at(&writer.reader(), &elements, first..first + taken);
-    remove(writer, &arguments[0], &row, elements, &popped)?;
+    if taken > 0 {
+        remove(writer, &arguments[0], &row, elements, &popped)?;
+    }
     if matches!(end, End::Tail) {
         popped.reverse();
     }
@@ -141,6 +143,49 @@ pub(super) fn rpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome 
     pop(writer, arguments, End::Tail, "rpop")
 }
 
+/// The timeout of `BLPOP` and `BRPOP`, from its seconds. `None` is no limit.
+pub(crate) fn pop_timeout(word: &[u8]) -> Result<Option<Duration>, Value> {
+    match double(word) {
+        None => Err(Value::error("ERR timeout is not a float or out of range")),
+        Some(0.0) => Ok(None),
+        Some(..0.0) => Err(Value::error("ERR timeout is negative")),
+        Some(seconds @ ..9e15) => Ok(Some(Duration::from_secs_f64(seconds))),
+        Some(_) => Err(Value::error("ERR timeout is out of range")),
+    }
+}
+
+/// Pops from the first key that exists. The leader never waits: the client's member does, outside transactions and scripts.
+fn pop_first(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End) -> Outcome {
+    let (keys, timeout) = arguments.split_at(arguments.len() - 1);
+    pop_timeout(&timeout[0])?;
+    for key in keys.chunks(1) {
+        if let element @ Value::Bulk(_) = pop(writer, key, end, "blpop")? {
+            return Ok(Value::Array(vec![Value::Bulk(key[0].clone()), element]));
+        }
+    }
+    Ok(Value::NullArray)
+}
+
+pub(super) fn blpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    pop_first(writer, arguments, End::Head)
+}
+
+pub(super) fn brpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    pop_first(writer, arguments, End::Tail)
+}
+
+/// It counts as a change for `WATCH` also if it removes nothing, as in Redis.
+pub(super) fn ltrim(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let (start, stop) = (integer(&arguments[1])?, integer(&arguments[2])?);
+    let Some(row) = writer.reader().row(&arguments[0])? else { return Ok(Value::ok()) };
+    let elements = list(&writer.reader(), Some(&row))?;
+    let kept = places(start, stop, elements.len());
+    let mut unwanted = at(&writer.reader(), &elements, 0..kept.start);
+    unwanted.extend(at(&writer.reader(), &elements, kept.end..elements.len()));
+    remove(writer, &arguments[0], &row, elements, &unwanted)?;
+    Ok(Value::ok())
+}
+
 /// A positive count removes from the head, a negative one from the tail, and 0 removes all.
 pub(super) fn lrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     let (count, unwanted) = (integer(&arguments[1])?, &arguments[2]);
@@ -151,6 +196,8 @@ pub(super) fn lrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome 
     let equal = found.len();
     let removed = if count == 0 { equal } else { usize::try_from(count.unsigned_abs()).unwrap_or(equal).min(equal) };
     let first = if count < 0 { equal - removed } else { 0 };
-    remove(writer, &arguments[0], &row, elements, &found[first..first + removed])?;
+    if removed > 0 {
+        remove(writer, &arguments[0], &row, elements, &found[first..first + removed])?;
+    }
     Ok(Value::count(removed))
 }

@@ -3,7 +3,7 @@
 use frontend::live::load::LoadRules;
 use state::{Formats, LeaseId, State, TableId, TableSpec};
 
-use crate::tables::{Data, ELEMENTS, Entry, FIRST_ELEMENT, KEYS, SCAN_ORDER, Spread, split_scan_key};
+use crate::tables::{self, Data, Database, ELEMENTS, Entry, FIRST_ELEMENT, Spread, split_scan_key};
 
 /// The start of the keys in which Redisson counts the tokens of its fenced locks.
 pub(super) const FENCING_TOKENS: &[u8] = b"redisson_lock_token:";
@@ -14,7 +14,7 @@ pub(crate) struct RedisLoadRules;
 impl LoadRules for RedisLoadRules {
     /// Scripts are a cache.
     fn holds_data(&self, state: &State, _: &[TableSpec]) -> bool {
-        !state.is_empty(KEYS)
+        tables::key_count(state) > 0
     }
 
     fn formats_of(&self, table: TableId, key: &[u8]) -> Formats {
@@ -23,15 +23,16 @@ impl LoadRules for RedisLoadRules {
 
     /// No fencing token is given twice. Other counters are loaded as they are, because a semaphore or a latch also counts down.
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
-        match table {
-            KEYS if key.starts_with(FENCING_TOKENS) => {
-                let stays = loaded.is_none_or(|loaded| counter(loaded).is_some_and(|old| counter(present) > Some(old)));
-                // The row gets no lease of the present key.
-                Entry::decode(present, LeaseId::NONE).filter(|_| stays).map(|entry| entry.data.encode(None))
-            }
-            SCAN_ORDER if split_scan_key(key)?.1.starts_with(FENCING_TOKENS) => Some(present.to_vec()),
-            _ => None,
+        let (database, key) = Database::of_row(table, key)?;
+        if table == database.scan_order() {
+            return split_scan_key(key)?.1.starts_with(FENCING_TOKENS).then(|| present.to_vec());
         }
+        if !key.starts_with(FENCING_TOKENS) {
+            return None;
+        }
+        let stays = loaded.is_none_or(|loaded| counter(loaded).is_some_and(|old| counter(present) > Some(old)));
+        // The row gets no lease of the present key.
+        Entry::decode(present, LeaseId::NONE).filter(|_| stays).map(|entry| entry.data.encode(None))
     }
 
     fn consequences(&self) -> &'static str {
@@ -50,7 +51,7 @@ fn counter(row: &[u8]) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tables::scan_key;
+    use crate::tables::{KEYS, SCAN_ORDER, scan_key};
 
     #[test]
     fn a_load_lowers_no_fencing_token() {
@@ -59,6 +60,9 @@ mod tests {
         assert_eq!(RedisLoadRules.merge(KEYS, token, &ten, Some(&nine)), Some(row("10")));
         assert_eq!(RedisLoadRules.merge(KEYS, token, &ten, None), Some(row("10")));
         assert_eq!(RedisLoadRules.merge(SCAN_ORDER, &scan_key(token), b"", None), Some(Vec::new()));
+        let other = Database::new(12).unwrap();
+        assert_eq!(RedisLoadRules.merge(other.keys(), &other.row_key(token), &ten, Some(&nine)), Some(row("10")));
+        assert_eq!(RedisLoadRules.merge(other.scan_order(), &other.scan_key(token), b"", None), Some(Vec::new()));
         assert_eq!(RedisLoadRules.merge(KEYS, token, &nine, Some(&ten)), None);
         assert_eq!(RedisLoadRules.merge(KEYS, token, b"", Some(b"garbage")), None);
         assert_eq!(RedisLoadRules.merge(KEYS, b"semaphore", &ten, Some(&nine)), None);

@@ -9,6 +9,7 @@ mod arguments;
 mod dispatch;
 mod expiry;
 mod hashes;
+mod intersection;
 mod keys;
 mod keyspace;
 mod limits;
@@ -31,9 +32,11 @@ use state::{LeaseId, State, TableId, TableSpec, Transaction};
 pub(crate) use self::dispatch::{Access, Known, classify, commands};
 use self::keyspace::{Reader, Writer};
 pub(crate) use self::limits::{LIMIT_KEYS, Limits};
+pub(crate) use self::lists::pop_timeout;
+pub(crate) use self::server::selected;
 pub(crate) use self::sorted_sets::for_version;
 use crate::command::{Command, Kind};
-use crate::tables::{PROTOCOL, SCRIPT_ORDER, SCRIPTS, SPECS};
+use crate::tables::{Database, PROTOCOL, SCRIPT_ORDER, SCRIPTS, SPECS};
 
 /// The decisions.
 pub(crate) struct Redis {
@@ -100,15 +103,9 @@ impl Protocol for Redis {
 
     /// The reply is for [`crate::command::reply`].
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let Ok(Command { kind: Some(kind) }) = Command::decode(request) else {
-            return Value::error("ERR the leader does not know this request: it runs another version").to_bytes();
-        };
         let savepoint = transaction.savepoint();
         let mut writer = Writer::new(transaction, &self.limits, context.random);
-        let outcome = match kind {
-            Kind::Single(command) => dispatch::run(&mut writer, &command.words),
-            Kind::Exec(exec) => transactions::exec(&mut writer, &exec),
-        };
+        let outcome = decide(&mut writer, request, true);
         if matches!(outcome, Err(Refusal::Limit(_))) {
             transaction.rollback(&savepoint);
         }
@@ -120,7 +117,19 @@ impl Protocol for Redis {
     }
 }
 
+fn decide(writer: &mut Writer<'_, '_>, request: &[u8], may_select: bool) -> Outcome {
+    match Command::decode(request).ok().and_then(|command| command.kind) {
+        Some(Kind::Single(command)) => dispatch::run(writer, &command.words),
+        Some(Kind::Exec(exec)) => transactions::exec(writer, &exec),
+        Some(Kind::Selected(selected)) if may_select => {
+            writer.database = server::database(writer.transaction.state(), selected.database.into())?;
+            decide(writer, &selected.request, false)
+        }
+        _ => Err(Refusal::error("ERR the leader does not know this request: it runs another version")),
+    }
+}
+
 /// Answers a command of [`Access::Read`] from a state.
-pub(crate) fn read(state: &State, limits: &Limits, words: &[Bytes]) -> Value {
-    dispatch::read(&Reader::new(state, limits), words).unwrap_or_else(Refusal::into_reply)
+pub(crate) fn read(state: &State, limits: &Limits, database: Database, words: &[Bytes]) -> Value {
+    dispatch::read(&Reader::new(state, limits, database), words).unwrap_or_else(Refusal::into_reply)
 }

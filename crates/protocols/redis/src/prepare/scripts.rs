@@ -50,8 +50,11 @@ fn keys_and_values(arguments: &[Bytes]) -> Outcome<(&[Bytes], &[Bytes])> {
 
 fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_only: bool) -> Outcome {
     let ((keys, values), limits) = (keys_and_values(arguments)?, writer.limits);
+    let database = writer.database;
     let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0 };
     let reply = script::run(source, keys, values, limits.of_scripts(), &mut calls);
+    // A `SELECT` ends with its script.
+    calls.writer.database = database;
     // Otherwise a transaction could hold any number of long scripts.
     calls.writer.exempt_work -= calls.own_work;
     let reply = reply.map_err(Refusal::Limit)?;

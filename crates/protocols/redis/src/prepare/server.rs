@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use resp::{Value, errors};
-use state::LeaseId;
+use state::{LeaseId, State};
 
 use super::arguments::integer;
 use super::keyspace::{Reader, Writer};
 use super::{Outcome, Refusal};
-use crate::tables::MESSAGES;
+use crate::tables::{Database, MESSAGES};
 
 /// Each member takes the message from the feed. No row stays, so a full quota stops no message.
 ///
@@ -38,12 +38,26 @@ pub(super) fn echo(_: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     Ok(Value::Bulk(arguments[0].clone()))
 }
 
-/// There is one database.
-pub(super) fn select(_: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
-    match integer(&arguments[0])? {
-        0 => Ok(Value::ok()),
-        _ => Err(Refusal::error("ERR DB index is out of range")),
+/// A database that is not enabled ends the request, so that no later command takes database 0 for it.
+pub(super) fn database(state: &State, number: i64) -> Outcome<Database> {
+    let database = Database::new(number).ok_or_else(|| Refusal::error("ERR DB index is out of range"))?;
+    if database.is_enabled(state) {
+        return Ok(database);
     }
+    Err(Refusal::Limit(format!(
+        "ERR database {number} is not available yet: upgrade all members, and run `conclave upgrade finish`"
+    )))
+}
+
+/// The database that the argument of `SELECT` names, or the reply that refuses it.
+pub(crate) fn selected(state: &State, word: &[u8]) -> Result<Database, Value> {
+    integer(word).and_then(|number| database(state, number)).map_err(Refusal::into_reply)
+}
+
+/// For the rest of a transaction or a script.
+pub(super) fn select(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    writer.database = database(writer.transaction.state(), integer(&arguments[0])?)?;
+    Ok(Value::ok())
 }
 
 /// Inside a transaction it does nothing: the watches were checked before the first command.

@@ -14,12 +14,12 @@ use crate::tables::{Data, Shape};
 
 /// A score and a member. No score is NaN, so they have a total order.
 type Element<'a> = (f64, &'a [u8]);
-type SortedSet<'a> = Elements<Element<'a>>;
+pub(super) type SortedSet<'a> = Elements<Element<'a>>;
 /// The least and the greatest score of a range, and whether it includes each.
 type Scores = ((f64, bool), (f64, bool));
 
 /// A missing key is an empty sorted set.
-fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<SortedSet<'r>> {
+pub(super) fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<SortedSet<'r>> {
     match reader.data(row)? {
         None => Ok(SortedSet::Packed(Vec::new())),
         Some(Data::SortedSet(elements)) => Ok(SortedSet::Packed(elements)),
@@ -33,7 +33,7 @@ fn place(reader: &Reader<'_>, elements: &[Element<'_>], member: &[u8]) -> Outcom
     Ok(elements.iter().position(|(_, present)| *present == member))
 }
 
-fn score_of(reader: &Reader<'_>, elements: &SortedSet<'_>, member: &[u8]) -> Outcome<Option<f64>> {
+pub(super) fn score_of(reader: &Reader<'_>, elements: &SortedSet<'_>, member: &[u8]) -> Outcome<Option<f64>> {
     match elements {
         SortedSet::Packed(elements) => Ok(place(reader, elements, member)?.map(|place| elements[place].0)),
         SortedSet::Spread(spread) => reader.spend(0).map(|()| spread.score(reader.state, member)),
@@ -53,7 +53,7 @@ fn between(reader: &Reader<'_>, elements: &SortedSet<'_>, scores: Scores) -> Ran
     rank(least, !has_least).min(end)..end
 }
 
-fn at(reader: &Reader<'_>, elements: &SortedSet<'_>, places: Range<usize>) -> Vec<(f64, Bytes)> {
+pub(super) fn at(reader: &Reader<'_>, elements: &SortedSet<'_>, places: Range<usize>) -> Vec<(f64, Bytes)> {
     match elements {
         SortedSet::Packed(elements) => {
             elements[places].iter().map(|(score, member)| (*score, Bytes::copy_from_slice(member))).collect()

@@ -1,13 +1,14 @@
 //! `EXEC`: the check of watched keys, and the queued commands as one decision. Knows no connection's queue.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use resp::Value;
-use state::{State, Work};
+use state::{State, TableId, Work};
 
 use super::keyspace::{Reader, Writer};
 use super::limits::Replies;
-use super::{Outcome, Refusal, dispatch};
+use super::{Outcome, Refusal, dispatch, server};
 use crate::command::{Exec, Watch};
 use crate::tables::KEYS;
 
@@ -35,12 +36,14 @@ pub(super) fn exec(writer: &mut Writer<'_, '_>, exec: &Exec) -> Outcome {
 
 fn has_changed(reader: &Reader<'_>, watches: &[Watch]) -> Outcome<bool> {
     let mut missing = BTreeMap::new();
-    for Watch { key, revision } in watches {
-        match reader.row(key)? {
+    for Watch { key, revision, database } in watches {
+        let database = server::database(reader.state, (*database).into())?;
+        reader.spend(0)?;
+        match database.get(reader.state, key) {
             Some(row) if row.modified() > *revision => return Ok(true),
             Some(_) => {}
             None => {
-                let oldest = missing.entry(&key[..]).or_insert(*revision);
+                let oldest = missing.entry((database.keys(), database.row_key(key))).or_insert(*revision);
                 *oldest = (*oldest).min(*revision);
             }
         }
@@ -51,13 +54,13 @@ fn has_changed(reader: &Reader<'_>, watches: &[Watch]) -> Outcome<bool> {
 /// Whether one of these missing keys was deleted after its revision. Only the feed knows that.
 ///
 /// The answer is yes if the feed is compacted there, or has more than `most` changes. The client then tries again with a new `WATCH`.
-fn may_have_existed(state: &State, missing: &BTreeMap<&[u8], u64>, most: usize) -> bool {
+fn may_have_existed(state: &State, missing: &BTreeMap<(TableId, Cow<'_, [u8]>), u64>, most: usize) -> bool {
     let Some(oldest) = missing.values().min() else { return false };
     let Ok(mut changes) = state.changes_of(KEYS, oldest.saturating_add(1)) else { return true };
     let mut seen = 0_usize;
     while let Some((revision, change)) = changes.look() {
         seen += 1;
-        if seen > most || (change.table == KEYS && missing.get(change.key).is_some_and(|watched| revision > *watched)) {
+        if seen > most || missing.get(&(change.table, change.key.into())).is_some_and(|watched| revision > *watched) {
             return true;
         }
         if seen.is_multiple_of(CHANGES_PER_WORK) {

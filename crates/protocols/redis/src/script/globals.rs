@@ -7,7 +7,7 @@ use super::conversions::{from_reply, record, to_word};
 use super::{Host, sha1_hex};
 
 /// Libraries of Redis's Lua that no lock needs.
-const UNSUPPORTED: [&str; 4] = ["bit", "cjson", "cmsgpack", "struct"];
+const UNSUPPORTED: [&str; 3] = ["bit", "cjson", "cmsgpack"];
 
 /// Steps of a command, beside the rows that it counts itself.
 const COMMAND_STEPS: usize = 32;
@@ -28,11 +28,23 @@ const FUNCTIONS: &[Entry] = &[
     ("log", |_, _, _| Ok(None)),
     // The log always carries the effects of a script.
     ("replicate_commands", |_, _, _| Ok(Some(Value::Boolean(true)))),
-    ("set_repl", |_, _, _| Err(Refusal::Unsupported("redis.set_repl").into())),
+    ("set_repl", |_, heap, arguments| set_repl(heap, arguments)),
     ("acl_check_cmd", |_, _, _| Err(Refusal::Unsupported("redis.acl_check_cmd").into())),
 ];
 
-const LOG_LEVELS: [&str; 4] = ["LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
+const CONSTANTS: [(&str, usize); 10] = [
+    ("LOG_DEBUG", 0),
+    ("LOG_VERBOSE", 1),
+    ("LOG_NOTICE", 2),
+    ("LOG_WARNING", 3),
+    ("REPL_NONE", 0),
+    ("REPL_AOF", 1),
+    ("REPL_SLAVE", 2),
+    ("REPL_REPLICA", 2),
+    ("REPL_ALL", 3),
+    // One byte for each part of `resp::REDIS_VERSION`.
+    ("REDIS_VERSION_NUM", 0x07_04_00),
+];
 
 pub(super) struct Globals<'a> {
     pub(super) keys: &'a [Bytes],
@@ -71,8 +83,9 @@ fn strings(heap: &mut Heap, words: &[Bytes]) -> Returned {
 
 fn redis_table(heap: &mut Heap) -> Returned {
     let functions = (0..).zip(FUNCTIONS).map(|(number, (name, _))| (*name, Value::Function(Function::of_host(number))));
-    let levels = LOG_LEVELS.into_iter().enumerate().map(|(level, name)| (name, Value::count(level)));
-    let table = heap.new_record(&functions.chain(levels).collect::<Vec<_>>())?;
+    let constants = CONSTANTS.map(|(name, number)| (name, Value::count(number)));
+    let version = ("REDIS_VERSION", heap.string(resp::REDIS_VERSION.as_bytes())?);
+    let table = heap.new_record(&functions.chain(constants).chain([version]).collect::<Vec<_>>())?;
     heap.freeze(table);
     Ok(Some(Value::Table(table)))
 }
@@ -133,6 +146,16 @@ fn sha1hex(heap: &mut Heap, arguments: &[Value]) -> Returned {
     let text = text.as_deref().unwrap_or_default();
     heap.charge_steps(COMMAND_STEPS + text.len() / 4)?;
     Ok(Some(heap.string(sha1_hex(text).as_bytes())?))
+}
+
+/// Checks the flags. All writes reach all members, whatever they say.
+fn set_repl(heap: &mut Heap, arguments: &[Value]) -> Returned {
+    let message = match *arguments {
+        [flags] if (0..=3).contains(&heap.number(flags)?.map_or(0, lua::truncate)) => return Ok(None),
+        [_] => "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
+        _ => "redis.set_repl() requires one argument.",
+    };
+    Err(Error::Raised(error(heap, message)?))
 }
 
 fn setresp(heap: &mut Heap, arguments: &[Value]) -> Returned {

@@ -71,6 +71,13 @@ fn scripts_give_the_replies_of_a_real_redis() {
 }
 
 #[test]
+fn a_script_sees_the_version_that_the_port_reports() {
+    let source = "local a, b, c = redis.REDIS_VERSION:match('(%d+).(%d+).(%d+)') return {redis.REDIS_VERSION, \
+                  redis.REDIS_VERSION_NUM == a * 65536 + b * 256 + c}";
+    assert_eq!(reply(source), format!("[\"{}\", 1]", resp::REDIS_VERSION));
+}
+
+#[test]
 fn a_script_sees_replies_as_resp2_has_them() {
     assert_eq!(reply("return redis.call('resp3')"), r#"[["a", "b"], "1.5", nil]"#);
 }

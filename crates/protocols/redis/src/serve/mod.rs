@@ -1,10 +1,12 @@
 //! The connections of clients. Decides nothing: changes go to the leader, and reads pass a barrier.
 
+mod blocking;
 mod census;
 mod commands;
 mod messages;
 mod presence;
 mod transaction;
+mod waiters;
 
 use std::sync::{Arc, Mutex};
 
@@ -15,6 +17,7 @@ use tokio::sync::watch::Receiver;
 
 use self::messages::Messages;
 use self::presence::Presence;
+use self::waiters::Waiters;
 use crate::settings::Settings;
 use crate::tables::PROTOCOL;
 
@@ -26,8 +29,10 @@ pub(crate) struct Shared {
     pub(crate) member: Handle,
     pub(crate) settings: Settings,
     pub(crate) server: Arc<Server>,
+    pub(crate) waiters: Waiters,
     messages: Messages,
     presence: Mutex<Presence>,
+    shutdown: Receiver<bool>,
 }
 
 /// Serves the connections of the ports until the member stops.
@@ -49,7 +54,8 @@ pub(crate) fn start(
     });
     let messages = Messages::new(member, Arc::clone(&server));
     let (member, presence) = (member.connection(PROTOCOL), Mutex::default());
-    let shared = Arc::new(Shared { member, settings, server, messages, presence });
+    let waiters = Waiters::new(settings.limits.max_waiters);
+    let shared = Arc::new(Shared { member, settings, server, waiters, messages, presence, shutdown: shutdown.clone() });
     let census = Arc::clone(&shared).answer_census();
     let view = Arc::clone(&shared);
     let work = async move {

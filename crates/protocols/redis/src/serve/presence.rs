@@ -42,7 +42,7 @@ impl Presence {
 }
 
 impl Shared {
-    /// Counts the ticks, and closes the subscribers while this member is cut off. It never ends.
+    /// Counts the ticks, and ends subscriptions and waits while this member is cut off. It never ends.
     pub(super) async fn watch_presence(&self) {
         loop {
             sleep(TICK).await;
@@ -51,6 +51,7 @@ impl Shared {
             self.presence().tick(has_leader(&status), disconnected.map(|member| member.id));
             if self.is_cut_off() {
                 self.server.close_subscribers();
+                self.waiters.outage.notify_waiters();
             }
         }
     }

@@ -7,6 +7,7 @@ use node::{Charge, Share};
 use resp::Value;
 
 use crate::command::Watch;
+use crate::tables::Database;
 
 /// The size of a word beside its bytes, about as on the wire.
 const WORD_BYTES: usize = 8;
@@ -21,7 +22,7 @@ pub(crate) struct Transaction {
     /// `Some` after `MULTI`.
     queue: Option<Vec<Vec<Bytes>>>,
     /// The revision of each key's first `WATCH`.
-    watches: BTreeMap<Bytes, u64>,
+    watches: BTreeMap<(Database, Bytes), u64>,
     /// A command was refused, so `EXEC` runs none.
     has_error: bool,
     /// A `WATCH` failed. A client that sends ahead must not write without its check.
@@ -75,12 +76,20 @@ impl Transaction {
     }
 
     /// `WATCH` at this revision.
-    pub(super) fn watch(&mut self, keys: &[Bytes], revision: u64, max_bytes: usize, share: &Share) -> Value {
-        let new: Vec<Bytes> = keys.iter().filter(|key| !self.watches.contains_key(*key)).cloned().collect();
+    pub(super) fn watch(
+        &mut self,
+        database: Database,
+        keys: &[Bytes],
+        revision: u64,
+        max_bytes: usize,
+        share: &Share,
+    ) -> Value {
+        let new: Vec<Bytes> =
+            keys.iter().filter(|key| !self.watches.contains_key(&(database, Bytes::clone(key)))).cloned().collect();
         if let Err(error) = self.reserve(&new, max_bytes, share) {
             return self.lose_watch(error);
         }
-        self.watches.extend(new.iter().map(|key| (Bytes::copy_from_slice(key), revision)));
+        self.watches.extend(new.iter().map(|key| ((database, Bytes::copy_from_slice(key)), revision)));
         Value::ok()
     }
 
@@ -105,7 +114,8 @@ impl Transaction {
         if has_lost_watch {
             return Err(Value::NullArray);
         }
-        let watches = watches.into_iter().map(|(key, revision)| Watch { key, revision }).collect();
+        let watches =
+            watches.into_iter().map(|((database, key), revision)| Watch::new(database, key, revision)).collect();
         Ok(Batch { commands, watches, charges })
     }
 

@@ -12,7 +12,7 @@ const PATIENT: &[(&str, &str)] = &[("redis.receive_timeout", "1h")];
 
 test_kit::protocol_member!(cluster);
 
-fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
+pub(crate) fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
     Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat()).limits(long_timeouts())
 }
 

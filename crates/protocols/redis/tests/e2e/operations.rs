@@ -8,11 +8,11 @@ use frontend::{MetricsPage, UnknownSubject};
 use crate::eventually;
 use crate::member::Member;
 
-fn operator() -> Caller {
+pub(crate) fn operator() -> Caller {
     Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, login: None }
 }
 
-fn why(member: &Member, key: &str) -> Result<String, UnknownSubject> {
+pub(crate) fn why(member: &Member, key: &str) -> Result<String, UnknownSubject> {
     (FRONT_END.explain)(&member.handle().view(), key).map(|explanation| explanation.answer.join(" "))
 }
 

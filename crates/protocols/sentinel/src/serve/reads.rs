@@ -135,7 +135,7 @@ impl Snapshot<'_> {
         let head = format!(
             "{}# Sentinel\r\nsentinel_masters:{}\r\nsentinel_tilt:0\r\nsentinel_tilt_since_seconds:-1\r\n\
              sentinel_running_scripts:0\r\nsentinel_scripts_queue_length:0\r\nsentinel_simulate_failure_flags:0\r\n",
-            self.shared.server.info(Mode::Sentinel),
+            self.shared.server.info(Mode::Sentinel, 0),
             lines.len()
         );
         let lines = lines.into_iter().enumerate().map(|(number, line)| format!("master{number}:{line}\r\n"));

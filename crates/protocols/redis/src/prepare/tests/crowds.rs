@@ -5,7 +5,7 @@ use node::Protocol as _;
 use resp::Value;
 use state::{Formats, Work};
 
-use super::{Bench, CONTEXT, words};
+use super::{Bench, CONTEXT, FIRST, words};
 use crate::command;
 use crate::tables::KEYS;
 
@@ -34,7 +34,7 @@ fn for_threads(start: &str, count: usize, arguments: impl Fn(&str) -> String) ->
 }
 
 fn eval(script: &str) -> Bytes {
-    command::single(vec!["EVAL".into(), script.to_owned().into(), "0".into()])
+    command::single(FIRST, vec!["EVAL".into(), script.to_owned().into(), "0".into()])
 }
 
 fn fair_lock(mut bench: Bench, waiters: usize) -> Bench {
@@ -91,8 +91,10 @@ fn a_read_lock_with_the_most_readers_is_renewed_and_released() {
     for limit in [&mut limits.max_work, &mut limits.max_script_steps, &mut limits.max_script_memory_bytes] {
         *limit /= 8;
     }
+    // The tables `redis` and `math` take 8 KiB or more with any number of readers.
+    limits.max_script_memory_bytes += 4 << 10;
     bench.run(&[&for_threads(&format!("HSET {lock}"), readers, |reader| format!("{reader} 3"))]);
-    bench.refuses(&command::single(words(&format!("HINCRBY {lock} newcomer 1"))), "max_elements");
+    bench.refuses(&command::single(FIRST, words(&format!("HINCRBY {lock} newcomer 1"))), "max_elements");
     for (call, each) in [("'incr', key", 1), ("'pexpire', key, 2000", 1), ("'pttl', key", 2000)] {
         let visit = format!(
             "local sum = 0

@@ -3,7 +3,7 @@
 use resp::Value;
 use state::{Formats, Work};
 
-use super::{Bench, words};
+use super::{Bench, FIRST, words};
 use crate::command;
 use crate::script::sha1_hex;
 
@@ -34,10 +34,10 @@ fn a_request_beyond_a_size_leaves_nothing() {
         (format!("SCRIPT LOAD --{value}"), "max_script_bytes"),
         (format!("MGET{}", " large".repeat(5)), "max_reply_bytes"),
     ] {
-        bench.refuses(&command::single(words(&line)), limit);
-        bench.refuses(&command::exec(vec![words("DEL hash"), words(&line)], Vec::new()), limit);
+        bench.refuses(&command::single(FIRST, words(&line)), limit);
+        bench.refuses(&command::exec(FIRST, vec![words("DEL hash"), words(&line)], Vec::new()), limit);
     }
-    bench.refuses(&command::exec(vec![words("GET large"); 5], Vec::new()), "max_reply_bytes");
+    bench.refuses(&command::exec(FIRST, vec![words("GET large"); 5], Vec::new()), "max_reply_bytes");
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn a_holder_renews_and_releases_after_the_limits_were_lowered() {
     bench.run(&["HSET job first 1 second 1"]);
     (bench.redis.limits.max_key_bytes, bench.redis.limits.max_value_bytes) = (1, 1);
     bench.run(&["PEXPIRE job 1000", "HINCRBY job first 1", "HDEL job second"]);
-    bench.refuses(&command::single(words("HSET job third 1")), "max_value_bytes");
+    bench.refuses(&command::single(FIRST, words("HSET job third 1")), "max_value_bytes");
 }
 
 #[test]
@@ -61,15 +61,15 @@ fn check_limit_of_work(mut bench: Bench, read: &str) {
     bench.run(&[&format!("RPUSH list{}", " x".repeat(13_000)), &format!("SET {} v", "k".repeat(4000))]);
     bench.redis.limits.max_work = 16_384;
     for request in [
-        command::single(words(&format!("MSET{}", numbered(10_000)))),
-        command::single(words(&format!("HSET hash{}", numbered(10_000)))),
-        command::single(words(&format!("ZADD set{}", numbered(10_000)))),
-        command::single(words(&format!("EXISTS{}", numbered(10_000)))),
-        command::single(words(&format!("KEYS {}", "*k".repeat(10_000)))),
-        command::single(words(&format!("ZADD set XX{}", " 2.4703282292062327208e-324 a".repeat(5000)))),
-        command::exec(vec![words(&format!("KEYS {}", "x".repeat(100_000))); 50], Vec::new()),
-        command::exec(vec![words(read); 100], Vec::new()),
-        command::exec(vec![words("PUBLISH a b"); 10_000], Vec::new()),
+        command::single(FIRST, words(&format!("MSET{}", numbered(10_000)))),
+        command::single(FIRST, words(&format!("HSET hash{}", numbered(10_000)))),
+        command::single(FIRST, words(&format!("ZADD set{}", numbered(10_000)))),
+        command::single(FIRST, words(&format!("EXISTS{}", numbered(10_000)))),
+        command::single(FIRST, words(&format!("KEYS {}", "*k".repeat(10_000)))),
+        command::single(FIRST, words(&format!("ZADD set XX{}", " 2.4703282292062327208e-324 a".repeat(5000)))),
+        command::exec(FIRST, vec![words(&format!("KEYS {}", "x".repeat(100_000))); 50], Vec::new()),
+        command::exec(FIRST, vec![words(read); 100], Vec::new()),
+        command::exec(FIRST, vec![words("PUBLISH a b"); 10_000], Vec::new()),
     ] {
         let ((), work) = Work::of(|| bench.refuses(&request, "max_work"));
         assert!(work.cost() < 17_000, "{work:?}");
@@ -80,7 +80,7 @@ fn check_limit_of_work(mut bench: Bench, read: &str) {
 fn a_request_writes_a_bounded_number_of_bytes() {
     let mut bench = Bench::new();
     bench.run(&[&format!("SET large {}", "v".repeat(256 << 10))]);
-    let request = command::exec(vec![words("PEXPIRE large 1000"); 100], Vec::new());
+    let request = command::exec(FIRST, vec![words("PEXPIRE large 1000"); 100], Vec::new());
     let ((), work) = Work::of(|| bench.refuses(&request, "max_work"));
     assert!(work.bytes_written < 9 << 20, "{work:?}");
 }
@@ -91,7 +91,10 @@ fn the_steps_of_a_script_use_up_only_the_work_of_later_commands() {
     bench.redis.limits.max_work = 100;
     let script = "for i = 1, 10000 do end return redis.call('incr', 'runs')";
     assert_eq!(bench.eval(script), Value::Integer(1));
-    bench.refuses(&command::exec(vec![vec!["EVAL".into(), script.into(), "0".into()]; 2], Vec::new()), "max_work");
+    bench.refuses(
+        &command::exec(FIRST, vec![vec!["EVAL".into(), script.into(), "0".into()]; 2], Vec::new()),
+        "max_work",
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Decisions on a state without a member. `tests/e2e` has the replies of each command.
 
 mod crowds;
+mod databases;
 mod expiry;
 mod limits;
 mod random;
@@ -18,9 +19,11 @@ use state::{Formats, LeaseId, State, Transaction};
 use super::{Limits, Redis};
 use crate::command;
 use crate::tables::{
-    self, ELEMENTS, Entry, FIRST_ELEMENT, KEYS, MESSAGES, SCAN_ORDER, SCRIPT_ORDER, SCRIPTS, SPECS, Shape, scan_key,
+    Database, ELEMENTS, Entry, FIRST_ELEMENT, KEYS, MESSAGES, OTHER_KEYS, OTHER_SCAN_ORDER, SCAN_ORDER, SCRIPT_ORDER,
+    SCRIPTS, SPECS, Shape,
 };
 
+const FIRST: Database = Database::FIRST;
 const CONTEXT: Context = Context { random: 7, origin: NodeId(1), term: 1, expiry: None };
 
 /// A leader, and a follower that applies its deltas.
@@ -43,6 +46,7 @@ impl Bench {
     fn with(formats: Formats) -> Bench {
         let mut state = State::new(&SPECS);
         state.write_as(formats);
+        state.enable_tables(|_| true);
         Bench { redis: Redis { limits: Limits::default() }, follower: state.clone(), state, now: 1_000_000 }
     }
 
@@ -61,7 +65,7 @@ impl Bench {
     }
 
     fn ask(&mut self, line: &str) -> Value {
-        self.request(&command::single(words(line)))
+        self.request(&command::single(FIRST, words(line)))
     }
 
     /// Runs commands that must succeed.
@@ -77,11 +81,14 @@ impl Bench {
     }
 
     fn eval(&mut self, script: &str) -> Value {
-        self.request(&command::single(vec!["EVAL".into(), Bytes::copy_from_slice(script.as_bytes()), "0".into()]))
+        self.request(&command::single(
+            FIRST,
+            vec!["EVAL".into(), Bytes::copy_from_slice(script.as_bytes()), "0".into()],
+        ))
     }
 
     fn lease(&self, key: &str) -> LeaseId {
-        tables::entry(&self.state, key.as_bytes()).unwrap().lease
+        FIRST.get(&self.state, key.as_bytes()).unwrap().lease()
     }
 
     fn expire(&mut self, lease: LeaseId) {
@@ -94,19 +101,24 @@ impl Bench {
 
     fn check_invariants(&self) {
         let (state, mut leases, mut elements) = (&self.state, 0, 0);
-        let mut rows = state.prefix(KEYS, &[]);
-        while let Some((key, row)) = rows.next() {
-            let entry = Entry::of(row);
-            assert!(entry.data.elements() > 0 && state.get(SCAN_ORDER, &scan_key(key)).is_some());
-            assert_eq!(entry.deadline_unix_milliseconds.is_some(), entry.lease != LeaseId::NONE);
-            if let Some(spread) = Entry::spread_of(row) {
-                elements += spread.elements * if spread.shape == Shape::SortedSet { 2 } else { 1 };
-            }
-            if entry.lease != LeaseId::NONE {
-                assert_eq!(state.lease_row_count(entry.lease), 1);
-                leases += 1;
+        for table in [KEYS, OTHER_KEYS] {
+            let mut rows = state.prefix(table, &[]);
+            while let Some((key, row)) = rows.next() {
+                let (entry, (database, key)) = (Entry::of(row), Database::of_row(table, key).unwrap());
+                assert!(
+                    entry.data.elements() > 0 && state.get(database.scan_order(), &database.scan_key(key)).is_some()
+                );
+                assert_eq!(entry.deadline_unix_milliseconds.is_some(), entry.lease != LeaseId::NONE);
+                if let Some(spread) = Entry::spread_of(row) {
+                    elements += spread.elements * if spread.shape == Shape::SortedSet { 2 } else { 1 };
+                }
+                if entry.lease != LeaseId::NONE {
+                    assert_eq!(state.lease_row_count(entry.lease), 1);
+                    leases += 1;
+                }
             }
         }
+        assert_eq!(state.len(OTHER_SCAN_ORDER), state.len(OTHER_KEYS));
         assert_eq!((self.element_rows(), state.len(SCAN_ORDER)), (elements, elements + state.len(KEYS)));
         assert_eq!((state.lease_count(), state.len(MESSAGES)), (leases, 0));
         assert_eq!(state.len(SCRIPTS), state.len(SCRIPT_ORDER));
@@ -117,7 +129,9 @@ impl Bench {
 fn garbage_is_refused_and_changes_nothing() {
     let mut bench = Bench::new();
     let before = bench.state.hash();
-    for request in [Bytes::new(), "garbage".into(), command::single(Vec::new()), command::single(words("FLUSHALL"))] {
+    for request in
+        [Bytes::new(), "garbage".into(), command::single(FIRST, Vec::new()), command::single(FIRST, words("FLUSHALL"))]
+    {
         assert!(bench.request(&request).is_error());
     }
     assert_eq!(bench.state.hash(), before);
@@ -127,7 +141,7 @@ fn garbage_is_refused_and_changes_nothing() {
 fn equal_messages_are_two_events_and_leave_no_row() {
     let mut bench = Bench::new();
     let (bytes, first) = (bench.state.bytes(), bench.state.revision() + 1);
-    bench.request(&command::exec(vec![words("PUBLISH free 0"); 2], Vec::new()));
+    bench.request(&command::exec(FIRST, vec![words("PUBLISH free 0"); 2], Vec::new()));
     bench.run(&["PUBLISH free 0"]);
     let changes = bench.follower.changes_of(MESSAGES, first).unwrap();
     let messages: Vec<Vec<u8>> = changes.filter_map(|change| Some(change.after?.value().to_vec())).collect();

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use super::{Bench, words};
+use super::{Bench, FIRST, words};
 use crate::command;
 use crate::prepare::{Access, classify, commands, read};
 
@@ -38,9 +38,9 @@ proptest! {
         let mut bench = Bench::new();
         for words in script {
             let (before, known) = (bench.state.hash(), classify(&words).unwrap());
-            let reply = bench.request(&command::single(words.clone()));
+            let reply = bench.request(&command::single(FIRST, words.clone()));
             if known.access == Access::Read {
-                prop_assert_eq!(&read(&bench.follower, &bench.redis.limits, &words), &reply);
+                prop_assert_eq!(&read(&bench.follower, &bench.redis.limits, FIRST, &words), &reply);
             }
             if known.access == Access::Read || (reply.is_error() && !known.name.starts_with("eval")) {
                 prop_assert_eq!(bench.state.hash(), before);

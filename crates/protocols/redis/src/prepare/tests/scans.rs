@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use resp::Value;
 
-use super::{Bench, words};
+use super::{Bench, FIRST, words};
 use crate::prepare::read;
 
 /// The next cursor and the keys of a page, from the follower.
 fn page(bench: &Bench, cursor: &str, count: usize) -> (String, Vec<String>) {
-    let reply = read(&bench.follower, &bench.redis.limits, &words(&format!("SCAN {cursor} COUNT {count}")));
+    let reply = read(&bench.follower, &bench.redis.limits, FIRST, &words(&format!("SCAN {cursor} COUNT {count}")));
     let [cursor, keys] = reply.as_array().unwrap() else { panic!("{reply:?}") };
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     (text(cursor), keys.as_array().unwrap().iter().map(text).collect())

@@ -8,7 +8,7 @@ use proptest::test_runner::RngSeed;
 use resp::Value;
 use state::Formats;
 
-use super::{Bench, words};
+use super::{Bench, FIRST, words};
 use crate::command::{self, Watch};
 use crate::prepare::load_rules::RedisLoadRules;
 use crate::tables::{ELEMENTS, FIRST_ELEMENT, KEYS, scan_key};
@@ -63,9 +63,9 @@ fn the_elements_end_with_their_key() {
 fn a_change_of_one_element_stops_a_transaction_that_watches_its_key() {
     let mut bench = shrunk(Formats::Sixth);
     for (key, change) in [("z", "ZINCRBY z 1 a"), ("h", "HSET h a 2")] {
-        let watch = Watch { key: key.into(), revision: bench.state.revision() };
+        let watch = Watch::new(FIRST, key.into(), bench.state.revision());
         bench.run(&[change]);
-        assert_eq!(bench.request(&command::exec(vec![words("PING")], vec![watch])), Value::NullArray);
+        assert_eq!(bench.request(&command::exec(FIRST, vec![words("PING")], vec![watch])), Value::NullArray);
     }
 }
 
@@ -74,7 +74,7 @@ fn the_rows_of_elements_keep_no_request_from_creating_or_deleting_many_keys() {
     let mut bench = Bench::new();
     bench.redis.limits.max_work = 2000;
     let pushes = (0..20).map(|key| words(&format!("RPUSH {key}{}", " 0123456789".repeat(100))));
-    let request = command::exec(pushes.collect(), Vec::new());
+    let request = command::exec(FIRST, pushes.collect(), Vec::new());
     assert!(!bench.request(&request).is_error() && bench.element_rows() > 0);
     bench.redis.limits.max_work = 100;
     assert_eq!(bench.integer("DEL 0 1 2"), 3);
@@ -83,7 +83,8 @@ fn the_rows_of_elements_keep_no_request_from_creating_or_deleting_many_keys() {
 
 /// Commands, separated by commas. `#` stands for a name, `%` for an integer and `$` for a score.
 const COMMANDS: &str = "HSET h # % # #,HSETNX h # %,HDEL h #,HINCRBY h # %,HMGET h # #,HEXISTS h #,HLEN h,HKEYS h,HVALS h,\
-    HGETALL h,LPUSH l # # #,RPUSH l # # #,LPOP l,RPOP l %,LREM l % #,LINDEX l %,LRANGE l % %,LRANGE l 0 -1,ZADD z $ # $ #,\
+    HGETALL h,LPUSH l # # #,RPUSH l # # #,LPOP l,RPOP l %,LREM l % #,LTRIM l 1 -1,LTRIM l % %,BRPOP x l 0,ZINTERSTORE z 2 z z WEIGHTS $ %,ZINTERSTORE z 1 z,\
+    LINDEX l %,LRANGE l % %,LRANGE l 0 -1,ZADD z $ # $ #,\
     ZADD z GT CH $ # $ #,ZINCRBY z $ #,ZREM z #,ZREMRANGEBYSCORE z ($ %,ZSCORE z #,ZCOUNT z $ ($,ZCOUNT z ($ $,ZREVRANGE z % %,\
     ZRANGE z 0 -1 WITHSCORES,ZRANGEBYSCORE z $ $ LIMIT % %,ZRANGE z $ $ BYSCORE REV LIMIT % %,PEXPIRE h 1000,PERSIST h,PTTL h,\
     TYPE l,GET z,LLEN h,HLEN z,ZCARD l,SCAN 0,SCAN 0 TYPE zset,SCAN 18446744073709551615";

@@ -2,16 +2,16 @@
 
 use resp::Value;
 
-use super::{Bench, words};
+use super::{Bench, FIRST, words};
 use crate::command::{self, Watch};
 use crate::tables::KEYS;
 
 /// Whether a transaction runs that watches the key `job` during `meanwhile`.
 fn runs(bench: &mut Bench, meanwhile: impl FnOnce(&mut Bench)) -> bool {
-    let watch = Watch { key: "job".into(), revision: bench.state.revision() };
+    let watch = Watch::new(FIRST, "job".into(), bench.state.revision());
     meanwhile(bench);
     let before = bench.state.hash();
-    let reply = bench.request(&command::exec(vec![words("INCR runs")], vec![watch]));
+    let reply = bench.request(&command::exec(FIRST, vec![words("INCR runs")], vec![watch]));
     assert_eq!(reply == Value::NullArray, bench.state.hash() == before);
     reply != Value::NullArray
 }
@@ -45,7 +45,7 @@ fn a_missing_key_counts_as_changed_if_its_history_is_gone_or_too_long() {
 #[test]
 fn a_command_that_the_leader_lacks_discards_the_whole_transaction() {
     let mut bench = Bench::new();
-    let reply = bench.request(&command::exec(vec![words("SET a 1"), words("NEWER a")], Vec::new()));
+    let reply = bench.request(&command::exec(FIRST, vec![words("SET a 1"), words("NEWER a")], Vec::new()));
     assert!(reply.as_error().unwrap().starts_with("EXECABORT "));
     assert_eq!(bench.integer("DBSIZE"), 0);
 }

@@ -92,9 +92,9 @@ impl Pair {
         (found == expected).then_some(found)
     }
 
-    /// Sends a random command behind the words of `prefix`, and returns its text.
-    fn command(&mut self, prefix: &[&str]) -> String {
-        let line = self.draw("command", 0);
+    /// Sends a random command of a rule behind the words of `prefix`, and returns its text.
+    fn command(&mut self, rule: &str, prefix: &[&str]) -> String {
+        let line = self.draw(rule, 0);
         let words = line.split(' ').map(|word| if word == "EMPTY" { "" } else { word });
         let case = format!("{} {line}", prefix.join(" "));
         self.ask(&case, &prefix.iter().copied().chain(words).collect::<Vec<_>>());
@@ -112,16 +112,17 @@ fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
     let mut pair = Pair::start();
     for _ in 0..3000 {
         let case = match pair.random.below(8) {
-            0 => pair.command(&["EVAL", CALL, "0"]),
+            0 => pair.command("command", &["EVAL", CALL, "0"]),
             1 => {
                 pair.ask("WATCH", &["WATCH", "a", "h"]);
-                let between = pair.command(&[]);
+                let between = pair.command("command", &[]);
                 pair.ask("MULTI", &["MULTI"]);
-                let case = format!("WATCH a h;{between}; MULTI;{};{}; EXEC", pair.command(&[]), pair.command(&[]));
+                let queued = [(); 2].map(|()| pair.command("queued", &[])).join(";");
+                let case = format!("WATCH a h;{between}; MULTI;{queued}; EXEC");
                 pair.ask(&case, &["EXEC"]);
                 case
             }
-            _ => pair.command(&[]),
+            _ => pair.command("command", &[]),
         };
         // With different keys, later differences would tell nothing new.
         let Some(keys) = pair.ask(&format!("the keys after {case}"), &["EVAL", READ_ALL, "0"]) else { break };
