@@ -102,7 +102,10 @@ impl BrokerClientSettings {
 settings::section! {
     /// The settings that the leader decides by. The same on all members.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct Rules {}
+    pub(crate) struct Rules {
+        /// One of [`FIRST_RELEASES`].
+        first_release: &'static str = "4.0";
+    }
     const RULES: "kafka" in Settings[rules] {
         /// Time without a heartbeat after which a broker is fenced (`broker.session.timeout.ms`).
         session_timeout: Duration = seconds(9) => Time(milliseconds(500), seconds(600));
@@ -115,6 +118,9 @@ settings::section! {
         min_in_sync as "min_in_sync_replicas": u32 = 1 => Count(1, 32_767);
         /// Clients can delete topics (`delete.topic.enable`). The same on all members.
         delete_topics: bool = true => Flag;
+        /// Topics can turn on tiered storage (`remote.log.storage.system.enable`). All brokers need that setting too.
+        /// The same on all members.
+        tiered_storage: bool = false => Flag;
         /// Bounds for the settings of groups, separated by commas, as in `group.consumer.max.session.timeout.ms=90000`.
         /// The same on all members.
         group_limits: Option<String> = None => OptionalText;
@@ -167,7 +173,7 @@ impl Settings {
         fixed.into_iter().chain(shared).collect()
     }
 
-    fn shared(&self) -> [(&'static str, String); 14] {
+    fn shared(&self) -> [(&'static str, String); 15] {
         let rules = &self.rules;
         let authorizer = if rules.authorization == Some(true) {
             "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -187,6 +193,7 @@ impl Settings {
             ("metadata.max.idle.interval.ms", self.idle_interval.as_millis().to_string()),
             ("min.insync.replicas", rules.min_in_sync.to_string()),
             ("num.partitions", rules.partitions.to_string()),
+            ("remote.log.storage.system.enable", rules.tiered_storage.to_string()),
             ("socket.request.max.bytes", self.listener.max_request_bytes.to_string()),
             ("unclean.leader.election.enable", rules.unclean_elections.to_string()),
         ]
@@ -194,7 +201,7 @@ impl Settings {
 }
 
 /// All keys.
-pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES, BROKER_CLIENT, BROKER_MECHANISM];
+pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES, FIRST_RELEASE, BROKER_CLIENT, BROKER_MECHANISM];
 
 const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", listener, {
     connections: "A broker has about five.",
@@ -204,6 +211,17 @@ const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", list
     tls_client_authorities: "Kafka: `ssl.client.auth=required`.",
     tls_client_optional: "Kafka: `ssl.client.auth=requested`.",
 });
+
+/// The releases of Kafka whose features a new cluster can begin with.
+const FIRST_RELEASES: [&str; 4] = ["3.9", "4.0", "4.1", "4.2"];
+
+const FIRST_RELEASE: &[SettingKey<Settings>] = &[key(
+    "kafka.first_release",
+    Kind::Choice(|s| s.rules.first_release, |s, release| s.rules.first_release = release, &FIRST_RELEASES),
+    Presence::Default,
+    "Kafka release whose features a new cluster begins with (`kafka-storage format --release-version`). Older brokers are refused. \
+     The same on all members.",
+)];
 
 const BROKER_MECHANISM: &[SettingKey<Settings>] = &[key(
     "kafka.broker_sasl_mechanism",

@@ -6,29 +6,60 @@ use state::State;
 
 use super::listed;
 use super::replica::change;
-use crate::prepare::{InvalidSetting, SUPPORTED_FEATURES, invalid_setting};
-use crate::records::{ConfigRecord, FeatureLevelRecord};
+use crate::prepare::{InvalidSetting, KAFKA_3_9, SUPPORTED_FEATURES, invalid_setting, tiered_topics};
+use crate::records::{ConfigRecord, FeatureLevelRecord, RegisterBrokerRecord};
 use crate::tables::{METADATA_VERSION, Tables};
-
-/// The level of `metadata.version` that brokers know from Kafka 4.0 on.
-const KAFKA_4: i16 = 25;
 
 /// Changes what has to change. Returns lines for the report.
 ///
 /// # Errors
-/// The metadata has a guard or a feature that the ensemble lacks.
+/// The metadata has a guard or a feature that the ensemble lacks, or a broker that is too old.
 pub(super) fn adapt(state: &mut State) -> Result<Vec<String>, String> {
+    refuse_old_brokers(Tables(state))?;
     refuse_guards(Tables(state))?;
     let mut lines = lower_features(state)?;
     lines.extend(fit_settings(state)?);
-    let mut old = Tables(state).brokers();
-    old.retain(|broker| broker.features.iter().any(|range| range.name == METADATA_VERSION && range.max < KAFKA_4));
-    if !old.is_empty() {
-        let old = listed(old.iter().map(|broker| broker.broker_id));
-        lines
-            .push(format!("WARNING: brokers before Kafka 4.0 are not supported. Upgrade these before the move: {old}"));
-    }
+    lines.extend(tiered_storage(Tables(state)));
     Ok(lines)
+}
+
+fn refuse_old_brokers(tables: Tables<'_>) -> Result<(), String> {
+    let ids = |is_refused: fn(&RegisterBrokerRecord) -> bool| -> Vec<i32> {
+        tables.brokers().into_iter().filter(is_refused).map(|broker| broker.broker_id).collect()
+    };
+    let of_zookeeper = ids(|broker| broker.is_migrating_zk_broker);
+    let old = ids(|broker| broker.features.iter().any(|range| range.name == METADATA_VERSION && range.max < KAFKA_3_9));
+    let (refused, what, remedy) = match (of_zookeeper.is_empty(), old.is_empty()) {
+        (true, true) => return Ok(()),
+        (false, _) => (of_zookeeper, "in ZooKeeper mode", "finish the migration to KRaft"),
+        (true, false) => (old, "before Kafka 3.9", "upgrade these brokers to 3.9 or later"),
+    };
+    Err(format!(
+        "brokers {what} are not supported: {}. With Kafka's controllers running, {remedy}, and import again. \
+         Remove a broker that no longer exists with `kafka-cluster unregister --id ID`",
+        listed(refused)
+    ))
+}
+
+fn tiered_storage(tables: Tables<'_>) -> Vec<String> {
+    let topics = tiered_topics(tables);
+    if topics.is_empty() {
+        return Vec::new();
+    }
+    let mut blocked: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, why) in &topics {
+        if let Some(why) = why {
+            blocked.entry(why).or_default().push(name);
+        }
+    }
+    let key = format!(
+        "Set kafka.tiered_storage = true, or no further topic can turn on tiered storage. These topics keep it: {}",
+        listed(topics.iter().map(|(name, _)| name))
+    );
+    let warnings = blocked.into_iter().map(|(why, names)| {
+        format!("WARNING: {why} Until then, no other setting can be changed for these topics: {}", listed(names))
+    });
+    std::iter::once(key).chain(warnings).collect()
 }
 
 fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {
@@ -72,8 +103,9 @@ fn lower_features(state: &mut State) -> Result<Vec<String>, String> {
 /// Each change of a resource's settings checks all of them. So one that the ensemble would refuse blocks the others.
 fn fit_settings(state: &mut State) -> Result<Vec<String>, String> {
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let level = Tables(state).metadata_version();
     for setting in Tables(state).all_settings() {
-        let Some((kind, invalid_setting)) = invalid_setting(&setting) else { continue };
+        let Some((kind, invalid_setting)) = invalid_setting(&setting, level) else { continue };
         let name = &setting.name;
         let what = match invalid_setting {
             InvalidSetting::Removed => {

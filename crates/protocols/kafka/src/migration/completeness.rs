@@ -1,13 +1,17 @@
-//! The check that the newest of some folders has every change that the controllers acknowledged. Knows no record.
+//! The check that the newest of some folders has every change that the controllers acknowledged.
 //!
 //! A majority of the voters has stored each acknowledged change. So the newest log of any majority has all of them, as in an election.
 //! Fewer folders prove nothing: even a leader does not know whether another one came after it.
+//!
+//! A static voter that runs on as a broker still counts for the leader's majority, but writes to another folder. Then only the leader's log
+//! has all changes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use super::listed;
 use super::replica::Replica;
+use crate::tables::Tables;
 
 /// Lines for the report.
 ///
@@ -23,7 +27,18 @@ pub(super) fn check(
     let whole = all.iter().filter(|replica| replica.cut.is_none());
     let proven: BTreeSet<i32> = whole.filter_map(|replica| newest.voter_of(replica)).collect();
     let mut lines = Vec::new();
-    if proven.len() > voters.len() / 2 {
+    let retired = all.iter().find_map(|replica| newest.voter_of(replica).filter(|id| runs_on(newest, *id, replica)));
+    if let Some(id) = retired.filter(|_| !newest.has_led()) {
+        let doubt = format!(
+            "acknowledged changes may be missing: voter {id} runs on as a broker, and {} is not the folder of the active controller. \
+             Name the folders of all nodes",
+            newest.folder
+        );
+        if !allows_incomplete {
+            return Err(format!("{doubt}, or accept the loss with --allow-incomplete"));
+        }
+        lines.push(format!("WARNING: {doubt}"));
+    } else if proven.len() > voters.len() / 2 {
         lines.push(format!(
             "{} has every acknowledged change: it has the newest log of {} of the {} voters",
             newest.folder,
@@ -63,6 +78,11 @@ pub(super) fn check(
         ));
     }
     Ok(lines)
+}
+
+/// Whether a voter serves as a broker by a registration that its own folder lacks.
+fn runs_on(newest: &Replica<'_>, voter: i32, own: &Replica<'_>) -> bool {
+    Tables(&newest.state).broker(voter).is_some_and(|broker| !broker.fenced && broker.broker_epoch >= own.end_offset)
 }
 
 /// Why a log without a majority may lack changes. `None`: the quorum has one voter, and the folder may be its own.

@@ -355,8 +355,7 @@ fn features_and_guards_that_members_lack_are_refused() {
 
 #[test]
 fn topics_with_settings_of_old_releases_can_be_changed_afterwards() {
-    let mut log =
-        Log::new(&[1]).topic("old").topic("tiered").with(setting(2, "tiered", "remote.storage.enable", "true"));
+    let mut log = Log::new(&[1]).topic("old");
     let old =
         [("message.format.version", "2.8"), ("message.timestamp.difference.max.ms", "5"), ("segment.bytes", "1024")];
     for (name, value) in old.into_iter().chain([("flush.ms", "9")]) {
@@ -365,10 +364,6 @@ fn topics_with_settings_of_old_releases_can_be_changed_afterwards() {
     let imported = attempt(&[&log.at(1)], false).unwrap();
     assert_says(&imported, "Dropped message.format.version, which Kafka 4 does not have, from these topics: old");
     assert_says(&imported, "Raised segment.bytes to the minimum, 1048576, for these topics: old");
-    assert_says(
-        &imported,
-        "Until remote.storage.enable is deleted or changed, no other setting can be changed for these topics: tiered",
-    );
     let mut leader = Leader::new(Rules::default(), "cluster");
     leader.state = imported.state;
     leader.begin(3001, "cluster");
@@ -378,6 +373,47 @@ fn topics_with_settings_of_old_releases_can_be_changed_afterwards() {
     assert_eq!(decoded::<IncrementalAlterConfigsRequest>(answer).responses[0].error_code, 0);
     let kept = [("flush.ms", "9"), ("retention.ms", "1000"), ("segment.bytes", "1048576")];
     assert_eq!(leader.tables().settings(2, "old"), kept.map(|(name, value)| (name.to_owned(), value.to_owned())));
+}
+
+#[test]
+fn a_cluster_of_kafka_3_9_keeps_its_guards_and_its_tiered_topics() {
+    let guard = "message.timestamp.difference.max.ms";
+    let mut log = Log::new(&[1]).with(feature(METADATA_VERSION, 21));
+    for (topic, name, value) in [("tiered", guard, "5"), ("long", "local.retention.ms", "999999999")] {
+        log = log.topic(topic).with(setting(2, topic, "remote.storage.enable", "true"));
+        log = log.with(setting(2, topic, name, value));
+    }
+    let imported = attempt(&[&log.at(1)], false).unwrap();
+    assert_eq!(Tables(&imported.state).setting(2, "tiered", guard).as_deref(), Some("5"));
+    assert_says(&imported, "Set kafka.tiered_storage = true");
+    assert_says(
+        &imported,
+        "Set both on the topic. Until then, no other setting can be changed for these topics: long\n",
+    );
+    assert!(!imported.report.contains("remote.storage.enable"), "{}", imported.report);
+}
+
+#[test]
+fn a_rolling_move_needs_the_folder_of_the_active_controller() {
+    let first = Log::new(&[1, 2, 3]);
+    let second = first.clone().with(RegisterBrokerRecord { broker_id: 3, broker_epoch: 2, ..Default::default() });
+    let (three, two, one) = (first.at(3), second.at(2), second.clone().topic("late").at(1));
+    assert_refused(&[&three, &two], "voter 3 runs on as a broker");
+    assert_says(&attempt(&[&three, &two], true).unwrap(), "WARNING: acknowledged changes may be missing");
+    assert_eq!(topics(&attempt(&[&three, &two, &one], false).unwrap()), ["late"]);
+}
+
+#[test]
+fn older_brokers_are_refused_with_the_way_out() {
+    let features = vec![FeatureRange { name: METADATA_VERSION.into(), min: 1, max: 20 }];
+    let old = RegisterBrokerRecord { broker_id: 7, features, ..RegisterBrokerRecord::default() };
+    let migrating = RegisterBrokerRecord { is_migrating_zk_broker: true, ..old.clone() };
+    for (broker, words) in [
+        (old, "before Kafka 3.9 are not supported: 7. With Kafka's controllers running, upgrade these brokers"),
+        (migrating, "finish the migration to KRaft"),
+    ] {
+        assert_refused(&[&Log::new(&[1]).with(broker).at(1)], words);
+    }
 }
 
 #[test]
@@ -399,7 +435,6 @@ fn the_report_names_the_keys_and_steps_that_keep_each_guard() {
         "kafka.min_in_sync_replicas",
         "broker and controller: 1. Before each starts again, set process.roles=broker and move its folder __cluster_metadata-0",
         "members get by default: 3002",
-        "Upgrade these before the move: 3002",
         "of all nodes to themselves: max.connections.per.ip",
         "of node 1 to themselves: ssl.key.password",
     ] {

@@ -9,8 +9,8 @@ use crate::command::Voter;
 use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record};
 use crate::settings::Rules;
 use crate::tables::{
-    ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, Tables, partition_key, read_row,
-    row_value,
+    BROKERS, ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, TOPICS, Tables,
+    partition_key, read_row, row_value,
 };
 
 /// Features that records can be written for: name, lowest and highest level.
@@ -23,9 +23,20 @@ pub(crate) const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
     ("streams.version", 0, 1),
 ];
 
-/// What a new cluster begins with: the levels that all 4.x brokers know.
-const FIRST_FEATURES: [(&str, i16); 4] =
-    [(METADATA_VERSION, 25), ("group.version", 1), ("transaction.version", 2), (ELIGIBLE_REPLICAS, 1)];
+/// The highest `metadata.version` that brokers of Kafka 3.9 know. They are the oldest that are supported.
+pub(crate) const KAFKA_3_9: i16 = 21;
+
+/// The features that a new cluster begins with: the levels that all brokers know from this release of Kafka on.
+fn first_features(release: &str) -> Vec<(&'static str, i16)> {
+    const OF_4_0: [(&str, i16); 3] = [("group.version", 1), ("transaction.version", 2), (ELIGIBLE_REPLICAS, 1)];
+    const OF_4_2: [(&str, i16); 2] = [("share.version", 1), ("streams.version", 1)];
+    match release {
+        "3.9" => vec![(METADATA_VERSION, KAFKA_3_9)],
+        "4.1" => [&[(METADATA_VERSION, 27)][..], &OF_4_0].concat(),
+        "4.2" => [&[(METADATA_VERSION, 29)][..], &OF_4_0, &OF_4_2].concat(),
+        _ => [&[(METADATA_VERSION, 25)][..], &OF_4_0].concat(),
+    }
+}
 
 /// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips far more). A quiet cluster
 /// never comes so far: [`note_revision`] notes the revision before.
@@ -85,7 +96,12 @@ pub(super) fn begin(
         }
         skip_log(transaction, &mut quorum);
     }
-    if is_restored || quorum.term != context.term || quorum.leader != leader {
+    let begins_again = is_too_new(Tables(transaction.state()), rules);
+    if begins_again {
+        // Old brokers cannot read the record of the higher level, so they must begin with a snapshot.
+        skip_log(transaction, &mut quorum);
+    }
+    if is_restored || begins_again || quorum.term != context.term || quorum.leader != leader {
         (quorum.leader, quorum.voters, quorum.term) = (leader, voters, context.term);
         quorum.epoch += 1;
         append_epoch(transaction, &mut quorum);
@@ -93,12 +109,30 @@ pub(super) fn begin(
         quorum.voters = voters;
         append_voters(transaction, &mut quorum);
     }
+    if begins_again {
+        let features = Tables(transaction.state()).features();
+        let mut writer = LogWriter::new(transaction, quorum);
+        for (name, _) in features {
+            let level = if name == METADATA_VERSION { KAFKA_3_9 } else { 0 };
+            writer.append(&FeatureLevelRecord { name, level }.into());
+        }
+        writer.close_batch();
+    }
     true
 }
 
+/// Whether the cluster is meant for brokers of 3.9, refuses them, and has nothing that a lower level would lose.
+/// The first fetch of such a broker begins the log, so the operator learns of `kafka.first_release` only afterwards.
+fn is_too_new(tables: Tables<'_>, rules: &Rules) -> bool {
+    rules.first_release == "3.9"
+        && tables.metadata_version() > KAFKA_3_9
+        && [BROKERS, TOPICS].iter().all(|table| tables.0.is_empty(*table))
+}
+
 fn first_records(rules: &Rules) -> Vec<Record> {
-    let features = FIRST_FEATURES.map(|(name, level)| FeatureLevelRecord { name: name.to_owned(), level }.into());
-    let mut records = Vec::from(features);
+    let features = first_features(rules.first_release).into_iter();
+    let mut records: Vec<Record> =
+        features.map(|(name, level)| FeatureLevelRecord { name: name.to_owned(), level }.into()).collect();
     records.push(
         ConfigRecord {
             resource_type: BROKER,

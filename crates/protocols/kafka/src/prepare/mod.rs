@@ -51,9 +51,9 @@ pub(crate) use self::balance::remove_throttles;
 pub(crate) use self::brokers::{has_room_for, heartbeat_answer};
 pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync, has_replica_directory};
 pub(crate) use self::configs::GroupLimits;
-pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting};
+pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting, tiered_topics};
 pub(crate) use self::elections::ELECTIONS;
-pub(crate) use self::epoch::{SUPPORTED_FEATURES, skip_ahead};
+pub(crate) use self::epoch::{KAFKA_3_9, SUPPORTED_FEATURES, skip_ahead};
 pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::replay::replay;
@@ -188,7 +188,8 @@ impl Kafka {
                 Unfinished::unless(epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id))?;
                 self.begin_sessions(context, transaction);
                 // Later, this would bring back users that were deleted on purpose.
-                if Tables(transaction.state()).is_unused() {
+                let tables = Tables(transaction.state());
+                if tables.is_unused() && tables.metadata_version() >= scram::SCRAM_LEVEL {
                     self.write(context, transaction, first_users.into_iter().map(Record::from))?;
                 }
                 self.change(context, transaction, Request::default(), &[], |decision| {

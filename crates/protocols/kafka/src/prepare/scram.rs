@@ -17,6 +17,9 @@ use crate::tables::{SCRAM, scram_key};
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 
+/// The first `metadata.version` with records for SCRAM: 3.5-IV2.
+pub(super) const SCRAM_LEVEL: i16 = 11;
+
 const ITERATIONS: std::ops::RangeInclusive<i32> = 4096..=16_384;
 
 impl Decision<'_, '_> {
@@ -35,6 +38,10 @@ impl Decision<'_, '_> {
         }
         let mut results = Vec::new();
         for (name, change) in altered {
+            let message = "SCRAM needs metadata.version 3.5-IV2 or later: upgrade it with kafka-features";
+            let is_supported = self.cluster.level >= SCRAM_LEVEL;
+            let change =
+                if is_supported { change } else { Err(ApiError::new(ResponseError::UnsupportedVersion, message)) };
             let (code, message) = outcome(&change);
             self.records.extend(change);
             let result = AlterUserScramCredentialsResult::default().with_user(name);

@@ -8,6 +8,7 @@ mod kafka;
 mod large;
 mod loaded;
 mod partial_faults;
+mod releases;
 mod restored;
 mod steps;
 

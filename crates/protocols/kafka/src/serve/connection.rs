@@ -97,7 +97,7 @@ fn limit(settings: &Settings, key: Option<ApiKey>) -> Limit {
 pub(super) async fn parse_request(shared: &Shared, bytes: Bytes, client: SocketAddr) -> Option<Result<Frame, Bytes>> {
     match read_frame(bytes).await {
         Ok(frame) => Some(Ok(frame)),
-        Err(FrameError::TooNew { correlation_id }) => answer_too_new(correlation_id, api_versions(shared)).map(Err),
+        Err(FrameError::TooNew { correlation_id }) => answer_too_new(correlation_id, api_versions(shared, 0)).map(Err),
         Err(error) => {
             warn!(%client, "connection closed: {error}");
             None

@@ -122,7 +122,8 @@ impl Login<'_> {
         match (frame.key, self.exchange.take()) {
             (ApiKey::ApiVersions, exchange) => {
                 self.exchange = exchange;
-                encode(&api_versions(self.shared), frame.version).map(|answer| Next::Answer(frame.answer(&answer)))
+                encode(&api_versions(self.shared, frame.version), frame.version)
+                    .map(|answer| Next::Answer(frame.answer(&answer)))
             }
             (ApiKey::SaslHandshake, None) => self.choose(frame),
             (ApiKey::SaslAuthenticate, Some((mechanism, exchange))) => self.advance(frame, mechanism, exchange),

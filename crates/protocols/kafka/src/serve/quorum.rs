@@ -26,13 +26,17 @@ const KRAFT_VERSION: &str = "kraft.version";
 /// The endpoint type of controllers.
 const CONTROLLERS: i8 = 2;
 
-/// What is served here, and the features of the cluster.
-pub(super) fn api_versions(shared: &Shared) -> ApiVersionsResponse {
+/// The first version of ApiVersions whose clients can read a feature with the lowest level 0 (KAFKA-17492).
+const KNOWS_LEVEL_ZERO: i16 = 4;
+
+/// What is served here, and the features of the cluster. `version` is that of the answer.
+pub(super) fn api_versions(shared: &Shared, version: i16) -> ApiVersionsResponse {
     let keys = APIS.iter().map(|api| {
         let (min, max) = api.versions;
         ApiVersion::default().with_api_key(api.key as i16).with_min_version(min).with_max_version(max)
     });
-    let supported = SUPPORTED_FEATURES.iter().chain(&[(KRAFT_VERSION, 0, 1)]).map(|(name, min, max)| {
+    let supported = SUPPORTED_FEATURES.iter().chain(&[(KRAFT_VERSION, 0, 1)]);
+    let supported = supported.filter(|(_, min, _)| *min > 0 || version >= KNOWS_LEVEL_ZERO).map(|(name, min, max)| {
         let name = StrBytes::from_static_str(name);
         SupportedFeatureKey::default().with_name(name).with_min_version(*min).with_max_version(*max)
     });

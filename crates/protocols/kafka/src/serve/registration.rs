@@ -47,7 +47,9 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
                     .is_some_and(|range| range.min_supported_version <= *level && *level <= range.max_supported_version)
             });
             let feature = unsupported.map_or_else(String::new, |(name, level)| format!(" {name} {level}"));
-            format!("it does not support the finalized feature{feature}. Upgrade the broker")
+            let is_new = tables.brokers().is_empty() && tables.topics().is_empty();
+            let or = if is_new { ", or set kafka.first_release = \"3.9\" for brokers of 3.9" } else { "" };
+            format!("it does not support the finalized feature{feature}. Upgrade the broker{or}")
         }
         ResponseError::DuplicateBrokerRegistration => {
             "a broker with this ID is alive. After a crash, the session ends by kafka.session_timeout".to_owned()

@@ -130,7 +130,7 @@ pub(super) async fn answer(
         return refusal(frame, ResponseError::ClusterAuthorizationFailed);
     }
     match frame.key {
-        ApiKey::ApiVersions => encode(&api_versions(shared), version),
+        ApiKey::ApiVersions => encode(&api_versions(shared, version), version),
         ApiKey::Fetch => {
             let mut request: FetchRequest = body(frame);
             if frame.body.len() > SMALL_REQUEST_BYTES {

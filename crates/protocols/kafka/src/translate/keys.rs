@@ -50,6 +50,7 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("default.replication.factor", Count("kafka.replication_factor")),
     ("min.insync.replicas", Count("kafka.min_in_sync_replicas")),
     ("delete.topic.enable", Flag("kafka.delete_topics")),
+    ("remote.log.storage.system.enable", Flag("kafka.tiered_storage")),
     ("unclean.leader.election.enable", Flag("kafka.unclean_elections")),
     ("auto.leader.rebalance.enable", Flag("kafka.rebalance_leaders")),
     ("leader.imbalance.check.interval.seconds", Time("kafka.rebalance_interval", "s")),
@@ -102,9 +103,11 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
         "delegation.token.secret.key delegation.token.master.key",
         Guard("", "clients cannot create, renew or expire delegation tokens"),
     ),
-    ("remote.log.storage.system.enable", Guard("false", "topics with tiered storage cannot be created or changed")),
     ("delegation.token.*", No("there are no delegation tokens")),
-    ("sasl.kerberos.* sasl.oauthbearer.*", No("the mechanisms are PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512")),
+    (
+        "sasl.kerberos.* sasl.oauthbearer.*",
+        No("members have only PLAIN and SCRAM, and brokers keep these for their clients"),
+    ),
     (
         "sasl.mechanism.controller.protocol sasl.client.* sasl.login.* ssl.endpoint.identification.algorithm",
         No("members authenticate each other by certificates, with the keys of [peers]"),

@@ -64,6 +64,7 @@ fn a_controller_keeps_its_address_and_its_rules() {
          broker.session.timeout.ms=18000\nmax.connections=500\nlistener.name.controller.max.connections=900\n\
          max.connections.per.ip=2147483647\nsocket.request.max.bytes=4194304\nauto.leader.rebalance.enable=false\n\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:a;User:CN=b,O=c\n\
+         remote.log.storage.system.enable=true\n\
          group.consumer.max.session.timeout.ms=90000\nunclean.leader.election.enable=true\nallow.everyone.if.no.acl.found=true\n",
     );
     assert_eq!(translated.members("kafka"), ["one:9093", "two:9093", "three:9093"]);
@@ -83,6 +84,8 @@ fn a_controller_keeps_its_address_and_its_rules() {
         delete_topics: false,
         group_limits: Some("group.consumer.max.session.timeout.ms=90000".into()),
         registration_bytes: None,
+        tiered_storage: true,
+        first_release: "4.0",
     };
     assert_eq!(settings.rules, rules);
     let listener = &settings.listener;

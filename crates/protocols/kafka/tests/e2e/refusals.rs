@@ -38,6 +38,16 @@ async fn newer_clients_are_told_the_versions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn older_clients_are_told_no_feature_from_level_zero() {
+    let member = Member::start(&[]).await;
+    let mut client = member.connect().await;
+    let old = client.ask(&ApiVersionsRequest::default(), 3).await.supported_features;
+    assert_eq!(old.iter().map(|feature| &*feature.name).collect::<Vec<_>>(), ["metadata.version"]);
+    let new = client.ask(&ApiVersionsRequest::default(), 4).await.supported_features;
+    assert!(new.iter().any(|feature| *feature.name == *"kraft.version" && feature.min_version == 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn brokers_of_another_cluster_are_refused() {
     let member = Member::start(&[]).await;
     let mut client = member.connect().await;

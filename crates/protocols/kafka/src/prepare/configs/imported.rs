@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::schema::{TOPIC_SETTINGS, Values};
-use super::{CLIENT_METRICS, GROUP, GroupLimits, Resource, check_settings};
+use super::{CLIENT_METRICS, GROUP, GroupLimits, Resource, check_settings, is_old, tiered};
 use crate::error::outcome;
 use crate::prepare::cluster::TOPIC;
+use crate::prepare::epoch::KAFKA_3_9;
 use crate::records::ConfigRecord;
+use crate::tables::Tables;
 
-/// Settings of topics that Kafka 4.0 removed. Its brokers ignore them.
-const REMOVED: [&str; 3] =
-    ["message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"];
+/// A setting of topics that Kafka 4.0 removed. Brokers without ZooKeeper have always ignored it.
+const REMOVED: &str = "message.format.version";
 
 /// Settings of topics whose minimum Kafka 4 raised.
 const RAISED: [&str; 1] = ["segment.bytes"];
@@ -27,8 +28,8 @@ pub(crate) enum InvalidSetting {
     Refused(String),
 }
 
-/// What is wrong with a setting, if anything, and its kind of resource in the plural.
-pub(crate) fn invalid_setting(setting: &ConfigRecord) -> Option<(&'static str, InvalidSetting)> {
+/// What is wrong with a setting, if anything, and its kind of resource in the plural. `level` is the `metadata.version`.
+pub(crate) fn invalid_setting(setting: &ConfigRecord, level: i16) -> Option<(&'static str, InvalidSetting)> {
     let kind = match setting.resource_type {
         TOPIC => "topics",
         GROUP => "groups",
@@ -36,6 +37,9 @@ pub(crate) fn invalid_setting(setting: &ConfigRecord) -> Option<(&'static str, I
         _ => return None,
     };
     let (name, value) = (&*setting.name, setting.value.clone()?);
+    if setting.resource_type == TOPIC && (name == REMOVED || level > KAFKA_3_9 && is_old(name)) {
+        return Some((kind, InvalidSetting::Removed));
+    }
     let number = value.trim().parse::<i64>().ok();
     let resource = Resource { kind: setting.resource_type, name: setting.resource_name.clone() };
     let alone = BTreeMap::from([(name.to_owned(), value)]);
@@ -44,11 +48,19 @@ pub(crate) fn invalid_setting(setting: &ConfigRecord) -> Option<(&'static str, I
     let invalid_setting = match TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name) {
         _ if resource.kind == GROUP && number.is_some() => InvalidSetting::Bounded,
         _ if resource.kind != TOPIC => refused,
-        None if REMOVED.contains(&name) => InvalidSetting::Removed,
         Some(&(_, Values::Whole(lowest, _), _)) if RAISED.contains(&name) && number.is_some_and(|n| n < lowest) => {
             InvalidSetting::Below(lowest)
         }
         _ => refused,
     };
     Some((kind, invalid_setting))
+}
+
+/// The topics with tiered storage. Each has the reason why a change of its settings would be refused, if there is one.
+pub(crate) fn tiered_topics(tables: Tables<'_>) -> Vec<(String, Option<String>)> {
+    let checked = tables.topics().into_iter().filter_map(|(name, _)| {
+        let settings = tables.settings(TOPIC, &name).into_iter().collect();
+        tiered::is_tiered(&settings).then(|| (name, tiered::check(tables, &settings, &settings, true).err()))
+    });
+    checked.collect()
 }

@@ -6,6 +6,7 @@ mod limits;
 mod period;
 mod schema;
 mod synonyms;
+mod tiered;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,10 +21,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 pub(crate) use self::limits::GroupLimits;
-use self::schema::{GROUP_SETTINGS, METRICS_SETTINGS, SettingSpec, TOPIC_SETTINGS, list_default};
+use self::schema::{GROUP_SETTINGS, METRICS_SETTINGS, OLD_TOPIC_SETTINGS, SettingSpec, TOPIC_SETTINGS, list_default};
 use self::synonyms::from_node;
 use super::authorize::{self, Operation};
 use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
+use super::epoch::KAFKA_3_9;
 use super::steps::distinct;
 use super::topics::check_name;
 use super::{Decision, NAME_BYTES_IN_RECORDS, RECORDS};
@@ -238,6 +240,10 @@ impl Decision<'_, '_> {
             if resource.kind == BROKER {
                 check_broker_setting(&name, value.as_deref())?;
             }
+            // A stored one stays valid, so it blocks no other change after an upgrade.
+            if resource.kind == TOPIC && value.is_some() && self.cluster.level > KAFKA_3_9 && is_old(&name) {
+                return Err(ApiError::new(ResponseError::InvalidConfig, format!("Unknown config name: {name}")));
+            }
             match &value {
                 Some(value) if value.len() > VALUE_BYTES => {
                     let message = format!("The value of {name} has {} bytes: the limit is {VALUE_BYTES}.", value.len());
@@ -262,6 +268,10 @@ impl Decision<'_, '_> {
         // The configuration was checked when it was read.
         let limits = GroupLimits::parse(self.cluster.rules.group_limits.as_deref()).unwrap_or_default();
         check_settings(resource, &all, &limits)?;
+        if resource.kind == TOPIC {
+            tiered::check(tables, &present, &all, self.cluster.rules.tiered_storage)
+                .map_err(|message| ApiError::new(ResponseError::InvalidConfig, message))?;
+        }
         if !is_new {
             self.check_exists(resource)?;
         }
@@ -348,6 +358,11 @@ fn known(kind: i8) -> &'static [SettingSpec] {
     }
 }
 
+/// Whether brokers apply this setting of topics only up to Kafka 3.9.
+fn is_old(name: &str) -> bool {
+    OLD_TOPIC_SETTINGS.iter().any(|(old, ..)| *old == name)
+}
+
 /// Brokers check their own settings, but never see those of `--bootstrap-controller`. The defaults of topics are known here.
 fn check_broker_setting(name: &str, value: Option<&str>) -> Result<(), ApiError> {
     let invalid = |message: String| ApiError::new(ResponseError::InvalidConfig, message);
@@ -374,15 +389,17 @@ fn check_settings(
         BROKER => return Ok(()),
         _ => {}
     }
+    let old = if resource.kind == TOPIC { OLD_TOPIC_SETTINGS } else { &[] };
     for (name, value) in settings {
-        let (_, values, _) = known(resource.kind).iter().find(|(known, ..)| known == name).ok_or_else(|| {
-            let error = if resource.kind == CLIENT_METRICS {
-                ResponseError::InvalidRequest
-            } else {
-                ResponseError::InvalidConfig
-            };
-            ApiError::new(error, format!("Unknown config name: {name}"))
-        })?;
+        let (_, values, _) =
+            known(resource.kind).iter().chain(old).find(|(known, ..)| known == name).ok_or_else(|| {
+                let error = if resource.kind == CLIENT_METRICS {
+                    ResponseError::InvalidRequest
+                } else {
+                    ResponseError::InvalidConfig
+                };
+                ApiError::new(error, format!("Unknown config name: {name}"))
+            })?;
         schema::check(limits.apply(name, *values), value).map_err(|cause| {
             // Kafka checks this limit by itself, and not as one of the setting.
             let is_limit = name == "interval.ms" && value.trim().parse::<i32>().is_ok();
@@ -402,9 +419,6 @@ fn check_settings(
         if number(&session, 45_000) <= number(&heartbeat, 5_000) {
             return Err(invalid(format!("{session} must be greater than {heartbeat}")));
         }
-    }
-    if settings.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        return Err(invalid("Tiered storage is not supported: leave out remote.storage.enable.".to_owned()));
     }
     Ok(())
 }

@@ -86,6 +86,12 @@ pub(super) const TOPIC_SETTINGS: &[SettingSpec] = &[
     ("unclean.leader.election.enable", Values::Boolean, "false"),
 ];
 
+/// Settings of topics that brokers apply up to Kafka 3.9, and ignore from 4.0 on.
+pub(super) const OLD_TOPIC_SETTINGS: &[SettingSpec] = &[
+    ("message.downconversion.enable", Values::Boolean, "true"),
+    ("message.timestamp.difference.max.ms", Values::Whole(0, LONG), "9223372036854775807"),
+];
+
 /// The limits are those that brokers have by default. `kafka.group_limits` has others.
 pub(super) const GROUP_SETTINGS: &[SettingSpec] = &[
     ("consumer.assignment.interval.ms", Values::Whole(0, 15_000), "1000"),
