@@ -17,6 +17,9 @@ impl ProtocolView for Shared {
         let view = self.member.view();
         let (counts, limit) = (registry::counts(&view), self.settings.listener.connections);
         let full = CONNECTION_LIMIT.warning();
+        let mut tokens = self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning());
+        // `conclave status` offers `conclave why` for a subject, and that explains no address.
+        tokens.subjects.clear();
         crate::bridge::summarize(&view, Summary::default())
             .figure("configurations", view.len(CONFIGS))
             // The public namespace has no row.
@@ -26,7 +29,7 @@ impl ProtocolView for Shared {
             .figure("locks", view.len(LOCKS))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(self.configs.refused_listeners.report(now_milliseconds(), LISTENERS_REFUSED.warning()))
-            .problem(self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning()))
+            .problem(tokens)
             .problem(full.with_count(u64::from(limit > 0 && self.sessions.len() >= limit)).local())
     }
 

@@ -248,7 +248,7 @@ async fn check_password(
 async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<String, Error> {
     let note = |refusals: &Refusals, user: &str, cause: &str| {
         if refusals.note(now_milliseconds(), || caller.address.to_string()) {
-            tracing::warn!(client = %caller.address, ?user, "token refused: {cause}. Most clients log in again only near the end of their token, or after a restart");
+            tracing::warn!(client = %caller.address, ?user, "token refused: {cause}. The client may stay locked out until it restarts");
         }
     };
     let Some(token) = Token::read(text) else {

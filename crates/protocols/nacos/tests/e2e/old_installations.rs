@@ -63,13 +63,15 @@ async fn members_and_old_servers_accept_the_tokens_of_each_other() {
     client.ok("ConfigQueryRequest", json!({"dataId": "a", "group": "G", "tenant": "dev"})).await;
     let (signed, sent) = own.rsplit_once('.').unwrap();
     assert_eq!(sent, signature(OLD_KEY, signed), "the old servers accept the member's token");
-    assert_eq!(problems(&member, "tokens_refused"), [""; 0]);
+    let is_reported =
+        || member.view.summary().problems.iter().any(|problem| problem.kind == "tokens_refused" && problem.count == 1);
+    assert!(!is_reported());
 
     let wrong = [(&b"another key"[..], "app", FAR_FUTURE), (OLD_KEY, "app", 1), (OLD_KEY, "nobody", FAR_FUTURE)];
     for (key, user, expiry) in wrong {
         assert_eq!(status(&member, &old_token(key, user, expiry), "GET", READ).await, 403, "{user} {expiry}");
     }
-    assert_eq!(problems(&member, "tokens_refused"), ["127.0.0.1"]);
+    assert!(is_reported());
     assert_eq!(status(&member, &admin, "PUT", "/nacos/v1/auth/users?username=app&newPassword=other").await, 200);
     assert_eq!(
         [status(&member, &own, "GET", READ).await, status(&member, &old, "GET", READ).await],
