@@ -54,18 +54,24 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 /// The report of a member that knows of upgrades, which the first version does not; of one that can finish it, if there is one.
 async fn newest(sources: &[Source]) -> anyhow::Result<(&Source, UpgradeReport)> {
     let mut problems = Vec::new();
-    let mut waiting = None;
+    let (mut waiting, mut finished) = (None, None);
     for source in sources {
         match get_json::<UpgradeReport>(&source.admin, "/upgrade").await {
             Ok(report) if is_of_older_member(&report) => {
                 problems.push(format!("{} runs an older version", source.name));
             }
-            Ok(report) if report.waits.is_none() => return Ok((source, report)),
+            // A member that lacks only late tables looks finished, while a newer one waits for it.
+            Ok(report) if report.finished => finished = finished.or(Some((source, report))),
+            Ok(report) if report.waits.is_none() => return Ok(finished.unwrap_or((source, report))),
             Ok(report) => waiting = waiting.or(Some((source, report))),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }
-    waiting.with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
+    // A member that is cut off may have missed the end of the upgrade.
+    let is_behind =
+        |report: &UpgradeReport| finished.as_ref().is_some_and(|(_, end)| report.peer_protocol < end.peer_protocol);
+    let waiting = waiting.filter(|(_, report)| !is_behind(report));
+    waiting.or(finished).with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
 }
 
 /// Where versions differ, only a member of the older one sees nothing to wait for.
