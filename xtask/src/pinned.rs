@@ -389,15 +389,15 @@ pub(crate) fn kazoo(root: &Path) -> anyhow::Result<String> {
     Ok(interpreters.join(":"))
 }
 
-/// The Python interpreter of an environment with this package.
+/// The Python interpreter of an environment with this package. Spaces separate several.
 fn python_with(root: &Path, package: &str) -> anyhow::Result<PathBuf> {
-    let folder = folder(root).join(package.replace("==", "-"));
+    let folder = folder(root).join(package.replace("==", "-").replace(' ', "_"));
     let python = folder.join("bin/python");
     let mark = Mark { file: folder.join("installed"), content: package.to_owned() };
     if !mark.stands() {
         say(&format!("  Python environment with {package}: making it"));
         must_succeed(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&folder))?;
-        must_succeed(Command::new(&python).args(["-m", "pip", "install", "-q", package]))?;
+        must_succeed(Command::new(&python).args(["-m", "pip", "install", "-q"]).args(package.split(' ')))?;
         mark.set()?;
     }
     Ok(python)

@@ -56,6 +56,9 @@ pub(super) const GO: [(&str, GoProgram); 2] = [
 
 const PYTHON: &str = "redis==8.2.0";
 
+/// `limits` takes no redis-py 8.
+const PYTHON_LIBRARIES: &str = "python-redis-lock==4.0.1 limits==5.8.0 redis==7.1.0";
+
 const NODE: [&str; 3] = ["ioredis@6.2.0", "redlock-4@npm:redlock@4.2.0", "redlock-5@npm:redlock@5.0.0-beta.2"];
 
 /// Installs the programs of the scenarios with these names, or of all without names. Returns the variables that name them.
@@ -84,6 +87,9 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<Vec<(&'
     }
     if wanted("redis-py") {
         variables.push(("CONCLAVE_REDIS_PYTHON", python_with(root, PYTHON)?));
+    }
+    if wanted("python-libraries") {
+        variables.push(("CONCLAVE_REDIS_LIBRARIES", python_with(root, PYTHON_LIBRARIES)?));
     }
     if wanted("ioredis") || wanted("node-redlock") {
         let folder = folder(root).join("redis-node");

@@ -34,7 +34,7 @@ const SECTIONS: [&str; 18] = [
 ];
 
 /// Files and Lua functions of Redis, whose names look like keys.
-const FOREIGN: [&str; 9] = [
+const FOREIGN: [&str; 12] = [
     "sentinel.conf",
     "redis.conf",
     "redis.call",
@@ -43,6 +43,9 @@ const FOREIGN: [&str; 9] = [
     "redis.status_reply",
     "redis.sha1hex",
     "redis.log",
+    "redis.acl_check_cmd",
+    "redis.replicate_commands",
+    "redis.set_repl",
     "redis.setresp",
 ];
 

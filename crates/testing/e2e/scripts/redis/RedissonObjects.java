@@ -12,10 +12,11 @@ import java.util.concurrent.Future;
 import java.util.function.Function;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
+import org.redisson.api.RateType;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** Redisson's further locks, its semaphores, its latch and its watchdog, with one client at each of two addresses. */
+/** Redisson's further locks, its semaphores, its latch, its rate limiter and its watchdog, with one client at each of two addresses. */
 public class RedissonObjects {
     /** Longer than the test may take. A waiter goes on only if it hears of the release. */
     private static final long LONG_SECONDS = 600;
@@ -41,6 +42,7 @@ public class RedissonObjects {
             tokens();
             semaphore();
             latch();
+            rateLimiter();
             watchdog();
             manyWaiters();
             manyReaders();
@@ -126,6 +128,18 @@ public class RedissonObjects {
         check(latch.getCount() == 1 && !waiter.isDone(), "a latch is closed until its count is 0");
         latch.countDown();
         check(waiter.get(), "the latch opens");
+    }
+
+    private static void rateLimiter() {
+        var one = first.getRateLimiter("rate");
+        var other = second.getRateLimiter("rate");
+        check(one.trySetRate(RateType.OVERALL, 3, Duration.ofDays(1)), "a new rate limiter takes its rate");
+        check(one.tryAcquire(2) && other.availablePermits() == 1, "both clients share the rate");
+        check(other.tryAcquire() && !one.tryAcquire(), "the rate limiter has three permits");
+        other.setRate(RateType.OVERALL, 3, Duration.ofMillis(100));
+        other.acquire(3);
+        check(one.tryAcquire(3, Duration.ofSeconds(LONG_SECONDS)), "permits return after the interval");
+        check(one.delete() && !other.isExists(), "the rate limiter is deleted");
     }
 
     private static RedissonClient clientOf(int thread) {

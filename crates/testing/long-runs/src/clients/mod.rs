@@ -86,6 +86,7 @@ const SCENARIOS: &[Scenario] = &[
     ("locks-redisson", || redis::locks(REDISSON)),
     ("locks-redisson-objects", redis::redisson_objects),
     ("locks-redis-py", || redis::locks(Library::Python)),
+    ("locks-python-libraries", redis::python_libraries),
     ("locks-redsync", || redis::locks(Library::Go("CONCLAVE_REDSYNC"))),
     ("locks-node-redlock", || redis::locks(Library::Node("5"))),
     ("locks-node-redlock-4", || redis::locks(Library::Node("4"))),

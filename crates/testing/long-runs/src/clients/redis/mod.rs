@@ -73,13 +73,22 @@ pub(crate) fn locks(library: Library) -> anyhow::Result<()> {
     with(library, locks::run)
 }
 
-/// Redisson's other locks, its semaphore, latch and watchdog, with clients at two followers.
+/// Redisson's other locks, its semaphore, latch, rate limiter and watchdog.
 pub(crate) fn redisson_objects() -> anyhow::Result<()> {
     let program = Java::compile(source, "RedissonObjects", "CONCLAVE_REDISSON")?;
+    at_two_followers(&mut program.command(&[]))
+}
+
+/// python-redis-lock, and the rate limiters of `limits`.
+pub(crate) fn python_libraries() -> anyhow::Result<()> {
+    at_two_followers(Command::new(told("CONCLAVE_REDIS_LIBRARIES")?).arg(source("libraries.py")))
+}
+
+fn at_two_followers(program: &mut Command) -> anyhow::Result<()> {
     let ensemble = Ensemble::start(3)?;
     let leader = ensemble.leader_known_by(&ensemble.members()[0].name)?;
     let followers = ensemble.members().iter().filter(|member| member.name != leader);
-    output_of(program.command(&[]).args(followers.map(|member| &member.redis)), "")?;
+    output_of(program.args(followers.map(|member| &member.redis)), "")?;
     ensemble.stop()
 }
 
