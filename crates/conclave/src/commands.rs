@@ -18,7 +18,15 @@ use crate::{admin_command, live_import, migration, terminal};
 pub(crate) trait CommandGroup {
     /// Whether a command stands here.
     fn has(action: &CommandAction) -> bool;
+
+    /// The command with its name in this group, if it stands here.
+    fn take(command: ProtocolCommand) -> Option<ProtocolCommand> {
+        (Self::has(&command.action) && !command.description.get_name().starts_with(FOLLOW)).then_some(command)
+    }
 }
+
+/// The start of the name of a live import that the members run themselves. Its command only asks their admin addresses.
+const FOLLOW: &str = "import follow ";
 
 /// `conclave NAME`
 pub(crate) struct TopLevel;
@@ -57,6 +65,14 @@ impl CommandGroup for InFollow {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::Follow(_))
     }
+
+    fn take(command: ProtocolCommand) -> Option<ProtocolCommand> {
+        let Some(protocol) = command.description.get_name().strip_prefix(FOLLOW) else {
+            return Self::has(&command.action).then_some(command);
+        };
+        let name = FRONT_ENDS.iter().find(|front_end| front_end.name == protocol)?.name;
+        Some(ProtocolCommand { description: command.description.name(name), ..command })
+    }
 }
 
 impl CommandGroup for InExport {
@@ -77,7 +93,7 @@ impl<P: CommandGroup> OfProtocol<P> {
     /// The commands that stand here. Help lists them in the order of the protocols.
     fn all() -> impl Iterator<Item = ProtocolCommand> {
         let commands = components().into_iter().flat_map(|one| (one.commands)());
-        commands.filter(|command| P::has(&command.action))
+        commands.filter_map(P::take)
     }
 
     /// Does what was asked for, and prints the answer.
@@ -129,7 +145,7 @@ fn described(command: ProtocolCommand) -> Command {
     match command.action {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
         CommandAction::Admin(_) => Cluster::augment_args(command.description),
-        CommandAction::ImportRows(_) => migration::ImportFiles::augment_args(command.description),
+        CommandAction::ImportRows(_) => migration::with_output(command.description),
         CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
         CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::{protocols, snapshot};
 use anyhow::Context as _;
 use backup::{backup_head, check_backup};
-use clap::{ArgMatches, FromArgMatches as _};
+use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use frontend::{ExportData, ImportRows, Scratch};
 
 // What the program adds to each command of `conclave import`. A description here would replace that of the command.
@@ -29,8 +29,26 @@ pub(crate) struct ExportFiles {
     output: PathBuf,
 }
 
+/// The flag of an import that only reads and reports.
+const DRY_RUN: &str = "dry_run";
+
+/// Adds `--output`, which a dry run does not need.
+pub(crate) fn with_output(command: Command) -> Command {
+    let has_dry_run = command.get_arguments().any(|argument| argument.get_id() == DRY_RUN);
+    let command = ImportFiles::augment_args(command);
+    if has_dry_run {
+        command.mut_arg("output", |output| output.required(false).required_unless_present(DRY_RUN))
+    } else {
+        command
+    }
+}
+
 /// Writes the backup, and returns a report. Memory does not grow with the rows: temporary files are beside the backup.
 pub(crate) fn import(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Result<String> {
+    if matches!(arguments.try_get_one(DRY_RUN), Ok(Some(true))) {
+        let (_, report) = read(arguments, &protocols::all(), &Scratch::new(&std::env::temp_dir()))?;
+        return Ok(report + "dry run: nothing was written\n");
+    }
     let ImportFiles { output } = ImportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
         let folder = unfinished.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
