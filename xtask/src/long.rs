@@ -56,7 +56,10 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     let wanted = |case: &str| names.is_empty() || names.iter().any(|name| name == case);
     run_it.envs(pinned::nacos::clients(root, wanted)?).envs(pinned::eureka::clients(root, wanted)?);
     run_it.envs(pinned::redis::clients(root, names)?);
-    let prefixes = ["nacos-", "eureka-", "sentinel-", "locks-"];
+    if ["kafka-3.9", "kafka-rolling", "kafka-rolling-3.9"].into_iter().any(wanted) {
+        run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?).env("CONCLAVE_KAFKA_3", pinned::kafka_3(root)?);
+    }
+    let prefixes = ["kafka-3.9", "kafka-rolling", "nacos-", "eureka-", "sentinel-", "locks-"];
     let is_installed = |name: &[u8]| prefixes.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
     if !names.is_empty() && names.iter().all(|name| is_installed(name.as_encoded_bytes())) {
         return run(root, run_it.args(names));

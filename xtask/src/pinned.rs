@@ -44,7 +44,7 @@ const GO_CLIENTS: [GoProgram; 5] = [
 /// The kazoo of Debian 12, and the newest one.
 const KAZOO: [&str; 2] = ["kazoo==2.8.0", "kazoo==2.11.0"];
 
-/// A jar in Maven's repository: group, name, version.
+/// A jar in Maven's repository: group, name, version. The name can end in `:` and a classifier.
 pub(crate) type Jar = (&'static str, &'static str, &'static str);
 
 /// ZooKeeper with what its server needs at run time, and Curator.
@@ -69,9 +69,16 @@ const fn kafka_of(version: &'static str) -> [Jar; 4] {
     ]
 }
 
-/// The newest release, and the oldest one that is supported.
+/// The newest release, and the oldest one of Kafka 4.
 const KAFKA: [Jar; 4] = kafka_of("4.4.0");
 const KAFKA_OLDEST: [Jar; 4] = kafka_of("4.0.0");
+
+/// The oldest release that is supported. The jar with the tests of its storage has a remote tier in a folder.
+const KAFKA_3: [Jar; 3] = [
+    ("org.apache.kafka", "kafka_2.13", "3.9.1"),
+    ("org.apache.kafka", "kafka-tools", "3.9.1"),
+    ("org.apache.kafka", "kafka-storage:test", "3.9.1"),
+];
 
 /// RocketMQ's servers, client and tools.
 const ROCKETMQ_SERVERS: [Jar; 4] = [
@@ -230,7 +237,12 @@ pub(crate) fn kafka(root: &Path) -> anyhow::Result<PathBuf> {
     copied(&folder(root).join("kafka"), &KAFKA)
 }
 
-/// The same of the oldest release.
+/// The same of Kafka 3.9.
+pub(crate) fn kafka_3(root: &Path) -> anyhow::Result<PathBuf> {
+    copied(&folder(root).join("kafka-3"), &KAFKA_3)
+}
+
+/// The same of the oldest release of Kafka 4.
 pub(crate) fn kafka_oldest(root: &Path) -> anyhow::Result<PathBuf> {
     copied(&folder(root).join("kafka-oldest"), &KAFKA_OLDEST)
 }
@@ -289,8 +301,10 @@ fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
 /// A Maven project that depends on these jars.
 fn project(wanted: &[Jar]) -> String {
     let dependency = |(group, name, version): &Jar| {
+        let (name, classifier) = name.split_once(':').unwrap_or((name, ""));
         format!(
-            "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>\n"
+            "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version>\
+             <classifier>{classifier}</classifier></dependency>\n"
         )
     };
     format!(

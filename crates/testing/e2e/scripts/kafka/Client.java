@@ -34,6 +34,8 @@ public final class Client {
     private volatile Flow flow;
     /** Each time, another group reads from the beginning. */
     private int groups;
+    /** Records of all fills so far. Each has a number of its own. */
+    private long filled;
 
     private Client(String brokers) {
         this.brokers = brokers;
@@ -162,7 +164,7 @@ public final class Client {
             int partitions = producer.partitionsFor(topic).size();
             Map<Long, Future<?>> sent = new TreeMap<>();
             for (int index = 0; index < count * partitions; index++) {
-                long number = 2_000_000_000L + index;
+                long number = 2_000_000_000L + filled++;
                 ProducerRecord<Long, Long> record = new ProducerRecord<>(topic, index % partitions, number, number);
                 record.headers().add("padding", new byte[16 << 10]);
                 sent.put(number, producer.send(record));

@@ -21,7 +21,7 @@ public final class Tools {
             "kafka-configs", List.of("org.apache.kafka.tools.ConfigCommand", "kafka.admin.ConfigCommand"),
             "kafka-reassign-partitions", List.of("org.apache.kafka.tools.reassign.ReassignPartitionsCommand"),
             "kafka-leader-election", List.of("org.apache.kafka.tools.LeaderElectionCommand"),
-            "kafka-acls", List.of("org.apache.kafka.tools.AclCommand"),
+            "kafka-acls", List.of("org.apache.kafka.tools.AclCommand", "kafka.admin.AclCommand"),
             "kafka-features", List.of("org.apache.kafka.tools.FeatureCommand"),
             "kafka-metadata-quorum", List.of("org.apache.kafka.tools.MetadataQuorumCommand"));
     private static final List<String> EXITS =
@@ -57,6 +57,9 @@ public final class Tools {
             PrintStream stream = new PrintStream(printed, true, StandardCharsets.UTF_8);
             System.setOut(stream);
             System.setErr(stream);
+            // Tools in Scala would keep the streams of their first call.
+            scala.Console$.MODULE$.setOutDirect(stream);
+            scala.Console$.MODULE$.setErrDirect(stream);
             code = null;
             run(line.split("\t"), stream);
             answers.println(printed.toString(StandardCharsets.UTF_8));

@@ -92,6 +92,13 @@ pub fn administer(brokers: &Brokers, controllers: &str) -> anyhow::Result<()> {
         tools.says("Feature: metadata.version", "kafka-features", &quorum(&["describe"]))?;
     }
     let feature = |command, level: &'static str| [&server[..], &[command, "--feature", level]].concat();
+    if tools.run("kafka-features", &[&server[..], &["describe"]].concat())?.contains("FinalizedVersionLevel: 3.9-IV0") {
+        return tools.refuses(
+            "only supports versions 0 to 0",
+            "kafka-features",
+            &feature("upgrade", "group.version=1"),
+        );
+    }
     tools.run("kafka-features", &feature("downgrade", "group.version=0"))?;
     tools.run("kafka-features", &feature("upgrade", "group.version=1"))?;
     tools.refuses("group.version", "kafka-features", &feature("upgrade", "group.version=99"))

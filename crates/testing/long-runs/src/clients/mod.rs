@@ -7,6 +7,7 @@ mod eureka;
 mod java;
 mod kafka;
 mod nacos;
+mod nacos_move;
 mod redis;
 mod rocketmq;
 mod rocketmq_move;
@@ -21,6 +22,7 @@ use anyhow::{Context as _, ensure};
 use conclave_e2e::zookeeper::live::{Finish, take_over};
 
 use self::kafka::guarded::{Layout, move_with_guards};
+use self::kafka::rolling::{Origin, move_one_by_one};
 use self::redis::{Library, REDISSON};
 use crate::command_line::say;
 
@@ -46,11 +48,14 @@ const SCENARIOS: &[Scenario] = &[
     ("follow-3.4", || take_over(class_path(0)?.as_ref(), true, Finish::WhileTheyRun)),
     ("follow-3.5", || take_over(class_path(1)?.as_ref(), false, Finish::WhileTheyRun)),
     ("follow-3.9", || take_over(told("CONCLAVE_JARS")?.as_ref(), false, Finish::WhileTheyRun)),
+    ("kafka-3.9", kafka::new_cluster_of_3_9),
     ("kafka-oldest", || kafka::tools_and_clients("CONCLAVE_KAFKA_OLDEST")),
     ("kafka-newest", || kafka::tools_and_clients("CONCLAVE_KAFKA")),
     ("kafka-move", kafka::there_and_back),
     ("kafka-combined", || move_with_guards(Layout::Combined)),
     ("kafka-static", || move_with_guards(Layout::StaticVoter)),
+    ("kafka-rolling", || move_one_by_one(Origin::Dynamic)),
+    ("kafka-rolling-3.9", || move_one_by_one(Origin::StaticAndTiered)),
     ("rocketmq-move", rocketmq_move::by_restarts),
     ("rocketmq-move-bare", rocketmq_move::without_import_and_ids),
     ("rocketmq-move-live", rocketmq_move::while_brokers_run),
@@ -61,6 +66,7 @@ const SCENARIOS: &[Scenario] = &[
     ("rocketmq-dledger", rocketmq::dledger),
     ("rocketmq-split", rocketmq::split_registration),
     ("nacos-java-1.4", || nacos::java("CONCLAVE_NACOS_JAVA_1")),
+    ("nacos-java-2.2", || nacos::java("CONCLAVE_NACOS_JAVA_2_2")),
     ("nacos-java-2.5", || nacos::java("CONCLAVE_NACOS_JAVA_2")),
     ("nacos-java-3.2", || nacos::java("CONCLAVE_NACOS_JAVA_3")),
     ("nacos-features", nacos::features),
@@ -71,12 +77,15 @@ const SCENARIOS: &[Scenario] = &[
     ("nacos-spring", || nacos::framework("Spring", "CONCLAVE_NACOS_SPRING", true)),
     ("nacos-dubbo", || nacos::framework("Dubbo", "CONCLAVE_NACOS_DUBBO", false)),
     ("nacos-no-quorum", nacos::without_quorum),
+    ("nacos-move", nacos_move::by_deployments),
+    ("nacos-switch", nacos_move::by_a_switch),
     ("eureka-spring", || eureka::spring("CONCLAVE_EUREKA_SPRING")),
     ("eureka-spring-2.2", || eureka::spring("CONCLAVE_EUREKA_OLD_SPRING")),
     ("eureka-python", eureka::python),
     ("eureka-node", eureka::node),
     ("eureka-prometheus", eureka::prometheus),
     ("eureka-cross", eureka::cross::calls_in_both_directions),
+    ("eureka-move", eureka::moving::there_and_back),
     ("sentinel-redis-py", || redis::sentinel(Library::Python)),
     ("sentinel-ioredis", || redis::sentinel(Library::Node("5"))),
     ("sentinel-go-redis", || redis::sentinel(Library::Go("CONCLAVE_GO_REDIS"))),

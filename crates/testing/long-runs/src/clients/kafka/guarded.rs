@@ -290,11 +290,7 @@ impl Cluster {
         ensure!(answer == "NotEnoughReplicasException", "a write with one copy and acks=all: {answer}");
         self.run(&[2])?;
         ask(client, "advance 300")?;
-        let wrote = ask(client, "stop")?;
-        let count = wrote.strip_prefix("wrote ").with_context(|| format!("the client says {wrote:?}"))?;
-        let read = ask(client, "read numbers")?;
-        ensure!(read == format!("read {count}, missing 0, aborted 0"), "after {wrote:?} the client says {read:?}");
-        Ok(())
+        super::read_all(client)
     }
 }
 

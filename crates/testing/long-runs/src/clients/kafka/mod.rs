@@ -1,6 +1,7 @@
 //! Kafka's tools, and clients that are not in Java, with brokers of one release; and the move of a cluster to an ensemble and back.
 
 pub(super) mod guarded;
+pub(super) mod rolling;
 
 use std::path::Path;
 use std::process::Command;
@@ -36,6 +37,43 @@ pub(crate) fn tools_and_clients(jars: &str) -> anyhow::Result<()> {
     }
     drop(brokers);
     ensemble.stop()
+}
+
+/// The class path of Kafka 3.9. Its log4j takes the level from a file, which is written to this folder.
+fn jars_of_3_9(folder: &Path) -> anyhow::Result<String> {
+    let settings = "log4j.rootLogger=WARN,out\nlog4j.logger.kafka.server.KafkaRaftServer=INFO\n\
+                    log4j.appender.out=org.apache.log4j.ConsoleAppender\nlog4j.appender.out.layout=org.apache.log4j.TTCCLayout\n";
+    std::fs::write(folder.join("log4j.properties"), settings)?;
+    Ok(format!("{}:{}/*", folder.display(), told("CONCLAVE_KAFKA_3")?))
+}
+
+/// A new cluster with brokers of 3.9: their tools, transactions, and a restart under load.
+pub(crate) fn new_cluster_of_3_9() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let ensemble = Ensemble::start_with(1, &[&SETTINGS[..], &["kafka.first_release=3.9"]].concat())?;
+    let controllers = Controllers::of(&ensemble)?;
+    let setup = Setup { jars: jars_of_3_9(folder.path())?, has_users: true, ..Setup::small()? };
+    let mut brokers = Brokers::start_under(&controllers, 2, setup)?;
+    administer(&brokers, &controllers.addresses)?;
+    let mut client = brokers.client()?;
+    for command in ["create numbers 2 2 1", "start numbers 10", "transactions numbers 4"] {
+        ask(&mut client, command)?;
+    }
+    brokers.stop(1)?;
+    ask(&mut client, "advance 100")?;
+    brokers.restart(&[1])?;
+    read_all(&mut client)?;
+    drop(brokers);
+    ensemble.stop()
+}
+
+/// Stops the writes to the topic `numbers`, and finds each acknowledged record in it.
+fn read_all(client: &mut Process) -> anyhow::Result<()> {
+    let wrote = ask(client, "stop")?;
+    let count = wrote.strip_prefix("wrote ").with_context(|| format!("the client says {wrote:?}"))?;
+    let read = ask(client, "read numbers")?;
+    ensure!(read == format!("read {count}, missing 0, aborted 0"), "after {wrote:?} the client says {read:?}");
+    Ok(())
 }
 
 /// A running cluster goes from Kafka's own controllers to an ensemble, and back, while a client writes. The members get the addresses of
@@ -103,10 +141,7 @@ fn check(brokers: &mut Brokers, client: &mut Process, tools: &mut Tools, topic: 
     }
     ask(client, "advance 300")?;
     ask(client, "transactions numbers 4")?;
-    let wrote = ask(client, "stop")?;
-    let count = wrote.strip_prefix("wrote ").with_context(|| format!("the client says {wrote:?}"))?;
-    let read = ask(client, "read numbers")?;
-    ensure!(read == format!("read {count}, missing 0, aborted 0"), "after {wrote:?} the client says {read:?}");
+    read_all(client)?;
     let describe = ["--bootstrap-server", &*brokers.addresses(), "--describe", "--entity-type", "users"];
     let quotas = tools.run("kafka-configs", &describe)?;
     ensure!(quotas.contains("producer_byte_rate=1000000"), "the quota is gone:\n{quotas}");
