@@ -71,6 +71,9 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
     if wanted("eureka-python") || wanted("eureka-prometheus") {
         variables.push(("CONCLAVE_EUREKA_PYTHON", python_with(root, PYTHON)?));
     }
+    if wanted("eureka-move") {
+        variables.push(("CONCLAVE_EUREKA_SERVER", super::eureka_server(root)?));
+    }
     if wanted("eureka-node") {
         let folder = folder(root).join("eureka-node");
         npm(&folder, &[NODE])?;

@@ -12,7 +12,7 @@ use conclave_e2e::zookeeper::server::Purpose;
 use tempfile::TempDir;
 
 /// The server has no peers, and does not look up its own name or address.
-const STANDALONE: [&str; 6] = [
+pub(crate) const STANDALONE: [&str; 6] = [
     "--server.address=127.0.0.1",
     "--eureka.client.register-with-eureka=false",
     "--eureka.client.fetch-registry=false",
@@ -22,7 +22,7 @@ const STANDALONE: [&str; 6] = [
 ];
 
 /// Each change is in the next answer, and leases end on time.
-const PROMPT: [&str; 3] = [
+pub(crate) const PROMPT: [&str; 3] = [
     "--eureka.server.use-read-only-response-cache=false",
     "--eureka.server.enable-self-preservation=false",
     "--eureka.server.eviction-interval-timer-in-ms=1000",

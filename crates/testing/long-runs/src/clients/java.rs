@@ -48,6 +48,11 @@ impl Java {
         Ok(Java { main, class_path: format!("{}:{jars}", classes.path().display()), classes })
     }
 
+    /// Another class of the same compilation.
+    pub(crate) fn with_main(self, main: &'static str) -> Java {
+        Java { main, ..self }
+    }
+
     /// The command that runs it.
     pub(crate) fn command(&self, options: &[&str]) -> Command {
         let mut java = Command::new("java");

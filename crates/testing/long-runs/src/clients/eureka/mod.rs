@@ -2,6 +2,7 @@
 
 pub(crate) mod cross;
 mod failover;
+pub(crate) mod moving;
 mod program;
 mod prometheus;
 mod server;
