@@ -229,7 +229,8 @@ impl<'a> World<'a> {
         }
         victim.iter().try_for_each(|leader| self.ensemble.restart(leader))?;
         if number % 10 == 9 {
-            self.settle(1 + if to_members { APPLICATIONS - number - 1 } else { number + 1 })?;
+            // The application outside of the ring moves last.
+            self.settle(if to_members { APPLICATIONS - number } else { number + 1 })?;
         }
         Ok(())
     }
