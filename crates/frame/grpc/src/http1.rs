@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,7 +15,6 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use node::Meter;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
@@ -50,13 +49,15 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
     let (address, meter) = (socket.client(), Arc::clone(socket.meter()));
-    let (head_bytes, intake) = (handler.head_bytes(), Intake::default());
+    let (head_bytes, intake) = (handler.head_bytes(), Arc::new(Intake::default()));
+    socket.intake = (head_bytes > BUFFER_BYTES).then(|| Arc::clone(&intake));
     let answer = service_fn(|request: Request<Incoming>| {
         meter.count_requests(1);
-        intake.note_head(&meter);
-        let (response, meter) = (handler.call(request.map(Body::new)), &meter);
+        intake.begin_call();
+        let (response, meter, intake) = (handler.call(request.map(Body::new)), &meter, &intake);
         async move {
             let response = response.await;
+            intake.is_in_call.store(false, Ordering::Relaxed);
             count_if_refused(meter, response.status(), response.headers());
             Ok::<_, Infallible>(response)
         }
@@ -75,8 +76,8 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         biased;
         ended = &mut connection => ended,
         () = stalled(handler.account(), server.settings.unread_timeout) => return server.log_stalled(address),
-        () = outgrown(&intake, &meter, head_bytes, &server.http1_permits) => {
-            return tracing::debug!(%address, "a connection is closed: limits.client_memory_bytes has no room for its large request");
+        () = outgrown(&intake, head_bytes, &server.http1_permits) => {
+            return tracing::debug!(%address, "a connection is closed: limits.client_memory_bytes has no room for its long head");
         }
         () = gate.before(wait_for_shutdown(shutdown)) => {
             connection.as_mut().graceful_shutdown();
@@ -88,31 +89,41 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     }
 }
 
-/// Tells whether the buffer of a connection may have grown beyond [`BUFFER_BYTES`].
+/// Tells whether a head has made the buffer of a connection grow beyond [`BUFFER_BYTES`].
 #[derive(Default)]
-struct Intake {
-    /// The received bytes at the last head.
-    mark: AtomicU64,
-    /// The most bytes between two heads.
-    largest: AtomicU64,
+pub(crate) struct Intake {
+    /// Bytes that arrive during a call are its body.
+    is_in_call: AtomicBool,
+    /// The bytes of the head so far. A long head is never forgotten, because hyper keeps the buffer.
+    head_bytes: AtomicUsize,
 }
 
 impl Intake {
-    fn note_head(&self, meter: &Meter) {
-        let received = meter.counts().received_bytes;
-        self.largest.fetch_max(received.saturating_sub(self.mark.swap(received, Ordering::Relaxed)), Ordering::Relaxed);
+    /// The most bytes of one read. hyper doubles its buffer after a read that fills it, so a body would make it grow too.
+    pub(crate) const READ_BYTES: usize = BUFFER_BYTES / 2;
+
+    pub(crate) fn note_read(&self, bytes: usize) {
+        if !self.is_in_call.load(Ordering::Relaxed) && !self.is_large() {
+            self.head_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
     }
 
-    fn is_large(&self, meter: &Meter) -> bool {
-        let since = meter.counts().received_bytes.saturating_sub(self.mark.load(Ordering::Relaxed));
-        since.max(self.largest.load(Ordering::Relaxed)) > BUFFER_BYTES as u64
+    fn begin_call(&self) {
+        self.is_in_call.store(true, Ordering::Relaxed);
+        if !self.is_large() {
+            self.head_bytes.store(0, Ordering::Relaxed);
+        }
+    }
+
+    fn is_large(&self) -> bool {
+        self.head_bytes.load(Ordering::Relaxed) > BUFFER_BYTES
     }
 }
 
 /// Holds further permits once the buffer has grown, and resolves if there are none. It must be polled after each poll of the connection.
-async fn outgrown(intake: &Intake, meter: &Meter, head_bytes: usize, permits: &Semaphore) {
+async fn outgrown(intake: &Intake, head_bytes: usize, permits: &Semaphore) {
     let further = (2 * head_bytes.saturating_sub(BUFFER_BYTES)).div_ceil(CONNECTION_BYTES);
-    poll_fn(|_| if further > 0 && intake.is_large(meter) { Poll::Ready(()) } else { Poll::Pending }).await;
+    poll_fn(|_| if intake.is_large() { Poll::Ready(()) } else { Poll::Pending }).await;
     if let Ok(_permits) = permits.try_acquire_many(u32::try_from(further).unwrap_or(u32::MAX)) {
         std::future::pending::<()>().await;
     }

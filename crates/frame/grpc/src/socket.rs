@@ -15,6 +15,7 @@ use node::Meter;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use crate::budget::Account;
+use crate::http1::Intake;
 
 /// The type of a handshake record, and the major version of TLS.
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
@@ -35,11 +36,13 @@ pub(crate) struct Socket {
     account: Arc<Account>,
     /// Bytes that were read to see which protocol it is.
     early: BytesMut,
+    /// Set if a head of HTTP/1.1 may exceed the usual buffer.
+    pub(crate) intake: Option<Arc<Intake>>,
 }
 
 impl Socket {
     pub(crate) fn new(connection: Connection, traffic: &Arc<Traffic>, account: Arc<Account>) -> Socket {
-        Socket { connection, traffic: Arc::clone(traffic), account, early: BytesMut::new() }
+        Socket { connection, traffic: Arc::clone(traffic), account, early: BytesMut::new(), intake: None }
     }
 
     /// The client's address.
@@ -99,14 +102,22 @@ pub(crate) fn count_if_refused(meter: &Meter, status: StatusCode, fields: &Heade
 
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Socket { connection, traffic, early, .. } = self.get_mut();
+        let Socket { connection, traffic, early, intake, .. } = self.get_mut();
         if !early.is_empty() {
             let length = early.len().min(buffer.remaining());
             buffer.put_slice(&early.split_to(length));
             return Poll::Ready(Ok(()));
         }
         let before = buffer.filled().len();
-        ready!(Pin::new(connection).poll_read(context, buffer))?;
+        if let Some(intake) = intake {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(buffer.remaining().min(Intake::READ_BYTES)));
+            ready!(Pin::new(connection).poll_read(context, &mut part))?;
+            let bytes = part.filled().len();
+            buffer.advance(bytes);
+            intake.note_read(bytes);
+        } else {
+            ready!(Pin::new(connection).poll_read(context, buffer))?;
+        }
         traffic.received_bytes.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
         Poll::Ready(Ok(()))
     }
