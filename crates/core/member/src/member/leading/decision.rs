@@ -172,7 +172,9 @@ impl LeaderState {
     fn undo(&mut self, context: &DecisionContext<'_>) {
         let last_entry = self.in_flight.back().map_or(context.committed, |last| &last.state);
         let (state, has) = self.turn.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
-        self.working = state.clone();
+        let undone = std::mem::replace(&mut self.working, state.clone());
+        // No delta enables a table, so the earlier state may not know of it.
+        self.working.enable_tables(|table| undone.may_write(table));
         for earlier in &self.turn.deltas[has..] {
             self.working.apply(earlier).expect("what this turn decided applies to what it was decided on");
         }
