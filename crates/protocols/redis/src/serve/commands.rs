@@ -35,6 +35,8 @@ pub(super) type Outcome = Result<(Value, Arc<View>), Failure>;
 pub(crate) struct Session {
     database: Database,
     transaction: Transaction,
+    /// The database of a `SELECT` that came before it was enabled, with a clone of [`Shared::misplaced`].
+    awaited: Option<(Database, Arc<()>)>,
 }
 
 impl Service for Shared {
@@ -52,7 +54,11 @@ impl Service for Shared {
     }
 
     async fn execute(&self, client: &Client, session: &mut Session, request: Request) -> Answer {
-        let (name, Session { database, transaction }) = (request.name(), session);
+        let (name, Session { database, transaction, awaited }) = (request.name(), session);
+        // ioredis goes on after a refused `SELECT`. Its locks would stay in database 0, apart from those of newer connections.
+        if name != "select" && awaited.as_ref().is_some_and(|(wanted, _)| wanted.is_enabled(&client.member.view())) {
+            return Answer::Close;
+        }
         if OWN.iter().any(|own| own.name == name && !own.takes(request.words.len())) {
             return transaction.refuse(errors::wrong_arity(&name)).into();
         }
@@ -74,7 +80,13 @@ impl Service for Shared {
                 Value::Array(vec![Value::bulk("master"), revision, Value::Array(Vec::new())])
             }),
             _ => match prepare::classify(&request.words) {
-                Ok(known) if known.name == "select" => select(&client.member, database, &request.words[1]).await,
+                Ok(known) if known.name == "select" => {
+                    let reply = select(&client.member, database, &request.words[1]).await;
+                    if let Some(wanted) = selection(&request.words) {
+                        *awaited = (wanted != *database).then(|| (wanted, Arc::clone(&self.misplaced)));
+                    }
+                    reply
+                }
                 // On the heap, so that other commands do not pay for its size.
                 Ok(known) if Self::blocks(known.name) => {
                     return Box::pin(self.blocking_pop(client, *database, known, &request.words)).await;

@@ -118,10 +118,17 @@ async fn database_0_is_served_during_an_upgrade_and_the_others_after_it() {
     let upgraded = Member::new(plan.start().await);
     upgraded.until_ready().await;
     new.until_ready().await;
-    client.check(&[("SELECT 1", REFUSED)]).await;
+    let mut careless = new.client().await;
+    careless.check(&[("SELECT 1", REFUSED), ("SELECT 16", "-ERR DB index*"), ("GET a", r#""zero""#)]).await;
+    assert_eq!(new.view.summary().count("database_refused"), 2);
     eventually("the upgrade ends", async || matches!(new.handle().finish_upgrade().await, Ok(Ok(_)))).await;
     wait_for_status(&new.handle(), "the tables are in use", |status| !status.awaits_tables).await;
-    client.check(&[("SELECT 1", "OK"), ("SET a one NX", "OK")]).await;
+    // The leader takes this first write back, and decides it again in the background.
+    let long = r#"EVAL "for i = 1, 5000 do redis.call('set', i, 1, 'px', 9000000) end return 1" 0"#;
+    client.check(&[("SELECT 1", "OK"), (long, "1"), ("SET a one NX", "OK")]).await;
+    careless.send_bytes(b"SET a again NX\r\n").await;
+    assert!(careless.is_closed().await);
+    eventually("the warning ends", async || new.view.summary().count("database_refused") == 0).await;
     upgraded.client().await.check(&[("GET a", r#""zero""#), ("SELECT 1", "OK"), ("GET a", r#""one""#)]).await;
     new.stop().await;
     upgraded.stop().await;
