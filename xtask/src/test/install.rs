@@ -116,6 +116,28 @@ const GO_PROGRAMS: [&str; 3] = ["concurrency", "recipes", "zookeeper"];
 /// These programs mostly wait, and the compiler is much quicker without optimising and symbols.
 const GO_UNOPTIMISED: &str = "-gcflags=all=-N -l -dwarf=false";
 
+/// MIT's KDC with its libraries, and the modules that kazoo needs for Kerberos. They are unpacked: installing them starts a KDC.
+const KERBEROS: [&str; 18] = [
+    "krb5-admin-server",
+    "krb5-kdc",
+    "libcom-err2",
+    "libev4",
+    "libgssapi-krb5-2",
+    "libgssrpc4",
+    "libk5crypto3",
+    "libkadm5srv-mit12",
+    "libkdb5-10",
+    "libkeyutils1",
+    "libkrb5-3",
+    "libkrb5support0",
+    "libss2",
+    "libverto-libev1",
+    "libverto1",
+    "python3-kerberos",
+    "python3-pure-sasl",
+    "python3-six",
+];
+
 /// What the tests and the programs beside them are built with.
 pub(crate) const BUILT_WITH: [&str; 2] = ["protobuf-compiler", "libprotobuf-dev"];
 
@@ -223,6 +245,17 @@ pub(crate) async fn unpack(folder: &Path, names: &[&str]) -> anyhow::Result<()> 
     must_succeed_in(&packages, apt(&["download", "-q"]).and(names)).await?;
     let unpack = "for package in *.deb; do dpkg -x \"$package\" .. || exit 1; rm \"$package\"; done";
     must_succeed_in(&packages, step::command(Path::new("sh"), &["-c", unpack])).await
+}
+
+/// Unpacks [`KERBEROS`] in `target/kerberos`.
+pub(super) async fn kerberos(root: &Path) -> anyhow::Result<()> {
+    let folder = root.join("target").join("kerberos");
+    let mark = Mark { file: folder.join("unpacked"), content: KERBEROS.join(" ") };
+    if !mark.stands() {
+        say("  Kerberos: unpacking it");
+        unpack(&folder, &KERBEROS).await?;
+    }
+    mark.set()
 }
 
 /// A folder of our own with the sources of the Go clients, and our programs built with it; the folder with the programs.

@@ -103,6 +103,7 @@ impl Run<'_> {
             let (python, go, kafka, _) = tokio::try_join!(python, install::go(self.root), kafka, nacos)?;
             if self.selection == Selection::Slow {
                 install::packages_named(&lint::PACKAGES).await?;
+                install::kerberos(self.root).await?;
                 let (root, programs) = (self.root.to_owned(), go.clone());
                 tokio::task::spawn_blocking(move || pinned::placement::build_go_workers(&root, &programs)).await??;
             }

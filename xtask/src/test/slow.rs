@@ -19,6 +19,7 @@ const SLOW: &[(&str, &[&str])] = &[
             "browser::",
             ALONE[0].1,
             ALONE[1].1,
+            "kerberos::",
             "live_import::",
             "loading::slow::",
             "placement::slow::",

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use kerberos::Stamp;
 use state::LeaseId;
 
 use crate::error::Code;
@@ -14,6 +15,7 @@ const RESUME: i32 = 2;
 const OPERATE: i32 = 3;
 const SWEEP: i32 = 4;
 const CONFIGURE: i32 = 5;
+const RECORD_LOGIN: i32 = 6;
 
 /// A connection's binding to a session. It is valid until another connection takes the session over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub(crate) enum Command<'a> {
         /// Revision of the node's newest change when it was found.
         revision: u64,
     },
+    /// Record a Kerberos login in the replay cache; [`Code::AuthFailed`] for a replay. The limits are those of the client's member.
+    RecordLogin { stamp: Stamp, expired: Stamp, capacity: usize },
 }
 
 impl<'a> Command<'a> {
@@ -74,6 +78,9 @@ impl<'a> Command<'a> {
             }
             Command::Sweep { path, revision } => {
                 writer.int(SWEEP).long(revision.cast_signed()).string(path);
+            }
+            Command::RecordLogin { stamp, expired, capacity } => {
+                writer.int(RECORD_LOGIN).buffer(Some(&stamp.0)).buffer(Some(&expired.0)).length(*capacity);
             }
         }
         writer.finish()
@@ -99,9 +106,9 @@ impl<'a> Command<'a> {
         writer.finish()
     }
 
-    /// Whether these bytes are a [`Command::Resume`].
-    pub(crate) fn is_resume(bytes: &[u8]) -> bool {
-        Reader::new(bytes).int() == Ok(RESUME)
+    /// Whether these bytes are a [`Command::Resume`], or the login that follows it.
+    pub(crate) fn is_reconnect(bytes: &[u8]) -> bool {
+        matches!(Reader::new(bytes).int(), Ok(RESUME | RECORD_LOGIN))
     }
 
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Command<'a>, Malformed> {
@@ -109,12 +116,12 @@ impl<'a> Command<'a> {
         Ok(match reader.int()? {
             OPEN => Command::Open {
                 timeout_milliseconds: read_timeout(&mut reader)?,
-                password: read_password(&mut reader)?,
+                password: read_array(&mut reader)?,
                 client: read_client(&mut reader),
             },
             RESUME => Command::Resume {
                 timeout_milliseconds: read_timeout(&mut reader)?,
-                password: read_password(&mut reader)?,
+                password: read_array(&mut reader)?,
                 session: LeaseId(reader.long()?),
                 client: read_client(&mut reader),
             },
@@ -126,6 +133,11 @@ impl<'a> Command<'a> {
             },
             CONFIGURE => Command::Configure { lines: reader.string()?.into_owned() },
             SWEEP => Command::Sweep { revision: reader.long()?.cast_unsigned(), path: reader.string()?.into_owned() },
+            RECORD_LOGIN => Command::RecordLogin {
+                stamp: Stamp(read_array(&mut reader)?),
+                expired: Stamp(read_array(&mut reader)?),
+                capacity: usize::try_from(reader.int()?).unwrap_or(0),
+            },
             value => return Err(Malformed::Unknown { what: "request", value }),
         })
     }
@@ -143,8 +155,8 @@ fn read_timeout(reader: &mut Reader<'_>) -> Result<u32, Malformed> {
     reader.int().map(i32::cast_unsigned)
 }
 
-fn read_password(reader: &mut Reader<'_>) -> Result<Password, Malformed> {
-    reader.buffer()?.and_then(|password| password.try_into().ok()).ok_or(Malformed::Absent)
+fn read_array<const N: usize>(reader: &mut Reader<'_>) -> Result<[u8; N], Malformed> {
+    reader.buffer()?.and_then(|bytes| bytes.try_into().ok()).ok_or(Malformed::Absent)
 }
 
 /// The leader's reply to a [`Command`].
@@ -204,7 +216,7 @@ impl AttachedSession {
         Ok(AttachedSession {
             binding: SessionBinding { session: LeaseId(reader.long()?), revision: reader.long()?.cast_unsigned() },
             timeout_milliseconds: read_timeout(&mut reader)?,
-            password: read_password(&mut reader)?,
+            password: read_array(&mut reader)?,
         })
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use frontend::access::{AccessRules, Exposure, Protection, Setup};
+use frontend::credentials::Reloaded;
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, Listen, ListenError, NamedPort, OpenContext,
     OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, TlsPolicy, bind_each, listen_on,
@@ -13,7 +14,7 @@ use settings::{MIB, MemoryKey, Section, Values};
 use tokio::sync::watch::Receiver;
 use tracing::warn;
 
-use crate::auth::{DIGEST, users};
+use crate::auth::{DIGEST, gssapi, users};
 use crate::prepare::ZooKeeper;
 use crate::serve::{SECURE_PORT, ZooKeeperService};
 use crate::settings::{KEYS, ZooKeeperOptions, ZooKeeperSettings};
@@ -55,6 +56,13 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     },
 };
 
+impl ZooKeeperSettings {
+    fn keytab(&self, base: &Path) -> Result<Option<Reloaded<kerberos::Keytab>>, String> {
+        let open = |file| gssapi::keytab(&base.join(file), self.kerberos_principal.as_deref());
+        self.kerberos_keytab_file.as_ref().map(open).transpose()
+    }
+}
+
 impl Values for ZooKeeperSettings {
     fn check(&self) -> Vec<String> {
         let listener = &self.options.listener;
@@ -70,6 +78,10 @@ impl Values for ZooKeeperSettings {
         if self.digest_users.is_some() && !self.options.required_schemes.contains(DIGEST) {
             found.push("zookeeper.digest_users has no effect: add digest to zookeeper.required_schemes".to_owned());
         }
+        if self.kerberos_principal.is_some() && self.kerberos_keytab_file.is_none() {
+            found
+                .push("zookeeper.kerberos_keytab_file is missing: zookeeper.kerberos_principal requires it".to_owned());
+        }
         found.extend(self.options.check().err());
         found
     }
@@ -78,7 +90,7 @@ impl Values for ZooKeeperSettings {
         let ZooKeeperSettings { sasl_users, digest_users, .. } = self;
         let sasl = sasl_users.as_ref().and_then(|file| users::passwords(&base.join(file)).err());
         let digest = digest_users.as_ref().and_then(|file| users::digests(&base.join(file)).err());
-        sasl.into_iter().chain(digest).collect()
+        sasl.into_iter().chain(digest).chain(self.keytab(base).err()).collect()
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
@@ -101,7 +113,8 @@ impl Values for ZooKeeperSettings {
 }
 
 fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
-    let ZooKeeperSettings { options, digest_users, tls_listen, .. } = section.values();
+    let ZooKeeperSettings { options, digest_users, sasl_users, kerberos_keytab_file, tls_listen, .. } =
+        section.values();
     let schemes = &options.required_schemes;
     let is_root_open = state.is_some_and(|state| crate::tables::Tree(state).access_row("/").is_none());
     let without_certificate = if schemes.is_empty() || (schemes.contains(DIGEST) && digest_users.is_none()) {
@@ -109,6 +122,8 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         Exposure::new(protection, "read and change each node without an ACL")
     } else if schemes.iter().all(|scheme| scheme == crate::auth::X509) {
         Exposure::CERTIFICATE
+    } else if kerberos_keytab_file.is_some() && sasl_users.is_none() && !schemes.contains(DIGEST) {
+        Exposure::new(Protection::Guarded, "do nothing without a Kerberos ticket")
     } else {
         Exposure::PASSWORD
     };
@@ -145,6 +160,7 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
     options.data_folder = opening.data.display().to_string();
     options.encrypted_peers = opening.encrypted_peers;
     options.tls = options.listener.acceptor(FRONT_END.name, opening.base, &[])?;
+    options.kerberos_keytab = settings.keytab(opening.base)?;
     if let Some(file) = &settings.sasl_users {
         options.sasl_users = users::passwords(&opening.base.join(file))?;
     }

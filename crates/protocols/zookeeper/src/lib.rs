@@ -13,7 +13,7 @@
 //! - `translate` is the command `conclave config from-zoo-cfg`; `migration` has the import and the export.
 //!
 //! A session is a lease of the member's, a zxid is a revision of its state. It may not know of another protocol, of
-//! the consensus below. Only `front_end`, `translate` and `migration` use files.
+//! the consensus below. Only `front_end`, `auth`, `translate` and `migration` use files.
 //!
 //! `docs/zookeeper.md` lists the differences to the real server, and `tests/checklist.md` the features with their tests.
 

@@ -1,6 +1,7 @@
 //! Authentication schemes and ACL checks. It knows neither tables nor sockets.
 
 mod digest;
+pub(crate) mod gssapi;
 mod sasl;
 pub(crate) mod users;
 
@@ -83,7 +84,7 @@ pub(crate) fn resolve(sent: &[Access], identities: &[Identity]) -> Result<Vec<Ac
             }
             // An unknown name may be known tomorrow; what is no name of a subject never is.
             X509 if id.contains('=') => resolved.push(access.clone()),
-            SASL if !id.is_empty() => resolved.push(access.clone()),
+            SASL if gssapi::is_valid_id(id) => resolved.push(access.clone()),
             DIGEST if digest::is_valid_id(id) => resolved.push(access.clone()),
             IP if Network::parse(id).is_some() => resolved.push(access.clone()),
             _ => return Err(Code::InvalidAcl),

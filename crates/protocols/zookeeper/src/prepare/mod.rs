@@ -78,12 +78,15 @@ impl Protocol for ZooKeeper {
 
     /// A client that reconnects has only the rest of its session timeout.
     fn is_urgent(&self, request: &[u8]) -> bool {
-        Command::is_resume(request)
+        Command::is_reconnect(request)
     }
 
-    /// Without a session nobody could delete anything; sessions end by themselves.
+    /// Without a session and a login nobody could delete anything; sessions end by themselves.
     fn is_essential(&self, request: &[u8]) -> bool {
-        matches!(Command::decode(request), Ok(Command::Open { .. } | Command::Resume { .. }))
+        matches!(
+            Command::decode(request),
+            Ok(Command::Open { .. } | Command::Resume { .. } | Command::RecordLogin { .. })
+        )
     }
 }
 
@@ -118,6 +121,13 @@ impl ZooKeeper {
             }
             Command::Configure { lines } => {
                 session::put_members(transaction, &lines);
+                Ok(Bytes::new())
+            }
+            Command::RecordLogin { stamp, .. } if !tables::logins::is_new(transaction.state(), stamp) => {
+                Err(Code::AuthFailed)
+            }
+            Command::RecordLogin { stamp, expired, capacity } => {
+                tables::logins::record(transaction, stamp, expired, capacity);
                 Ok(Bytes::new())
             }
             Command::Sweep { path, revision } => {

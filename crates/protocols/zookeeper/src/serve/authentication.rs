@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::client::{CLOSE_TIMEOUT, Client};
+use super::gssapi;
 use super::shared::Shared;
 use crate::auth::{self, Exchange, Step};
 use crate::error::Code;
@@ -19,8 +20,15 @@ use crate::wire::{AuthRequest, Identity, OpCode, Reader, Writer};
 /// The scheme by which a client says which ensemble it looks for.
 const ENSEMBLE: &str = "ensemble";
 
+/// A login by SASL that waits for the client's next token.
+pub(super) enum SaslLogin {
+    Digest(Exchange),
+    /// With the identity that the client gets at its end.
+    Kerberos(Box<(Identity, kerberos::Handshake)>),
+}
+
 /// The result of one request of a login.
-enum Verdict {
+pub(super) enum Verdict {
     /// It had no password to check.
     None,
     Proven(Identity),
@@ -36,8 +44,11 @@ impl Client {
         let meter = Arc::clone(&self.client_info().meter);
         let sent = (opcode == OpCode::Auth).then_some((&[][..], &body[..]));
         let login = self.keep_alive_during(Login::begin(Some(&meter), None, sent)).await;
-        let verdict =
-            if opcode == OpCode::Sasl { self.authenticate_by_sasl(xid, &body) } else { self.authenticate(xid, &body) };
+        let verdict = if opcode == OpCode::Sasl {
+            self.authenticate_by_sasl(xid, &body).await
+        } else {
+            self.authenticate(xid, &body)
+        };
         match verdict {
             Verdict::None => {}
             Verdict::Proven(identity) => {
@@ -124,38 +135,55 @@ impl Client {
         fits
     }
 
-    fn authenticate_by_sasl(&mut self, xid: i32, body: &[u8]) -> Verdict {
-        let Ok(token) = Reader::new(body).buffer() else {
+    async fn authenticate_by_sasl(&mut self, xid: i32, body: &[u8]) -> Verdict {
+        let Ok(token) = Reader::new(body).buffer().map(Option::unwrap_or_default) else {
             self.close("an authentication that is malformed");
             return Verdict::None;
         };
+        match self.exchange.take() {
+            Some(SaslLogin::Kerberos(login)) => self.continue_kerberos(xid, login, token),
+            Some(SaslLogin::Digest(exchange)) => self.continue_digest(xid, exchange, token),
+            None if token.first() == Some(&gssapi::FIRST_BYTE) => self.begin_kerberos(xid, token).await,
+            None => self.continue_digest(xid, Exchange::new(self.shared.random_nonce()), token),
+        }
+    }
+
+    fn continue_digest(&mut self, xid: i32, mut exchange: Exchange, token: &[u8]) -> Verdict {
         let users = self.shared.options.sasl_users.get();
         if users.is_empty() {
-            self.refuse_sasl(xid, "SASL is off: set zookeeper.sasl_users");
+            self.refuse_sasl(xid, "SASL DIGEST-MD5 is off: set zookeeper.sasl_users");
             return Verdict::None;
         }
-        let mut exchange = self.exchange.take().unwrap_or_else(|| Exchange::new(self.shared.random_nonce()));
-        let (answer, verdict) = match exchange.step(&users, token.unwrap_or_default()) {
+        match exchange.step(&users, token) {
             Step::Challenge(challenge) => {
-                self.exchange = Some(exchange);
-                (Ok(challenge), Verdict::None)
+                self.exchange = Some(SaslLogin::Digest(exchange));
+                self.answer_sasl(xid, Some(&challenge));
+                Verdict::None
             }
-            Step::Proven(identity, proof) if self.adopt(&identity) => (Ok(proof), Verdict::Proven(identity)),
-            Step::Proven(..) => (Err("too many identities on one connection"), Verdict::None),
+            Step::Proven(identity, proof) => self.finish_sasl(xid, identity, Some(&proof)),
             Step::Refused(reason) => {
-                (Err(reason), Verdict::Wrong(exchange.known_user.map(|user| Identity::new(auth::SASL, &user).user())))
+                self.refuse_sasl(xid, reason);
+                Verdict::Wrong(exchange.known_user.map(|user| Identity::new(auth::SASL, &user).user()))
             }
-        };
-        match answer {
-            Ok(token) => self.answer(xid, 0, Code::Ok, &sasl_record(Some(&token))),
-            Err(reason) => self.refuse_sasl(xid, reason),
         }
-        verdict
+    }
+
+    pub(super) fn finish_sasl(&mut self, xid: i32, identity: Identity, last_token: Option<&[u8]>) -> Verdict {
+        if !self.adopt(&identity) {
+            self.refuse_sasl(xid, "too many identities on one connection");
+            return Verdict::None;
+        }
+        self.answer_sasl(xid, last_token);
+        Verdict::Proven(identity)
+    }
+
+    pub(super) fn answer_sasl(&mut self, xid: i32, token: Option<&[u8]>) {
+        self.answer(xid, 0, Code::Ok, &sasl_record(token));
     }
 
     /// Tells a client that it failed, in both of the ways in which clients hear it: some go by the code, the Java client by
     /// the token that is missing. One that hears neither asks again without end.
-    fn refuse_sasl(&mut self, xid: i32, reason: &str) {
+    pub(super) fn refuse_sasl(&mut self, xid: i32, reason: &str) {
         self.shared.counters.auth_failed.fetch_add(1, Ordering::Relaxed);
         info!(session = %self.binding.session, peer = %self.client_info().peer, "SASL authentication failed: {reason}");
         let is_required = self.shared.options.required_schemes.contains(auth::SASL);

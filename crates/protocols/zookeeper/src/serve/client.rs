@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::audit;
+use super::authentication::SaslLogin;
 use super::counts::{Counts, LatencyKind};
 use super::delays::Delays;
 use super::handshake::{Established, Stream, watch_binding};
@@ -32,7 +33,7 @@ use super::reading::ReadWait;
 use super::reconfigure::{ReconfigError, reconfigure};
 use super::shared::{ClientInfo, Registration, Shared};
 use super::watch_memory::WatchAccount;
-use crate::auth::{self, Exchange};
+use crate::auth;
 use crate::command::{Command, SessionBinding};
 use crate::error::Code;
 use crate::prepare::{PROTOCOL, REMOVED_MAX};
@@ -115,7 +116,7 @@ pub(super) struct Client {
     /// The last answer was "not authorized".
     pub(super) was_denied: bool,
     /// A proof of identity that is under way.
-    pub(super) exchange: Option<Exchange>,
+    pub(super) exchange: Option<SaslLogin>,
     /// Keeper's, once the client has asked for what only clients of Keeper know.
     pub(super) dialect: Dialect,
     pub(super) queue: VecDeque<QueuedRequest>,

@@ -147,7 +147,8 @@ fn has_room_for_session(shared: &Shared) -> bool {
     let Some(memory_bytes) = shared.handle.limits().memory_bytes else { return true };
     let most = memory_bytes / MEMORY_BYTES_PER_SESSION;
     // Each has a second row for its owner.
-    let sessions = shared.handle.view().len(tables::SESSIONS) as u64 / 2;
+    let view = shared.handle.view();
+    let sessions = (view.len(tables::SESSIONS) - tables::logins::rows(&view.state)) as u64 / 2;
     if sessions >= most && shared.refused_sessions.allows(Instant::now()) {
         warn!("session refused: limits.memory_bytes allows {most} sessions. Close unused ones, or raise it");
     }

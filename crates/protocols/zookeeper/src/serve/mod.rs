@@ -14,6 +14,7 @@ mod delays;
 mod disk;
 mod events;
 mod flow;
+mod gssapi;
 mod handshake;
 mod heartbeat;
 mod large;

@@ -13,6 +13,7 @@ use state::LeaseId;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
+use super::gssapi::KerberosLogins;
 use super::memory::AllRequests;
 use super::watch_memory::WatchMemory;
 use crate::auth;
@@ -48,6 +49,7 @@ pub(crate) struct Shared {
     pub(super) requests: Arc<AllRequests>,
     pub(crate) watch_memory: Arc<WatchMemory>,
     pub(super) refused_sessions: LogThrottle,
+    pub(crate) kerberos: KerberosLogins,
     /// Held during a [turn](super::large::LargeWorkPermit).
     pub(super) large_work: Arc<tokio::sync::Mutex<()>>,
     /// By the ID of the connection.
@@ -163,6 +165,7 @@ impl Shared {
             requests: AllRequests::new(handle.share()),
             watch_memory: WatchMemory::new(options.total_watch_bytes),
             refused_sessions: LogThrottle::default(),
+            kerberos: KerberosLogins::new(&options),
             handle,
             advertised,
             options,

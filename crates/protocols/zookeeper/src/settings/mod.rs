@@ -20,6 +20,10 @@ settings::section! {
         digest_users: Option<String> = None => OptionalText;
         /// File with a line `user:password` for each SASL DIGEST-MD5 user.
         sasl_users: Option<String> = None => OptionalText;
+        /// Keytab file with the keys of the service (JAAS: `keyTab`). With it, clients can log in by Kerberos (SASL GSSAPI).
+        kerberos_keytab_file: Option<String> = None => OptionalText;
+        /// Principal of the service, as `service[/host][@REALM]` (JAAS: `principal`). Without it, each `zookeeper/HOST` of the keytab.
+        kerberos_principal: Option<String> = None => OptionalText;
         /// Address of a port for TLS connections only (`secureClientPort`).
         tls_listen: Option<String> = None => OptionalText;
         /// The ports stay closed until `conclave import open zookeeper`, after a live import. The line may stay.

@@ -9,6 +9,7 @@ use frontend::{ListenerSettings, TlsPolicy};
 use settings::{GIB, KIB, milliseconds, seconds};
 
 use super::ZooKeeperSettings;
+use crate::auth::gssapi::Naming;
 use crate::serve::WORD_CHOICES;
 use crate::tables::members::Advertised;
 
@@ -41,8 +42,10 @@ settings::section! {
         /// The digests, as `user:hash`, that satisfy `required_schemes` beside `super_digest`. By default every digest does, as in
         /// the real server.
         digest_users: Option<Reloaded<BTreeSet<String>>> = None;
-        /// The password of each user of SASL's DIGEST-MD5 (a `Server` section of JAAS). Without any, each SASL login fails.
+        /// The password of each user of SASL's DIGEST-MD5 (a `Server` section of JAAS). Without any, each such login fails.
         sasl_users: UserFile = UserFile::default();
+        /// The keys of the service. Without them, each Kerberos login fails.
+        kerberos_keytab: Option<Reloaded<kerberos::Keytab>> = None;
         /// The acceptor that the TLS files of `listener` give.
         tls: Option<Arc<tls::Acceptor>> = None;
         /// Where the member keeps its data, for reports only (`dataDir`).
@@ -102,6 +105,16 @@ settings::section! {
         super_x509: Option<String> = None => OptionalText;
         /// Superuser by SASL name (`superUser`).
         super_sasl: Option<String> = None => OptionalText;
+        /// Rules for the first part of a Kerberos client's name (`security.auth_to_local`). The same on all members.
+        kerberos_auth_to_local: Option<String> = Some("DEFAULT".to_owned()) => OptionalText;
+        /// Leave the host out of a Kerberos client's name (`kerberos.removeHostFromPrincipal`). The same on all members.
+        kerberos_remove_host: bool = false => Flag;
+        /// Leave the realm out of a Kerberos client's name (`kerberos.removeRealmFromPrincipal`). The same on all members.
+        kerberos_remove_realm: bool = false => Flag;
+        /// Maximum difference between the clocks of a member and a Kerberos client (`clockskew` in krb5.conf).
+        kerberos_clock_skew: Duration = seconds(300) => Time(seconds(1), seconds(3600));
+        /// Maximum number of Kerberos logins in the replay cache. Beyond it, clients whose clock is behind all entries are refused.
+        kerberos_replay_entries: usize = 100_000 => Count(1000, 10_000_000);
     }
 }
 
@@ -111,6 +124,7 @@ impl ZooKeeperOptions {
     /// # Errors
     /// The key and what may stand there.
     pub fn check(&self) -> Result<(), String> {
+        Naming::new(self)?;
         self.advertised().map(|_| ()).map_err(|error| format!("zookeeper.advertised_addresses: {error}"))
     }
 

@@ -9,6 +9,7 @@
 //! | quotas   | path                          | nodes and bytes in use                          | nothing is counted        |
 //! | sessions | id, big-endian                | timeout, password                               | no such session           |
 //! |          | the same, zero byte           | member and client of the last connection        | they are not known        |
+//! |          | see [`logins`]                | a Kerberos login                                | it was not seen           |
 //!
 //! The rest of a node's numbers are the rows' own: its transactions are the revisions of its row, its version the
 //! row's, its owner the row's lease; the last change of its children is the revision of its row of counters. A
@@ -17,6 +18,7 @@
 //! It reads rows and lays them out; it decides nothing.
 
 pub(crate) mod keeper;
+pub(crate) mod logins;
 pub(crate) mod members;
 pub(crate) mod path;
 pub(crate) mod quota;

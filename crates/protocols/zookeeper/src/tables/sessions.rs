@@ -56,7 +56,7 @@ pub(crate) fn owner_key(session: LeaseId) -> [u8; 9] {
     key
 }
 
-/// The session of a key, unless that is the key of an owner.
+/// The session of a key, unless that is the key of an owner or a login.
 pub(crate) fn session_of_key(key: &[u8]) -> Option<LeaseId> {
     key.try_into().ok().map(|key| LeaseId(i64::from_be_bytes(key)))
 }

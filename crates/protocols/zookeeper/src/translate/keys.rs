@@ -35,7 +35,7 @@ const CACHES: &str = "there is no response cache, and only one watch manager";
 const DIGEST: &str =
     "digests must use SHA-1. Create digests of other algorithms again, in access lists (ACLs) and superDigest";
 const REVOCATION: &str = "CRL and OCSP are not supported, so Conclave accepts revoked certificates";
-const KERBEROS: &str = "Kerberos is not supported. Clients can use SASL DIGEST-MD5; see zookeeper.sasl_users";
+const QUORUM_SASL: &str = "members authenticate each other by certificates; see peers.tls_authorities";
 
 /// Four-letter words that are answered.
 pub(super) const WHITELIST: &str = "4lw.commands.whitelist";
@@ -102,8 +102,8 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("observerMasterPort", No(QUORUM)),
     ("tcpKeepAlive", No(QUORUM)),
     ("sslQuorum", Elsewhere),
-    ("quorum.auth.enableSasl", No(KERBEROS)),
-    ("quorum.auth.learnerRequireSasl", No(KERBEROS)),
+    ("quorum.auth.enableSasl", No(QUORUM_SASL)),
+    ("quorum.auth.learnerRequireSasl", No(QUORUM_SASL)),
     ("quorum.auth.serverRequireSasl", Elsewhere),
     ("ssl.keyStore.type", Elsewhere),
     ("ssl.trustStore.type", Elsewhere),
@@ -119,13 +119,20 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("client.certReload", No("changed certificates are always reloaded")),
     ("clientPortListenBacklog", No("the operating system limits the listen backlog")),
     ("version", Elsewhere),
-    ("kerberos.removeHostFromPrincipal", No(KERBEROS)),
-    ("kerberos.removeRealmFromPrincipal", No(KERBEROS)),
+    ("kerberos.removeHostFromPrincipal", Elsewhere),
+    ("kerberos.removeRealmFromPrincipal", Elsewhere),
+    ("security.auth_to_local", Text("zookeeper.kerberos_auth_to_local")),
+    ("sasl.serverconfig", Elsewhere),
+    ("jaasLoginRenew", No("members need no ticket of their own, and read a changed keytab at once")),
+    ("requireClientAuthScheme", No("ZooKeeper ignores it too. zookeeper.required_schemes demands a login")),
+    ("allowSaslFailedClients", No("a failed SASL login always closes the connection")),
     (
         "authProvider.1",
-        No("SASL and X.509 need no provider; see zookeeper.sasl_users and zookeeper.tls_client_authorities"),
+        No(
+            "SASL and X.509 need no provider; see zookeeper.sasl_users, zookeeper.tls_client_authorities, or --jaas for Kerberos",
+        ),
     ),
-    ("authProvider.sasl", No("SASL needs no provider; see zookeeper.sasl_users")),
+    ("authProvider.sasl", No("SASL needs no provider; see zookeeper.sasl_users, or --jaas for Kerberos")),
     ("authProvider.x509", No("X.509 needs no provider; see zookeeper.tls_client_authorities")),
     ("localSessionsEnabled", No("local sessions are not supported: all sessions are global")),
     ("localSessionsUpgradingEnabled", No("local sessions are not supported: all sessions are global")),

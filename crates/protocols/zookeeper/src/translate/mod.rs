@@ -2,6 +2,7 @@
 //! everything else is named with what takes its place or why there is none. It starts nothing and connects to nothing.
 
 mod encryption;
+mod jaas;
 mod keys;
 mod servers;
 #[cfg(test)]
@@ -20,8 +21,15 @@ use settings::translation::{
 use crate::serve::WORDS;
 
 /// Keys that let more clients or servers in. ZooKeeper ignores them in another letter case, and with quotes or a note.
-const OPENING: [&str; 5] =
-    ["skipACL", "ssl.clientAuth", "client.portUnification", "portUnification", "quorumListenOnAllIPs"];
+const OPENING: [&str; 7] = [
+    "skipACL",
+    "ssl.clientAuth",
+    "client.portUnification",
+    "portUnification",
+    "quorumListenOnAllIPs",
+    "kerberos.removeHostFromPrincipal",
+    "kerberos.removeRealmFromPrincipal",
+];
 
 /// Convert a zoo.cfg to a Conclave configuration; lists unsupported settings
 #[derive(Default, clap::Parser)]
@@ -38,6 +46,9 @@ pub(crate) struct Arguments {
     /// Data folder of the member, such as /var/lib/conclave [default: `conclave` in dataDir]
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
+    /// The server's JAAS file (`java.security.auth.login.config`), for its Kerberos keytab and principal
+    #[arg(long, value_name = "FILE")]
+    jaas: Option<PathBuf>,
     /// Run beside ZooKeeper for `conclave import follow`: use another peer port, and keep the client ports closed until the switch
     #[arg(long)]
     live: bool,
@@ -66,6 +77,7 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     });
     let mut document = Document::new(schema, &settings);
     from_settings(&settings, &mut document);
+    jaas::translate(&settings, arguments.jaas.as_deref(), &mut document)?;
     servers::translate(&settings, own, arguments.host.as_deref(), &mut document);
     if let Some(data) = &arguments.data {
         data.clone_into(&mut document.data);
@@ -249,8 +261,8 @@ fn identities(settings: &SourceSettings, document: &mut Document<'_>) {
     if is_on(settings, "sessionRequireClientSASLAuth", document) {
         document.put("zookeeper.required_schemes", "sasl");
         document.remarks.push(
-            "sessionRequireClientSASLAuth=true: clients must authenticate with SASL DIGEST-MD5. Set zookeeper.sasl_users to a file \
-             with their passwords"
+            "sessionRequireClientSASLAuth=true: clients must authenticate with SASL. They need zookeeper.kerberos_keytab_file \
+             (see --jaas) or zookeeper.sasl_users"
                 .to_owned(),
         );
     } else if is_on(settings, "enforce.auth.enabled", document) {

@@ -315,3 +315,36 @@ fn every_key_of_theirs_with_a_counterpart_leads_to_one_of_ours() {
         }
     }
 }
+
+#[test]
+fn a_jaas_file_gives_the_keytab_and_the_principal() {
+    let with = |jaas: &str, keys: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, jaas).unwrap();
+        let arguments = Arguments { jaas: Some(file.path().to_owned()), ..Arguments::default() };
+        attempt_with(&format!("dataDir=d\nclientPort=2181\n{keys}"), arguments)
+    };
+    let jaas = r#"/** Server { **/ Client { a.Krb5LoginModule required keyTab="/client.keytab"; };
+        Server { // principal="old";
+          com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true
+          keyTab = "/etc/zk.keytab" principal="zk/one.example@EXAMPLE.ORG";
+        };
+        Digest { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="se\"cret;"; };"#;
+    let rules = r"RULE:[2:$1@$0](hbase@.*)s/@.*// DEFAULT";
+    let keys = format!(
+        "kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=TRUE\nsecurity.auth_to_local={rules}\n"
+    );
+    let translated = with(jaas, &keys).unwrap();
+    let ZooKeeperSettings { options, kerberos_keytab_file, kerberos_principal, .. } = zookeeper(&translated);
+    let texts = [kerberos_keytab_file, kerberos_principal, &options.kerberos_auth_to_local].map(Option::as_deref);
+    assert_eq!(texts, ["/etc/zk.keytab", "zk/one.example@EXAMPLE.ORG", rules].map(Some));
+    assert!(options.kerberos_remove_host && !options.kerberos_remove_realm);
+    let digest = with(jaas, "sasl.serverconfig=Digest\n").unwrap().text;
+    assert!(digest.contains("\"bob\"") && !digest.contains("cret;"), "{digest}");
+    let error = |jaas: &str, keys| with(jaas, keys).err().unwrap();
+    assert!(error(jaas, "sasl.serverconfig=Client\n").contains("no option principal"));
+    assert!(error(&jaas.replace("/etc", "${home}"), "").contains("Java property"));
+    for end in (0..jaas.find("        };").unwrap()).step_by(7) {
+        assert!(error(&jaas[..end], "").starts_with("--jaas "));
+    }
+}

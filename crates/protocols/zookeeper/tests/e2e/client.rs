@@ -70,7 +70,7 @@ impl Member {
         (Member::serve(running, options).await, other)
     }
 
-    async fn serve(mut running: test_kit::Member, options: ZooKeeperOptions) -> Member {
+    pub(crate) async fn serve(mut running: test_kit::Member, options: ZooKeeperOptions) -> Member {
         let options = ZooKeeperOptions { data_folder: running.plan.options.data.display().to_string(), ..options };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -8,6 +8,7 @@ mod browser;
 mod client;
 mod encrypted;
 mod front_end;
+mod gssapi;
 mod keeper;
 mod lists;
 mod malformed;

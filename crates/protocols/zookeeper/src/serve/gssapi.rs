@@ -1,0 +1,145 @@
+//! Kerberos logins of a connection, with the replay caches of the member and of the cluster. Knows no message of Kerberos.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use frontend::view::Problem;
+use kerberos::{Accepted, Cause, Handshake, Progress, RANDOM_BYTES, Refusal, Replays, Stamp};
+use node::StreamId;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use tracing::info;
+
+use super::authentication::{SaslLogin, Verdict};
+use super::client::Client;
+use super::shared::Shared;
+use crate::auth::SASL;
+use crate::auth::gssapi::Naming;
+use crate::command::{Command, CommandReply};
+use crate::error::Code;
+use crate::labels::KERBEROS_LOGINS;
+use crate::prepare::PROTOCOL;
+use crate::settings::ZooKeeperOptions;
+use crate::tables::logins;
+use crate::wire::Identity;
+
+/// The first byte of each first token of GSS-API. DIGEST-MD5 begins with an empty token.
+pub(super) const FIRST_BYTE: u8 = 0x60;
+
+/// How long `status` reports a refused ticket.
+const PROBLEM_DURATION: Duration = Duration::from_secs(300);
+
+/// What the logins of one member share.
+pub(crate) struct KerberosLogins {
+    naming: Naming,
+    /// Alone it guards the logins that no leader records.
+    replays: Mutex<Replays>,
+    /// The last refusal that keys or clocks caused.
+    misconfigured: Mutex<Option<(Instant, Cause)>>,
+}
+
+impl KerberosLogins {
+    pub(super) fn new(options: &ZooKeeperOptions) -> KerberosLogins {
+        let naming = Naming::new(options).expect("the options were checked");
+        KerberosLogins { naming, replays: Mutex::default(), misconfigured: Mutex::default() }
+    }
+
+    pub(crate) fn problem(&self, now: Instant) -> Problem {
+        let mut problem = KERBEROS_LOGINS.warning().local();
+        if let Some((_, cause)) = lock(&self.misconfigured).as_ref().filter(|(at, _)| now < *at + PROBLEM_DURATION) {
+            problem.add(|| cause.to_string());
+        }
+        problem
+    }
+}
+
+impl Client {
+    /// Answers the token with the client's ticket.
+    pub(super) async fn begin_kerberos(&mut self, xid: i32, token: &[u8]) -> Verdict {
+        let shared = Arc::clone(&self.shared);
+        let Some(keytab) = &shared.options.kerberos_keytab else {
+            self.refuse_sasl(xid, "Kerberos is off: set zookeeper.kerberos_keytab_file");
+            return Verdict::None;
+        };
+        let mut random = [0; RANDOM_BYTES];
+        SystemRandom::new().fill(&mut random).expect("the operating system has random numbers");
+        let (now, skew) = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(), shared.options.kerberos_clock_skew);
+        let Accepted { client, service_realm, stamp, answer, handshake } =
+            match kerberos::accept(&keytab.get(), token, now, skew, &random) {
+                Ok(accepted) => accepted,
+                Err(Refusal { client, cause }) => {
+                    return self.refuse_kerberos(
+                        xid,
+                        client.map(|client| Identity::new(SASL, &client.to_string())),
+                        cause,
+                    );
+                }
+            };
+        let identity = shared.kerberos.naming.identity(&client, &service_realm);
+        let is_read_only = self.silent_until.is_some();
+        match self
+            .keep_alive_during(admit(&shared, stamp, Stamp::first_at(now.saturating_sub(skew)), is_read_only))
+            .await
+        {
+            Ok(true) => {
+                self.exchange = Some(SaslLogin::Kerberos(Box::new((identity, handshake))));
+                self.answer_sasl(xid, Some(&answer));
+            }
+            Ok(false) => return self.refuse_kerberos(xid, Some(identity), Cause::Replay),
+            // A refusal would make the client give up. Without an answer it connects again.
+            Err(error) => {
+                info!(session = %self.binding.session, %error, "Kerberos login interrupted: the leader has not recorded it");
+                self.close("a Kerberos login was interrupted");
+            }
+        }
+        Verdict::None
+    }
+
+    /// Answers a later token.
+    pub(super) fn continue_kerberos(
+        &mut self,
+        xid: i32,
+        mut login: Box<(Identity, Handshake)>,
+        token: &[u8],
+    ) -> Verdict {
+        match login.1.step(token) {
+            Ok(Progress::Challenge(challenge)) => {
+                self.exchange = Some(SaslLogin::Kerberos(login));
+                self.answer_sasl(xid, Some(&challenge));
+                Verdict::None
+            }
+            Ok(Progress::Done) => self.finish_sasl(xid, login.0, None),
+            Err(cause) => self.refuse_kerberos(xid, Some(login.0), cause),
+        }
+    }
+
+    fn refuse_kerberos(&mut self, xid: i32, known: Option<Identity>, cause: Cause) -> Verdict {
+        let user = known.map(|identity| identity.user());
+        self.refuse_sasl(xid, &user.as_ref().map_or_else(|| cause.to_string(), |user| format!("{user}: {cause}")));
+        if matches!(cause, Cause::NoKey { .. } | Cause::Unsupported(_) | Cause::ClockSkew { .. } | Cause::NotYetValid) {
+            *lock(&self.shared.kerberos.misconfigured) = Some((Instant::now(), cause));
+        }
+        Verdict::Wrong(user)
+    }
+}
+
+/// Whether no member has seen this login. Members may share a principal, and they restart, so the leader records it.
+async fn admit(shared: &Shared, stamp: Stamp, expired: Stamp, is_read_only: bool) -> anyhow::Result<bool> {
+    let capacity = shared.options.kerberos_replay_entries;
+    if !lock(&shared.kerberos.replays).admit(stamp, expired, capacity)
+        || !logins::is_new(&shared.handle.view().state, stamp)
+    {
+        return Ok(false);
+    }
+    if is_read_only {
+        return Ok(true);
+    }
+    let recorded =
+        shared.handle.submit(PROTOCOL, StreamId::NONE, Command::RecordLogin { stamp, expired, capacity }.encode());
+    let reply = tokio::time::timeout(shared.options.receive_timeout, recorded).await??;
+    // A leader of an older release answers `MarshallingError`, and logins must go on under it.
+    Ok(CommandReply::decode(&reply.bytes)?.code != Code::AuthFailed.number())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
