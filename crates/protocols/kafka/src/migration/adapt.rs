@@ -7,59 +7,60 @@ use state::State;
 use super::listed;
 use super::replica::change;
 use crate::prepare::{InvalidSetting, KAFKA_3_9, SUPPORTED_FEATURES, invalid_setting, tiered_topics};
-use crate::records::{ConfigRecord, FeatureLevelRecord, RegisterBrokerRecord};
+use crate::records::{ConfigRecord, FeatureLevelRecord};
 use crate::tables::{METADATA_VERSION, Tables};
 
 /// Changes what has to change. Returns lines for the report.
 ///
 /// # Errors
-/// The metadata has a guard or a feature that the ensemble lacks, or a broker that is too old.
+/// The metadata has a guard or a feature that the ensemble lacks, or a running broker that is too old.
 pub(super) fn adapt(state: &mut State) -> Result<Vec<String>, String> {
-    refuse_old_brokers(Tables(state))?;
+    let mut lines = old_brokers(Tables(state))?;
     refuse_guards(Tables(state))?;
-    let mut lines = lower_features(state)?;
+    lines.extend(lower_features(state)?);
     lines.extend(fit_settings(state)?);
     lines.extend(tiered_storage(Tables(state)));
     Ok(lines)
 }
 
-fn refuse_old_brokers(tables: Tables<'_>) -> Result<(), String> {
-    let ids = |is_refused: fn(&RegisterBrokerRecord) -> bool| -> Vec<i32> {
-        tables.brokers().into_iter().filter(is_refused).map(|broker| broker.broker_id).collect()
-    };
-    let of_zookeeper = ids(|broker| broker.is_migrating_zk_broker);
-    let old = ids(|broker| broker.features.iter().any(|range| range.name == METADATA_VERSION && range.max < KAFKA_3_9));
-    let (refused, what, remedy) = match (of_zookeeper.is_empty(), old.is_empty()) {
-        (true, true) => return Ok(()),
-        (false, _) => (of_zookeeper, "in ZooKeeper mode", "finish the migration to KRaft"),
-        (true, false) => (old, "before Kafka 3.9", "upgrade these brokers to 3.9 or later"),
-    };
-    Err(format!(
-        "brokers {what} are not supported: {}. With Kafka's controllers running, {remedy}, and import again. \
-         Remove a broker that no longer exists with `kafka-cluster unregister --id ID`",
-        listed(refused)
-    ))
+/// Refuses brokers that are too old. Fenced ones get a warning: they may be gone for good, or start again with a newer release.
+fn old_brokers(tables: Tables<'_>) -> Result<Vec<String>, String> {
+    const UNREGISTER: &str = "Remove a broker that no longer exists with `kafka-cluster unregister --id ID`";
+    let (of_zookeeper, mut old): (Vec<_>, Vec<_>) =
+        tables.brokers().into_iter().partition(|broker| broker.is_migrating_zk_broker);
+    // Then the metadata may still be in ZooKeeper alone.
+    let has_only_zookeeper = old.is_empty();
+    old.retain(|broker| broker.features.iter().any(|range| range.name == METADATA_VERSION && range.max < KAFKA_3_9));
+    let mut lines = Vec::new();
+    for (brokers, what, remedy) in [
+        (of_zookeeper, "in ZooKeeper mode", "finish the migration to KRaft"),
+        (old, "before Kafka 3.9", "upgrade these brokers to 3.9 or later"),
+    ] {
+        if brokers.is_empty() {
+            continue;
+        }
+        let ids = listed(brokers.iter().map(|broker| broker.broker_id));
+        if has_only_zookeeper || brokers.iter().any(|broker| !broker.fenced) {
+            return Err(format!(
+                "brokers {what} are not supported: {ids}. With Kafka's controllers running, {remedy}, and import again. {UNREGISTER}"
+            ));
+        }
+        lines.push(format!(
+            "WARNING: brokers {what} are not supported, and these are registered but fenced: {ids}. \
+             Start them only with Kafka 3.9 or later in KRaft mode. {UNREGISTER}"
+        ));
+    }
+    Ok(lines)
 }
 
-fn tiered_storage(tables: Tables<'_>) -> Vec<String> {
+fn tiered_storage(tables: Tables<'_>) -> Option<String> {
     let topics = tiered_topics(tables);
-    if topics.is_empty() {
-        return Vec::new();
-    }
-    let mut blocked: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (name, why) in &topics {
-        if let Some(why) = why {
-            blocked.entry(why).or_default().push(name);
-        }
-    }
-    let key = format!(
-        "Set kafka.tiered_storage = true, or no further topic can turn on tiered storage. These topics keep it: {}",
-        listed(topics.iter().map(|(name, _)| name))
-    );
-    let warnings = blocked.into_iter().map(|(why, names)| {
-        format!("WARNING: {why} Until then, no other setting can be changed for these topics: {}", listed(names))
-    });
-    std::iter::once(key).chain(warnings).collect()
+    (!topics.is_empty()).then(|| {
+        format!(
+            "Set kafka.tiered_storage = true, or no further topic can turn on tiered storage. These topics keep it: {}",
+            listed(topics)
+        )
+    })
 }
 
 fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {

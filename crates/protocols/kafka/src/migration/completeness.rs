@@ -3,8 +3,8 @@
 //! A majority of the voters has stored each acknowledged change. So the newest log of any majority has all of them, as in an election.
 //! Fewer folders prove nothing: even a leader does not know whether another one came after it.
 //!
-//! A static voter that runs on as a broker still counts for the leader's majority, but writes to another folder. Then only the leader's log
-//! has all changes.
+//! A static voter that runs on as a broker still counts for the leader's majority, but writes to another folder. So its old folder proves
+//! nothing. Without a majority of other folders, only the whole log of the leader has all changes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -27,12 +27,16 @@ pub(super) fn check(
     let whole = all.iter().filter(|replica| replica.cut.is_none());
     let proven: BTreeSet<i32> = whole.filter_map(|replica| newest.voter_of(replica)).collect();
     let mut lines = Vec::new();
-    let retired = all.iter().find_map(|replica| newest.voter_of(replica).filter(|id| runs_on(newest, *id, replica)));
-    if let Some(id) = retired.filter(|_| !newest.has_led()) {
+    let retired = all.iter().filter_map(|replica| newest.voter_of(replica).filter(|id| runs_on(newest, *id, replica)));
+    let retired: BTreeSet<i32> = retired.collect();
+    // A leader forgets its role in an election that it cannot win. Its folder is then known only as one of all.
+    let is_leader = newest.has_led() || newest.leader.is_none() && proven == *voters;
+    let is_proven = proven.difference(&retired).count() > voters.len() / 2 || is_leader && newest.cut.is_none();
+    if let Some(id) = retired.first().filter(|_| !is_proven) {
+        let sign = newest.cut.clone();
+        let sign = sign.unwrap_or_else(|| format!("{} is not the folder of the active controller", newest.folder));
         let doubt = format!(
-            "acknowledged changes may be missing: voter {id} runs on as a broker, and {} is not the folder of the active controller. \
-             Name the folders of all nodes",
-            newest.folder
+            "acknowledged changes may be missing: voter {id} runs on as a broker, and {sign}. Name the whole folders of all nodes"
         );
         if !allows_incomplete {
             return Err(format!("{doubt}, or accept the loss with --allow-incomplete"));

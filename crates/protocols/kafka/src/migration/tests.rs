@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use frontend::{Import, Scratch};
 use kafka_protocol::messages::leader_change_message::Voter as ChangeVoter;
-use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest, LeaderChangeMessage};
+use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest, LeaderChangeMessage, SnapshotFooterRecord};
 use kafka_protocol::protocol::Message as _;
 use state::State;
 use state::snapshot::Restore;
@@ -353,6 +353,14 @@ fn features_and_guards_that_members_lack_are_refused() {
     }
 }
 
+/// Whether a change of a topic's setting succeeds.
+fn alter(leader: &mut Leader, topic: &str, name: &str, value: &str) -> bool {
+    let (key, version) = (ApiKey::IncrementalAlterConfigs as i16, IncrementalAlterConfigsRequest::VERSIONS.max);
+    let request = encoded(&configure(2, topic, name, 0, value));
+    let Reply::Answer(answer) = leader.request("User:a", key, version, request, CAUGHT_UP) else { panic!("no answer") };
+    decoded::<IncrementalAlterConfigsRequest>(answer).responses[0].error_code == 0
+}
+
 #[test]
 fn topics_with_settings_of_old_releases_can_be_changed_afterwards() {
     let mut log = Log::new(&[1]).topic("old");
@@ -367,10 +375,7 @@ fn topics_with_settings_of_old_releases_can_be_changed_afterwards() {
     let mut leader = Leader::new(Rules::default(), "cluster");
     leader.state = imported.state;
     leader.begin(3001, "cluster");
-    let (key, version) = (ApiKey::IncrementalAlterConfigs as i16, IncrementalAlterConfigsRequest::VERSIONS.max);
-    let request = encoded(&configure(2, "old", "retention.ms", 0, "1000"));
-    let Reply::Answer(answer) = leader.request("User:a", key, version, request, CAUGHT_UP) else { panic!("no answer") };
-    assert_eq!(decoded::<IncrementalAlterConfigsRequest>(answer).responses[0].error_code, 0);
+    assert!(alter(&mut leader, "old", "retention.ms", "1000"));
     let kept = [("flush.ms", "9"), ("retention.ms", "1000"), ("segment.bytes", "1048576")];
     assert_eq!(leader.tables().settings(2, "old"), kept.map(|(name, value)| (name.to_owned(), value.to_owned())));
 }
@@ -386,21 +391,85 @@ fn a_cluster_of_kafka_3_9_keeps_its_guards_and_its_tiered_topics() {
     let imported = attempt(&[&log.at(1)], false).unwrap();
     assert_eq!(Tables(&imported.state).setting(2, "tiered", guard).as_deref(), Some("5"));
     assert_says(&imported, "Set kafka.tiered_storage = true");
-    assert_says(
-        &imported,
-        "Set both on the topic. Until then, no other setting can be changed for these topics: long\n",
-    );
-    assert!(!imported.report.contains("remote.storage.enable"), "{}", imported.report);
+    assert_says(&imported, "These topics keep it: long, tiered\n");
+    assert!(!imported.report.contains("WARNING"), "{}", imported.report);
+    // The retention of the topic `long` stood in the controllers' files.
+    let mut leader = Leader::new(Rules::default(), "cluster");
+    leader.state = imported.state;
+    leader.begin(3001, "cluster");
+    for (name, value, is_accepted) in [
+        ("leader.replication.throttled.replicas", "*", true),
+        ("cleanup.policy", "compact", false),
+        ("local.retention.ms", "-1", false),
+        ("remote.copy.lag.ms", "1000000000", false),
+        ("retention.ms", "5", false),
+        ("retention.ms", "999999999", true),
+    ] {
+        assert_eq!(alter(&mut leader, "long", name, value), is_accepted, "{name}={value}");
+    }
 }
 
 #[test]
 fn a_rolling_move_needs_the_folder_of_the_active_controller() {
-    let first = Log::new(&[1, 2, 3]);
-    let second = first.clone().with(RegisterBrokerRecord { broker_id: 3, broker_epoch: 2, ..Default::default() });
+    let (first, second) = retiring(&[1, 2, 3]);
     let (three, two, one) = (first.at(3), second.at(2), second.clone().topic("late").at(1));
     assert_refused(&[&three, &two], "voter 3 runs on as a broker");
     assert_says(&attempt(&[&three, &two], true).unwrap(), "WARNING: acknowledged changes may be missing");
     assert_eq!(topics(&attempt(&[&three, &two, &one], false).unwrap()), ["late"]);
+}
+
+/// The log when voter 3 stops, and the log after its start as a broker.
+fn retiring(voters: &[i32]) -> (Log, Log) {
+    let first = Log::new(voters);
+    (first.clone(), first.with(RegisterBrokerRecord { broker_id: 3, broker_epoch: 2, ..Default::default() }))
+}
+
+#[test]
+fn old_folders_of_former_voters_do_not_make_up_for_a_cut_log() {
+    let (first, second) = retiring(&[1, 2, 3]);
+    let last = second.clone().topic("kept").topic("lost");
+    let (one, bytes) = (last.at(1), last.batches.concat());
+    one.write(FIRST_SEGMENT, &bytes[..bytes.len() - 1]);
+    assert_refused(&[&first.at(3), &second.at(2), &one], "ends within the batch at offset 4");
+}
+
+#[test]
+fn a_majority_without_the_former_voters_needs_no_leader() {
+    let (first, second) = retiring(&[1, 2, 3, 4, 5]);
+    let (three, two, four, five) = (first.at(3), second.at(2), second.at(4), second.at(5));
+    assert_says(&attempt(&[&three, &two, &four, &five], false).unwrap(), "has every acknowledged change");
+    assert_refused(&[&three, &two, &four], "voter 3 runs on as a broker");
+}
+
+#[test]
+fn the_last_voter_is_imported_after_an_election_that_it_cannot_win() {
+    let (first, second) = retiring(&[1, 2, 3]);
+    // The snapshot has replaced the segment with the record of its election.
+    let one = Node::new(1, "cluster");
+    let broker = RegisterBrokerRecord { broker_id: 3, broker_epoch: 2, ..Default::default() };
+    let records: [Record; 2] = [feature(METADATA_VERSION, 25).into(), broker.into()];
+    let mut checkpoint = Log { batches: Vec::new(), epoch: 1, leader: 1 };
+    for record in records {
+        checkpoint = checkpoint.with(record);
+    }
+    let checkpoint = checkpoint.append(true, control(4, &SnapshotFooterRecord::default()));
+    one.write("00000000000000000003-0000000001.checkpoint", checkpoint.batches.concat());
+    one.write("00000000000000000003.log", &second.clone().topic("late").batches[3]);
+    one.write("quorum-state", r#"{"leaderId":-1,"currentVoters":[{"voterId":1},{"voterId":2},{"voterId":3}]}"#);
+    assert_eq!(topics(&attempt(&[&first.at(3), &second.at(2), &one], false).unwrap()), ["late"]);
+    assert_refused(&[&first.at(3), &one], "voter 3 runs on as a broker");
+}
+
+#[test]
+fn fenced_brokers_of_older_releases_are_only_named() {
+    let features = vec![FeatureRange { name: METADATA_VERSION.into(), min: 1, max: 20 }];
+    let old = RegisterBrokerRecord { broker_id: 7, features, fenced: true, ..RegisterBrokerRecord::default() };
+    let migrating = RegisterBrokerRecord { broker_id: 8, is_migrating_zk_broker: true, ..old.clone() };
+    let log = Log::new(&[1]).with(migrating);
+    assert_refused(&[&log.at(1)], "finish the migration to KRaft");
+    let imported = attempt(&[&log.with(old).at(1)], false).unwrap();
+    assert_says(&imported, "before Kafka 3.9 are not supported, and these are registered but fenced: 7.");
+    assert_says(&imported, "in ZooKeeper mode are not supported, and these are registered but fenced: 8.");
 }
 
 #[test]

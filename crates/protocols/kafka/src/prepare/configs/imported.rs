@@ -56,11 +56,8 @@ pub(crate) fn invalid_setting(setting: &ConfigRecord, level: i16) -> Option<(&'s
     Some((kind, invalid_setting))
 }
 
-/// The topics with tiered storage. Each has the reason why a change of its settings would be refused, if there is one.
-pub(crate) fn tiered_topics(tables: Tables<'_>) -> Vec<(String, Option<String>)> {
-    let checked = tables.topics().into_iter().filter_map(|(name, _)| {
-        let settings = tables.settings(TOPIC, &name).into_iter().collect();
-        tiered::is_tiered(&settings).then(|| (name, tiered::check(tables, &settings, &settings, true).err()))
-    });
-    checked.collect()
+/// The names of the topics with tiered storage.
+pub(crate) fn tiered_topics(tables: Tables<'_>) -> Vec<String> {
+    let names = tables.topics().into_iter().map(|(name, _)| name);
+    names.filter(|name| tiered::is_tiered(&tables.settings(TOPIC, name).into_iter().collect())).collect()
 }

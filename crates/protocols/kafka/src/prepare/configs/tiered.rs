@@ -41,37 +41,46 @@ pub(super) fn check(tables: Tables<'_>, before: &Settings, after: &Settings, is_
              on the members."
                 .to_owned(),
         ),
-        (_, true) => check_values(after, &tables.settings(BROKER, "").into_iter().collect()),
+        (was_tiered, true) => {
+            let cluster = tables.settings(BROKER, "").into_iter().collect();
+            // Kafka's controllers took defaults from their files, which are not known here. So a conflict that stays as it is blocks nothing.
+            let known = if was_tiered { conflicts(before, &cluster) } else { Vec::new() };
+            conflicts(after, &cluster).into_iter().find(|conflict| !known.contains(conflict)).map_or(Ok(()), Err)
+        }
     }
 }
 
-/// `cluster` has the dynamic settings of all brokers.
-fn check_values(topic: &Settings, cluster: &Settings) -> Result<(), String> {
+/// A message for each broken rule, with the values that break it. `cluster` has the dynamic settings of all brokers.
+fn conflicts(topic: &Settings, cluster: &Settings) -> Vec<String> {
+    let mut found = Vec::new();
     let value = |name: &str| {
         let default =
             || TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name).map(|(.., value)| (*value).to_owned());
         topic.get(name).cloned().or_else(|| from_node(name, cluster)).or_else(default).unwrap_or_default()
     };
-    if parts(&value("cleanup.policy")).any(|policy| policy != "delete") {
-        return Err("Tiered storage needs cleanup.policy=delete: compacted topics are not supported.".to_owned());
+    let policy = value("cleanup.policy");
+    if parts(&policy).any(|policy| policy != "delete") {
+        found.push(format!(
+            "Tiered storage needs cleanup.policy=delete, not {policy}: compacted topics are not supported."
+        ));
     }
     for unit in ["bytes", "ms"] {
         let number = |name: &str| value(&format!("{name}.{unit}")).trim().parse().unwrap_or(UNLIMITED);
         let (whole, local, lag) = (number("retention"), number("local.retention"), number("remote.copy.lag"));
         let local = if local == AS_RETENTION { whole } else { local };
         if whole >= 0 && (local == UNLIMITED || local > whole) {
-            return Err(format!(
+            found.push(format!(
                 "local.retention.{unit} ({local}) must not be -1 or exceed retention.{unit} ({whole}). Set both on the topic."
             ));
         }
         if local >= 0 && lag > local {
-            return Err(format!("remote.copy.lag.{unit} ({lag}) must not exceed local.retention.{unit} ({local})."));
+            found.push(format!("remote.copy.lag.{unit} ({lag}) must not exceed local.retention.{unit} ({local})."));
         }
         if is_true(topic, "remote.log.copy.disable") && local != whole {
-            return Err(format!(
+            found.push(format!(
                 "With remote.log.copy.disable=true, local.retention.{unit} ({local}) must be -2 or equal retention.{unit} ({whole})."
             ));
         }
     }
-    Ok(())
+    found
 }
