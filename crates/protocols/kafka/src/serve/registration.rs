@@ -7,9 +7,9 @@ use kafka_protocol::protocol::Decodable as _;
 use tracing::{info, warn};
 
 use super::shared::Shared;
-use crate::prepare::has_room_for;
+use crate::prepare::{KAFKA_3_9, has_room_for};
 use crate::settings::Rules;
-use crate::tables::Tables;
+use crate::tables::{METADATA_VERSION, Tables};
 
 /// Notes a registration, and logs its outcome.
 pub(super) fn explain_refusal(
@@ -48,7 +48,10 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
             });
             let feature = unsupported.map_or_else(String::new, |(name, level)| format!(" {name} {level}"));
             let is_new = tables.brokers().is_empty() && tables.topics().is_empty();
-            let or = if is_new { ", or set kafka.first_release = \"3.9\" for brokers of 3.9" } else { "" };
+            let mut ranges = request.features.iter();
+            let is_3_9 =
+                ranges.any(|range| *range.name == *METADATA_VERSION && range.max_supported_version == KAFKA_3_9);
+            let or = if is_new && is_3_9 { ", or set kafka.first_release = \"3.9\" for brokers of 3.9" } else { "" };
             format!("it does not support the finalized feature{feature}. Upgrade the broker{or}")
         }
         ResponseError::DuplicateBrokerRegistration => {
@@ -59,5 +62,24 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
             format!("kafka.registration_bytes = {limit} exceeded. Unregister former brokers, or raise it")
         }
         error => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Leader, registration};
+
+    #[test]
+    fn only_brokers_of_3_9_are_told_of_the_first_release() {
+        let rules = Rules { first_release: "4.2", ..Rules::default() };
+        let leader = Leader::new(rules.clone(), "cluster");
+        for (highest, helps) in [(20, false), (21, true), (25, false)] {
+            let mut request = registration(1, "cluster", 1, -1);
+            let range = request.features.iter_mut().find(|range| *range.name == *METADATA_VERSION);
+            range.unwrap().max_supported_version = highest;
+            let cause = cause(leader.tables(), &rules, &request, ResponseError::UnsupportedVersion);
+            assert_eq!(cause.contains("kafka.first_release"), helps, "{highest}: {cause}");
+        }
     }
 }
