@@ -49,9 +49,12 @@ impl PreviousKey {
             return Err("this key is published, so anybody can sign with it: remove the setting, and restart the clients when they move".to_owned());
         }
         let readings = readings(text);
-        if readings.is_empty() || text.trim().contains(['\n', '\r']) {
+        // A placeholder or a whole line of Nacos's file would be a key that anybody can guess.
+        if readings.is_empty()
+            || ["\n", "\r", "${", "secret.key", "NACOS_AUTH_TOKEN"].iter().any(|part| text.trim().contains(part))
+        {
             return Err(format!(
-                "the file must have one line with the value of token.secret.key, which has at least {KEY_BYTES_MIN} bytes"
+                "the file must have one line with only the value of token.secret.key: at least {KEY_BYTES_MIN} bytes, and no placeholder"
             ));
         }
         Ok(PreviousKey { readings, used: AtomicUsize::new(0) })
@@ -148,6 +151,13 @@ mod tests {
         }
         for text in ["", "密", "c2hvcnQ=", &"a-b\n".repeat(20)] {
             assert!(PreviousKey::new(text).err().unwrap().contains("one line"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_placeholder_or_a_whole_line_is_no_key() {
+        for start in ["${TOKEN:", "nacos.core.auth.default.token.secret.key=", "NACOS_AUTH_TOKEN="] {
+            assert!(PreviousKey::new(&format!("{start}{}", PUBLISHED[0])).is_err(), "{start}");
         }
     }
 
