@@ -151,13 +151,14 @@ async fn a_refused_listener_silences_no_other() {
     let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.max_listeners_per_connection", "3")]).await;
     let (admin, app) = create_users(&member).await;
     let mut client = Client::connect(&member, "config").await;
-    client.headers.insert("accessToken".to_owned(), app.clone());
     let name = |(tenant, data_id): (&str, &str)| json!({"dataId": data_id, "group": "G", "tenant": tenant});
+    client.call("ConfigBatchListenRequest", json!({"configListenContexts": [name(("dev", "of a stranger"))]})).await;
+    client.headers.insert("accessToken".to_owned(), app.clone());
     let names =
-        [("dev", "no name"), ("secret", "a"), ("dev", "a"), ("dev", "b"), ("dev", "c"), ("dev", "surplus")].map(name);
+        [("dev", "no\nname"), ("secret", "a"), ("dev", "a"), ("dev", "b"), ("dev", "c"), ("dev", "surplus")].map(name);
     let answer = client.ok("ConfigBatchListenRequest", json!({"configListenContexts": names})).await;
     assert_eq!(answer["changedConfigs"], json!([names[2]]));
-    let refused = ["config/dev/G/no name", "config/dev/G/surplus", "config/secret/G/a"];
+    let refused = ["config/dev/G/no\u{fffd}name", "config/dev/G/surplus", "config/secret/G/a"];
     assert_eq!(problems(&member, "listeners_refused"), refused);
     for name in ["tenant=secret&dataId=a", "tenant=dev&dataId=b"] {
         assert_eq!(
@@ -254,6 +255,28 @@ async fn connections_with_long_heads_stay_within_the_memory_of_clients() {
     let mut surplus = TcpStream::connect(&member.address).await.unwrap();
     let _ = surplus.write_all(&request.as_bytes()[..30_000]).await;
     assert!(within(surplus.read_u8()).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_with_long_bodies_take_no_more_memory_than_others() {
+    let (member, body) = (Member::with_memory(&[], 1 << 20).await, format!("a={}", "x".repeat(40_000)));
+    let request = format!(
+        "POST /nacos/v1/cs/configs?dataId=a&group=G&content=1 HTTP/1.1\r\nhost: a\r\n\
+         content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let mut sockets = Vec::new();
+    for _ in 0..10 {
+        let mut socket = TcpStream::connect(&member.address).await.unwrap();
+        for _ in 0..2 {
+            socket.write_all(request.as_bytes()).await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"\r\n\r\ntrue") {
+                answer.push(within(socket.read_u8()).await.unwrap());
+            }
+        }
+        sockets.push(socket);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

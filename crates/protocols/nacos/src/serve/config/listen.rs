@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use super::listeners::{Channel, Entry, Owner, OwnerId, Standing};
 use super::read::Audience;
 use super::{ConfigKey, Listener, admit, catch_up};
-use crate::auth::{Action, Resource, authorize};
+use crate::auth::{Action, Resource, authorize, is_enabled};
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared, now_milliseconds};
@@ -144,6 +144,7 @@ async fn add(
     let mut refusal = None;
     let mut refuse = |listen: &Listen, error: Error| {
         let subject: String = listen.key.subject().chars().take(SUBJECT_CHARACTERS).collect();
+        let subject = subject.replace(char::is_control, "\u{fffd}");
         if shared.configs.refused_listeners.note(now_milliseconds(), || subject.clone()) {
             tracing::warn!(client = %caller.address, ?subject, "listener refused: {error}");
         }
@@ -152,7 +153,8 @@ async fn add(
     let (mut admitted, mut is_known) = (Vec::with_capacity(listens.len()), true);
     for listen in listens {
         match check(shared, caller, &listen) {
-            Err(error @ Error::Denied(_)) if caller.user.is_none() => return Err(error),
+            // A stranger gets no text into the log or into `conclave status`.
+            Err(error) if caller.user.is_none() && is_enabled(shared) => return Err(error),
             Err(error) => refuse(&listen, error),
             Ok(()) => {
                 // Java's client listens again after each push, with its old MD5. That needs no question to the leader.
