@@ -75,6 +75,22 @@ async fn a_zip_beyond_one_request_is_imported_by_each_policy() {
     assert_eq!(content(&member, "599").await, Some(text));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_zip_whose_change_exceeds_one_transaction_is_imported() {
+    let (member, large) = (Member::alone(&[]).await, "x".repeat(1900 << 10));
+    for name in ["a", "b", "c", "d"] {
+        publish(&member, name, &large).await;
+    }
+    // The history takes the old contents.
+    let answer =
+        import(&member, "OVERWRITE", &pack(&["G/a", "G/b", "G/c", "G/d", "G/e"].map(|name| (name, name)))).await;
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert_eq!(answer.json()["data"], json!({"succCount": 5, "skipCount": 0}));
+    for name in ["a", "b", "c", "d", "e"] {
+        assert_eq!(content(&member, name).await, Some(format!("G/{name}")));
+    }
+}
+
 #[test]
 fn a_zip_is_exported_and_imported_on_threads_that_have_a_scope_as_in_the_program() {
     let scope = Scope::new("nacos", ConnectionBudget::new(1024, 1, "").share(), Duration::from_secs(3600));

@@ -1,7 +1,9 @@
 //! Changes of configurations: checks a request, and submits it to the leader. Decides nothing.
 
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
+use node::{Failure, Reason};
 use prost::Message as _;
 
 use super::settings::ConfigSettings;
@@ -79,7 +81,8 @@ pub(crate) async fn publish_if_unchanged(
     Ok(())
 }
 
-/// Writes formal variants into namespaces that exist. It is one transaction, unless that would exceed `limits.request_bytes`.
+/// Writes formal variants into namespaces that exist. It is one transaction, unless that would exceed `limits.request_bytes` or
+/// `limits.change_bytes`.
 pub(crate) async fn import(
     shared: &Shared,
     caller: &Caller,
@@ -106,15 +109,25 @@ pub(crate) async fn import(
         }
     }
     drop(view);
-    let (mut imported, mut keys) = (Imported::default(), keys.into_iter());
-    for batch in batches {
+    let (mut imported, mut keys, mut batches) = (Imported::default(), keys.into_iter(), VecDeque::from(batches));
+    while let Some(mut batch) = batches.pop_front() {
         let count = batch.len() as u64;
-        let outcome = write_all(shared, caller, batch, policy).await.map_err(|error| match imported.written {
-            0 => error,
-            written => Error::Unavailable(format!(
-                "the import stops after {written} configurations: {error}; repeat it with SKIP or OVERWRITE"
-            )),
-        })?;
+        let outcome = match write_all(shared, caller, batch.clone(), policy).await {
+            Ok(outcome) => outcome,
+            // Only the leader knows the size of a change, which includes old contents and the history.
+            Err(Error::Failed(Failure::NotApplied(Reason::ChangesTooMuch { .. }))) if count > 1 => {
+                batches.push_front(batch.split_off(batch.len() / 2));
+                batches.push_front(batch);
+                continue;
+            }
+            Err(error) if imported.written == 0 => return Err(error),
+            Err(error) => {
+                return Err(Error::Unavailable(format!(
+                    "the import stops after {} configurations: {error}; repeat it with SKIP or OVERWRITE",
+                    imported.written
+                )));
+            }
+        };
         let is_done = outcome.verdict() == Verdict::Done;
         for (index, key) in (0..count).zip(&mut keys) {
             match (is_done, outcome.existing.binary_search(&index).is_ok()) {

@@ -61,7 +61,7 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
     check_directory(&mut archive, packed)?;
     let (mut entries, mut room) = (Vec::new(), limits.bytes);
     for index in 0..archive.len() {
-        let name = with_slashes(archive.name_for_index(index).unwrap_or_default());
+        let name = name_at(&mut archive, index);
         let refuse = |problem: String| format!("zip entry {:?} {problem}", excerpt(&name));
         if name.ends_with('/') {
             continue;
@@ -80,6 +80,15 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         entries.push(Entry { name, content });
     }
     Ok(entries)
+}
+
+/// Like Nacos, it reads a name as UTF-8 also without the flag for that, which macOS does not set.
+fn name_at(archive: &mut ZipArchive<Cursor<&[u8]>>, index: usize) -> String {
+    let text = archive.by_index_raw(index).ok().and_then(|file| String::from_utf8(file.name_raw().to_vec()).ok());
+    // Another name is in a code page that the file does not state. A guess could store the configuration under a wrong name.
+    let unknown =
+        || archive.name_for_index(index).unwrap_or_default().replace(|sign: char| !sign.is_ascii(), "\u{fffd}");
+    with_slashes(&text.unwrap_or_else(unknown))
 }
 
 /// Some programs on Windows write backslashes.
@@ -166,6 +175,17 @@ mod tests {
             // An import refuses an archive without entries.
             let found = read(&damaged, LIMITS).unwrap_or_default();
             assert!(found.is_empty() || found == entries(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_name_is_read_as_utf_8_without_its_flag_and_no_code_page_is_guessed() {
+        for (bytes, wanted) in [("订".as_bytes(), "G/订"), (b"\xe0\xe1\xe2", "G/\u{fffd}\u{fffd}\u{fffd}")] {
+            let mut packed = write(&[Entry { name: "G/???".to_owned(), content: vec![] }]).unwrap();
+            while let Some(place) = memchr::memmem::find(&packed, b"G/???") {
+                packed[place + 2..place + 5].copy_from_slice(bytes);
+            }
+            assert_eq!(read(&packed, LIMITS).unwrap()[0].name, wanted);
         }
     }
 
