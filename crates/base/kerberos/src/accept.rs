@@ -25,6 +25,8 @@ const SHOWN_CHARACTERS_MAX: usize = 200;
 
 /// The flag of a postdated ticket that the KDC has not validated.
 pub(crate) const INVALID: u32 = 1 << 24;
+/// The flag of a ticket whose path through other realms the KDC has checked.
+pub(crate) const TRANSITED_POLICY_CHECKED: u32 = 1 << 19;
 /// The type of the checksum that holds the flags of GSS-API (RFC 4121, 4.1.1).
 pub(crate) const GSS_CHECKSUM: i32 = 0x8003;
 pub(crate) const GSS_FLAGS_OFFSET: usize = 20;
@@ -95,7 +97,14 @@ fn check_validity(ticket: &EncTicketPartInner, now: Duration, skew: Duration) ->
     let start = duration(ticket.starttime.as_deref().unwrap_or(&ticket.auth_time))?;
     // The first byte counts the unused bits.
     let flags = ticket.flags.as_bytes().get(1..).and_then(<[u8]>::first_chunk).ok_or(Cause::Invalid("ticket"))?;
-    if u32::from_be_bytes(*flags) & INVALID != 0 || start.saturating_sub(now) > skew {
+    let flags = u32::from_be_bytes(*flags);
+    // Each realm on the path can make up the client's name, and only the KDC knows the trusted paths (RFC 4120, 2.7).
+    if flags & TRANSITED_POLICY_CHECKED == 0 && ticket.transited.contents.iter().any(|byte| *byte != 0) {
+        return Err(Cause::Invalid(
+            "ticket: the KDC has not checked its transited realms. Add them to the KDC's capaths",
+        ));
+    }
+    if flags & INVALID != 0 || start.saturating_sub(now) > skew {
         return Err(Cause::NotYetValid);
     }
     let late = now.saturating_sub(duration(&ticket.endtime)?);
@@ -123,7 +132,9 @@ fn begin(session_key: Key, authenticator: AuthenticatorInner, random: &[u8]) -> 
         .and_then(|checksum| checksum.checksum.get(GSS_FLAGS_OFFSET))
         .ok_or(Cause::Invalid("GSS-API checksum"))?;
     let subkey = subkey.as_deref().map(Key::decode).transpose()?;
-    let sequence = seq_number.as_deref().map_or(Some(0), number).ok_or(Cause::Invalid("sequence number"))?;
+    // Some clients encode the upper half of the numbers as negative ones, and MIT's acceptor takes those.
+    let unsigned = |sent| number::<u32>(sent).or_else(|| number(sent).map(i32::cast_unsigned));
+    let sequence = seq_number.as_deref().map_or(Some(0), unsigned).ok_or(Cause::Invalid("sequence number"))?;
     if flags & GSS_MUTUAL == 0 {
         return Ok(Handshake::one_way(subkey.unwrap_or(session_key), sequence));
     }

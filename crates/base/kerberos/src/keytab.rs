@@ -42,7 +42,7 @@ impl Keytab {
     /// Takes the keys of `principal` from the bytes of a file. Its form is `service[/host][@REALM]`; a missing part matches all.
     ///
     /// # Errors
-    /// The file is no keytab, is damaged, or has no usable key of that principal.
+    /// The file is no keytab, is damaged, has no usable key of that principal, or has its keys for several realms.
     pub fn parse(bytes: &[u8], principal: &str) -> Result<Keytab, String> {
         if bytes.len() > KEYTAB_BYTES_MAX {
             return Err(format!(
@@ -55,6 +55,13 @@ impl Keytab {
         if own.is_empty() {
             let found = listed(others.iter().map(|entry| format!("{:?}", format!("{}@{}", entry.name, entry.realm))));
             return Err(format!("the keytab has no key of the principal {principal:?}. Its principals: {found}"));
+        }
+        // The rule `DEFAULT` would apply to each of these realms, and give their users the same names.
+        if own.iter().any(|entry| entry.realm != own[0].realm) {
+            let realms = listed(own.iter().map(|entry| format!("{:?}", entry.realm)));
+            return Err(format!(
+                "the keytab has keys of {principal:?} in several realms: {realms}. Set the principal to {principal}@REALM"
+            ));
         }
         let mut keys = Vec::new();
         for Entry { name, realm, version, encryption_type, key } in &own {

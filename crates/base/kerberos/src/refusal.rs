@@ -53,8 +53,15 @@ pub enum Cause {
         limit_seconds: u64,
     },
     /// The authenticator was used before, or is older than all that the cache remembers.
-    #[error("the request is a replay, or older than all entries of the full replay cache")]
+    #[error(
+        "the request is a replay, or older than an entry that the replay cache has dropped. Check the clocks and the cache's size"
+    )]
     Replay,
+    /// The client's clock is ahead, and such clients have used up their part of the replay cache.
+    #[error(
+        "clients whose clocks are ahead fill half of the replay cache. Synchronize the clocks of the client and the server"
+    )]
+    TooManyAhead,
 }
 
 impl From<Cause> for Refusal {

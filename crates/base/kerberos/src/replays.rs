@@ -36,6 +36,12 @@ pub struct Replays {
 }
 
 impl Replays {
+    /// Whether at least `count` marks are not below `first`.
+    #[must_use]
+    pub fn has_from(&self, first: Stamp, count: usize) -> bool {
+        self.seen.len() >= count && self.seen.range(first..).take(count).count() == count
+    }
+
     /// Says whether a mark is new, and remembers it. Marks below `expired` and the oldest ones beyond `capacity` are forgotten.
     pub fn admit(&mut self, stamp: Stamp, expired: Stamp, capacity: usize) -> bool {
         let is_new = stamp > self.forgotten && self.seen.insert(stamp);

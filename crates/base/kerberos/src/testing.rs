@@ -62,6 +62,8 @@ pub struct Client {
     pub subkey_type: i32,
     /// The flags of the ticket.
     pub flags: u32,
+    /// The realms between those of the client and the service.
+    pub transited: &'static str,
     /// The start and the end of the ticket, since 1970.
     pub validity: [Duration; 2],
     /// The client's clock.
@@ -82,6 +84,7 @@ impl Client {
             ticket_type: 18,
             subkey_type: 18,
             flags: 0,
+            transited: "",
             validity,
             time: now,
             is_mutual: false,
@@ -124,8 +127,11 @@ impl Client {
             key: plain_key(18, SESSION_KEY).into(),
             crealm: realm.into(),
             cname: name.into(),
-            transited: TransitedEncoding { tr_type: integer(1).into(), contents: OctetStringAsn1(vec![]).into() }
-                .into(),
+            transited: TransitedEncoding {
+                tr_type: integer(1).into(),
+                contents: OctetStringAsn1(self.transited.into()).into(),
+            }
+            .into(),
             auth_time: start.into(),
             starttime: None.into(),
             endtime: end.into(),

@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use picky_asn1_der::{from_bytes, to_vec};
+use picky_krb::data_types::Authenticator;
 use test_kit::Random;
 
+use crate::accept::TRANSITED_POLICY_CHECKED;
+use crate::encoding::integer;
 use crate::handshake::wrap;
 use crate::testing::{Client, SEQUENCE, SERVICE, keytab};
 use crate::{Accepted, Cause, Keytab, NameRules, Progress, RANDOM_BYTES, Refusal, accept};
@@ -79,6 +83,32 @@ fn a_ticket_counts_only_in_its_time_plus_the_clock_skew() {
     for time in [NOW - SKEW - SECOND, NOW + SKEW + SECOND] {
         assert_eq!(at(time), Some(Cause::ClockSkew { seconds: 301, limit_seconds: 300 }));
     }
+}
+
+#[test]
+fn a_ticket_that_crossed_other_realms_needs_the_check_of_the_kdc() {
+    let direct = Client::new("hbase/a@FAR", NOW);
+    let crossed = Client { transited: "BETWEEN", ..direct.clone() };
+    assert!(cause(&crossed).unwrap().to_string().contains("transited realms"));
+    assert_eq!([cause(&direct), cause(&Client { flags: TRANSITED_POLICY_CHECKED, ..crossed })], [None, None]);
+}
+
+#[test]
+fn a_sequence_number_may_be_encoded_as_a_negative_one() {
+    let client = client();
+    let mut sent: Authenticator = from_bytes(&client.authenticator()).unwrap();
+    sent.0.seq_number = Some(integer(SEQUENCE.cast_signed()).into()).into();
+    let mut accepted = present(&client.seal(&client.ticket(), &to_vec(&sent).unwrap()), 0).unwrap();
+    assert_eq!(accepted.handshake.step(&client.choice(&[accepted.answer])), Ok(Progress::Done));
+}
+
+#[test]
+fn only_one_realm_of_a_keytab_is_the_own_one() {
+    let file = keytab(&[(SERVICE, 1, 18), ("service/host@OTHER", 2, 18)]);
+    assert!(Keytab::parse(&file, "service").unwrap_err().ends_with("Set the principal to service@REALM"));
+    let keys = Keytab::parse(&file, "service@OWN").unwrap();
+    let foreign = Client { version: 2, ..Client::new("hbase/a@OTHER", NOW) };
+    assert!(accept(&keys, &foreign.token(), NOW, SKEW, &[0; RANDOM_BYTES]).is_err());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 frontend::labels! {
     problems {
-        KERBEROS_LOGINS = "kerberos_logins": "members that refused a Kerberos ticket because of keys or clocks", "因密钥或时钟问题拒绝了 Kerberos 票据的成员";
+        KERBEROS_LOGINS = "kerberos_logins": "members that refused a Kerberos ticket because of keys, clocks or a replay", "因密钥、时钟或重放问题拒绝了 Kerberos 票据的成员";
             advice: "Compare the keytab with the KDC, and synchronize the clocks. The member's log names the clients.",
                 "请核对 keytab 与 KDC，并同步时钟。成员的日志列出了这些客户端。";
         REACHED_QUOTAS = "reached_quotas": "subtrees that have reached their quota", "已达到配额的子树";

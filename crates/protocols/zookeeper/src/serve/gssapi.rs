@@ -28,12 +28,15 @@ pub(super) const FIRST_BYTE: u8 = 0x60;
 /// How long `status` reports a refused ticket.
 const PROBLEM_DURATION: Duration = Duration::from_secs(300);
 
+/// From this difference on, a client's clock counts as ahead.
+const AHEAD_MIN: Duration = Duration::from_secs(1);
+
 /// What the logins of one member share.
 pub(crate) struct KerberosLogins {
     naming: Naming,
     /// Alone it guards the logins that no leader records.
     replays: Mutex<Replays>,
-    /// The last refusal that keys or clocks caused.
+    /// The last refusal that keys, clocks or the replay cache caused.
     misconfigured: Mutex<Option<(Instant, Cause)>>,
 }
 
@@ -76,15 +79,12 @@ impl Client {
             };
         let identity = shared.kerberos.naming.identity(&client, &service_realm);
         let is_read_only = self.silent_until.is_some();
-        match self
-            .keep_alive_during(admit(&shared, stamp, Stamp::first_at(now.saturating_sub(skew)), is_read_only))
-            .await
-        {
-            Ok(true) => {
+        match self.keep_alive_during(admit(&shared, stamp, now, is_read_only)).await {
+            Ok(Ok(())) => {
                 self.exchange = Some(SaslLogin::Kerberos(Box::new((identity, handshake))));
                 self.answer_sasl(xid, Some(&answer));
             }
-            Ok(false) => return self.refuse_kerberos(xid, Some(identity), Cause::Replay),
+            Ok(Err(cause)) => return self.refuse_kerberos(xid, Some(identity), cause),
             // A refusal would make the client give up. Without an answer it connects again.
             Err(error) => {
                 info!(session = %self.binding.session, %error, "Kerberos login interrupted: the leader has not recorded it");
@@ -115,29 +115,37 @@ impl Client {
     fn refuse_kerberos(&mut self, xid: i32, known: Option<Identity>, cause: Cause) -> Verdict {
         let user = known.map(|identity| identity.user());
         self.refuse_sasl(xid, &user.as_ref().map_or_else(|| cause.to_string(), |user| format!("{user}: {cause}")));
-        if matches!(cause, Cause::NoKey { .. } | Cause::Unsupported(_) | Cause::ClockSkew { .. } | Cause::NotYetValid) {
+        if !matches!(cause, Cause::Invalid(_) | Cause::Expired(_)) {
             *lock(&self.shared.kerberos.misconfigured) = Some((Instant::now(), cause));
         }
         Verdict::Wrong(user)
     }
 }
 
-/// Whether no member has seen this login. Members may share a principal, and they restart, so the leader records it.
-async fn admit(shared: &Shared, stamp: Stamp, expired: Stamp, is_read_only: bool) -> anyhow::Result<bool> {
+/// Refuses a login that a member has seen. Members may share a principal, and they restart, so the leader records it.
+async fn admit(shared: &Shared, stamp: Stamp, now: Duration, is_read_only: bool) -> anyhow::Result<Result<(), Cause>> {
     let capacity = shared.options.kerberos_replay_entries;
-    if !lock(&shared.kerberos.replays).admit(stamp, expired, capacity)
-        || !logins::is_new(&shared.handle.view().state, stamp)
+    let expired = Stamp::first_at(now.saturating_sub(shared.options.kerberos_clock_skew));
     {
-        return Ok(false);
+        let (view, mut replays) = (shared.handle.view(), lock(&shared.kerberos.replays));
+        // A full cache refuses all that is older than its entries. So a cache full of future times would lock out every client.
+        let (ahead, half) = (Stamp::first_at(now + AHEAD_MIN), capacity / 2);
+        if stamp >= ahead && (logins::count_from(&view.state, ahead) >= half || replays.has_from(ahead, half)) {
+            return Ok(Err(Cause::TooManyAhead));
+        }
+        if !logins::is_new(&view.state, stamp) || !replays.admit(stamp, expired, capacity) {
+            return Ok(Err(Cause::Replay));
+        }
     }
     if is_read_only {
-        return Ok(true);
+        return Ok(Ok(()));
     }
     let recorded =
         shared.handle.submit(PROTOCOL, StreamId::NONE, Command::RecordLogin { stamp, expired, capacity }.encode());
     let reply = tokio::time::timeout(shared.options.receive_timeout, recorded).await??;
     // A leader of an older release answers `MarshallingError`, and logins must go on under it.
-    Ok(CommandReply::decode(&reply.bytes)?.code != Code::AuthFailed.number())
+    let is_replay = CommandReply::decode(&reply.bytes)?.code == Code::AuthFailed.number();
+    Ok(if is_replay { Err(Cause::Replay) } else { Ok(()) })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -25,6 +25,11 @@ pub(crate) fn rows(state: &State) -> usize {
     state.count(SESSIONS, Included(FORGOTTEN), Unbounded)
 }
 
+/// The number of stamps that are not below `first`.
+pub(crate) fn count_from(state: &State, first: Stamp) -> usize {
+    state.count(SESSIONS, Included(&key(first)[..]), Unbounded)
+}
+
 /// Whether no login can have had this stamp.
 pub(crate) fn is_new(state: &State, stamp: Stamp) -> bool {
     state.get(SESSIONS, FORGOTTEN).is_none_or(|row| row.value() < &stamp.0[..])

@@ -87,20 +87,49 @@ async fn a_replayed_ticket_is_refused_by_every_member() {
     for member in [&first, &second] {
         assert_refused(member.client().await, &recorded).await;
     }
+    assert!(format!("{:?}", second.view.summary()).contains("is a replay"));
     log_in(&mut second.client().await, &Login { time: login.time + Duration::from_micros(1), ..login }).await;
     // A new front end has an empty memory, as after a restart.
     let restarted = Member::serve(first.running, options()).await;
     assert_refused(restarted.client().await, &recorded).await;
 }
 
+/// A login by a clock that is half an hour ahead.
+fn early_login() -> Login {
+    let login = login("solr/a@OTHER");
+    Login { time: login.time + DAY / 48, ..login }
+}
+
+#[tokio::test]
+async fn a_client_whose_clock_is_ahead_cannot_lock_out_the_others() {
+    let options = || ZooKeeperOptions { kerberos_replay_entries: 4, ..options() };
+    let (first, second) = Member::with_peer(options()).await;
+    let second = Member::serve(second, options()).await;
+    for member in [&first, &second] {
+        log_in(&mut member.client().await, &early_login()).await;
+    }
+    for member in [&first, &second] {
+        assert_refused(member.client().await, &early_login().token()).await;
+        assert!(format!("{:?}", member.view.summary()).contains("clocks are ahead"));
+    }
+    let punctual = login("hbase/a@OWN");
+    for step in 0..5 {
+        let time = punctual.time + Duration::from_micros(step);
+        log_in(&mut first.client().await, &Login { time, ..punctual.clone() }).await;
+    }
+}
+
 #[tokio::test]
 async fn a_read_only_member_takes_a_ticket_once() {
+    let options = ZooKeeperOptions { kerberos_replay_entries: 2, ..options() };
     let member =
-        Member::left_alone(ZooKeeperOptions { read_only_mode: true, tick: Duration::from_secs(1), ..options() }).await;
+        Member::left_alone(ZooKeeperOptions { read_only_mode: true, tick: Duration::from_secs(1), ..options }).await;
     test_kit::eventually("the read-only mode", async || member.reports.answer("isro").unwrap()["read_only"] == true)
         .await;
     let mut request = connect_request(0, 40_000, 0, [0; 16]);
     *request.last_mut().unwrap() = 1;
     let recorded = log_in(&mut Client::establish_by(member.raw().await, &request).await, &login("hbase/a@OWN")).await;
     assert_refused(Client::establish_by(member.raw().await, &request).await, &recorded).await;
+    log_in(&mut Client::establish_by(member.raw().await, &request).await, &early_login()).await;
+    assert_refused(Client::establish_by(member.raw().await, &request).await, &early_login().token()).await;
 }
