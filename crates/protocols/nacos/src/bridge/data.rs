@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use registry::{Action, Deregister, Publisher, ServiceName, UpdateService};
@@ -23,11 +23,13 @@ use crate::tables::configs::{self, Author, Config, ConfigKey, Variant};
 use crate::tables::namespaces::stored_id;
 use crate::tables::{CONFIGS, HISTORY, NAMESPACES};
 
-/// A round examines about this many items of a list, and each item at most in every [`TURNS_MIN`]th round.
+/// A round examines about this many items of a list, and each item once in [`TURNS_MIN`] to [`TURNS_MAX`] rounds.
 const EXAMINED: usize = 10;
 const TURNS_MIN: usize = 4;
+const TURNS_MAX: usize = 50;
 /// The pause after a round, as a multiple of its time. It bounds the load on the old servers' database.
 const REST_FACTOR: u32 = 2;
+const REST_MAX: Duration = Duration::from_secs(120);
 
 pub(super) async fn run(run: &Run) {
     let mut is_copied = bridge::report(&run.shared.member.view()).is_some_and(|report| report.is_copied);
@@ -43,11 +45,17 @@ pub(super) async fn run(run: &Run) {
             earlier = Findings { refused: findings.refused.clone(), notes: Vec::new() };
         }
         let failure = outcome.as_ref().err().map(ToString::to_string);
+        let rests = turn.is_some() && failure.is_none();
         run.note(Side::Data, outcome);
         if let Some(skips_refused) = finishing {
             run.finish(failure, skips_refused).await;
         }
-        pause(if turn.is_some() { started.elapsed().min(super::PAUSE * 10) * REST_FACTOR } else { super::PAUSE }).await;
+        let next = Instant::now() + (started.elapsed() * REST_FACTOR).min(REST_MAX);
+        let is_finishing = || bridge::bridge(&run.shared.member.view()).is_some_and(|row| row.finishing.is_some());
+        pause(super::PAUSE).await;
+        while rests && Instant::now() < next && !is_finishing() {
+            pause(super::PAUSE).await;
+        }
     }
 }
 
@@ -106,14 +114,13 @@ impl Round<'_> {
 
     /// Whether this round examines the item at a place of a list.
     fn is_due(&self, place: usize, count: usize) -> bool {
-        self.turn.is_none_or(|turn| (turn + place).is_multiple_of(TURNS_MIN.max(count / EXAMINED)))
+        self.turn.is_none_or(|turn| (turn + place).is_multiple_of((count / EXAMINED).clamp(TURNS_MIN, TURNS_MAX)))
     }
 
-    /// Keeps the refusal of an item that is not examined, and says whether it has one.
-    fn repeat(&mut self, subject: &str) -> bool {
+    /// Keeps the refusal of an item that is not examined.
+    fn repeat(&mut self, subject: &str) {
         let cause = self.earlier.refused.get(subject);
         self.findings.refused.extend(cause.map(|cause| (subject.to_owned(), cause.clone())));
-        cause.is_some()
     }
 
     async fn configs(&mut self, namespaces: &BTreeSet<String>) -> Result<(), Failure> {
@@ -123,7 +130,8 @@ impl Round<'_> {
         // A forwarded change may have begun a namespace that nobody created.
         let used = missing.iter().filter_map(|key| ConfigKey::decode(key)).map(|key| key.namespace);
         for namespace in &used.chain(namespaces.iter().cloned()).collect::<BTreeSet<_>>() {
-            let configs = run.patient.configs(namespace).await?.into_iter();
+            // An item that slips between two pages is read alone before it is removed.
+            let configs = run.patient.configs(namespace, self.turn.is_none()).await?.into_iter();
             listed
                 .extend(configs.map(|config| (ConfigKey::new(namespace, &config.group, &config.data_id), config.md5)));
         }
@@ -131,8 +139,8 @@ impl Round<'_> {
             let present =
                 configs::checksums(&run.shared.member.view(), key).named("").map(|checksum| checksum.md5.clone());
             let is_equal = missing.remove(&key.encode()) && present == *md5;
-            if self.is_due(place, listed.len()) || !(self.repeat(&key.subject()) || is_equal) {
-                keep_refusal(&mut self.findings, &key.subject(), copy_config(run, key).await)?;
+            if self.is_due(place, listed.len()) || !is_equal || self.earlier.refused.contains_key(&key.subject()) {
+                keep_refusal(&mut self.findings, &key.subject(), copy_config(run, key, true).await)?;
             }
         }
         if is_mass_loss(missing.len(), copied) {
@@ -142,7 +150,7 @@ impl Round<'_> {
             return Ok(());
         }
         for key in missing.iter().filter_map(|key| ConfigKey::decode(key)) {
-            keep_refusal(&mut self.findings, &key.subject(), copy_config(run, &key).await)?;
+            keep_refusal(&mut self.findings, &key.subject(), copy_config(run, &key, false).await)?;
         }
         Ok(())
     }
@@ -209,13 +217,17 @@ async fn copy_namespace(run: &Run, source: answers::Namespace) -> Result<(), Fai
 }
 
 /// Makes the formal and the beta variant equal to those of the old servers.
-async fn copy_config(run: &Run, key: &ConfigKey) -> Result<(), Failure> {
+async fn copy_config(run: &Run, key: &ConfigKey, is_listed: bool) -> Result<(), Failure> {
     check_key(key)?;
     let settings = &run.shared.settings.config;
     // Before the old servers are read: a change that a member forwards meanwhile then wins.
     let [formal, beta] =
         [Variant::Formal, Variant::Beta].map(|variant| configs::config(&run.shared.member.view(), key, &variant));
     let found = run.patient.config(key).await?;
+    // The list may be from another server. A removal must pass the check for a mass loss.
+    if is_listed && found.is_none() {
+        return Err(Failure::Refused("the old servers list it, but do not show it".to_owned()));
+    }
     let is_bare = found.as_ref().is_some_and(|found| found.is_bare);
     let mut found = found.map(|found| convert::config(key, &Variant::Formal, found, settings)).transpose()?;
     match (&mut found, &formal) {
@@ -238,8 +250,15 @@ async fn copy_config(run: &Run, key: &ConfigKey) -> Result<(), Failure> {
 /// Writes nothing if the variant has changed since `present` was read.
 async fn replace(run: &Run, key: &ConfigKey, present: Option<Config>, found: Option<Config>) -> Result<(), Failure> {
     let compared = |config: &Config| {
-        let Config { md5, beta_addresses, details, .. } = config;
-        [md5, beta_addresses, &details.kind, &details.description].map(String::clone)
+        let Config { md5, beta_addresses, mut details, .. } = config.clone();
+        // A publication cannot empty these two.
+        if found.as_ref().is_some_and(|found| found.details.app_name.is_empty()) {
+            details.app_name.clear();
+        }
+        if found.as_ref().is_some_and(|found| found.details.config_tags.is_empty()) {
+            details.config_tags.clear();
+        }
+        (md5, beta_addresses, details)
     };
     if present.as_ref().map(compared) == found.as_ref().map(compared) {
         return Ok(());

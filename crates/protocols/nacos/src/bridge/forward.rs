@@ -4,15 +4,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::Semaphore;
 
-use super::{QUICK_TIMEOUT, connect};
+use super::{QUICK_TIMEOUT, check_ensemble, connect};
 use crate::command::{Kind, Policy, Publish, Remove, Write};
 use crate::error::Error;
 use crate::migration::client::Failure;
 use crate::migration::source::Source;
 use crate::prepare::moving::Change;
 use crate::serve::Shared;
-use crate::tables::bridge::{OldServers, bridge};
-use crate::tables::configs::{ConfigKey, md5_of};
+use crate::tables::CONFIGS;
+use crate::tables::bridge::{OldServers, bridge, is_marked};
+use crate::tables::configs::{ConfigKey, checksums, md5_of};
 
 /// The changes that one member forwards at a time. Further ones are refused.
 const FORWARDS_MAX: usize = 64;
@@ -42,7 +43,14 @@ impl Forwarder {
 
 /// The command to submit for a publication or a removal. With a bridge, the old servers have made the change by then.
 pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Error> {
-    let Some(bridge) = bridge(&shared.member.view()) else { return Ok(command) };
+    if bridge(&shared.member.view()).is_none() {
+        return Ok(command);
+    }
+    // A member without a quorum could not store the change, and its bridge may have ended.
+    let view = shared.member.barrier().await.map_err(|failure| Error::Unavailable(failure.to_string()))?;
+    let Some(bridge) = bridge(&view) else { return Ok(command) };
+    check_ensemble(&view, &bridge.old).map_err(failed)?;
+    drop(view);
     let Ok(_turn) = shared.forwarder.turns.try_acquire() else {
         return Err(Error::OverLimit(format!(
             "too many changes wait for the old servers: the limit is {FORWARDS_MAX}"
@@ -51,13 +59,13 @@ pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Erro
     let source = shared.forwarder.source(bridge.old).map_err(failed)?;
     // Boxed, so that the future of each request stays small.
     Ok(match command {
-        Kind::Publish(publish) => Change::Publish(Box::pin(self::publish(&source, publish)).await?).unguarded(),
-        Kind::Remove(remove) => Change::Remove(Box::pin(self::remove(&source, remove)).await?).unguarded(),
+        Kind::Publish(publish) => Change::Publish(Box::pin(self::publish(shared, &source, publish)).await?).unguarded(),
+        Kind::Remove(remove) => Change::Remove(Box::pin(self::remove(shared, &source, remove)).await?).unguarded(),
         other => other,
     })
 }
 
-async fn publish(source: &Source, mut publish: Publish) -> Result<Publish, Error> {
+async fn publish(shared: &Shared, source: &Source, mut publish: Publish) -> Result<Publish, Error> {
     let is_creation = publish.policy() != Policy::Overwrite;
     let [Write { key, config, cas_md5, must_exist }] = &mut publish.writes[..] else {
         return Err(not_forwarded("imports and clones"));
@@ -69,7 +77,7 @@ async fn publish(source: &Source, mut publish: Publish) -> Result<Publish, Error
     }
     // Most old servers ignore `casMd5` over HTTP.
     if is_creation || !cas_md5.is_empty() {
-        match present_md5(source, &key).await? {
+        match present_md5(shared, source, &key).await? {
             Some(_) if is_creation => return Err(Error::Conflict("the configuration exists already".to_owned())),
             Some(md5) if md5 != *cas_md5 => return Err(changed()),
             None if *must_exist => return Err(changed()),
@@ -81,10 +89,12 @@ async fn publish(source: &Source, mut publish: Publish) -> Result<Publish, Error
     Ok(Publish { policy: Policy::Overwrite.into(), ..publish })
 }
 
-async fn remove(source: &Source, remove: Remove) -> Result<Remove, Error> {
+async fn remove(shared: &Shared, source: &Source, remove: Remove) -> Result<Remove, Error> {
     for key in &remove.keys {
         let key = formal_key(key, &remove.variant)?;
-        if remove.cas_md5.is_some() && present_md5(source, &key).await?.is_some_and(|md5| Some(md5) != remove.cas_md5) {
+        if remove.cas_md5.is_some()
+            && present_md5(shared, source, &key).await?.is_some_and(|md5| Some(md5) != remove.cas_md5)
+        {
             return Err(changed());
         }
         source.remove(&key).await.map_err(failed)?;
@@ -97,8 +107,12 @@ fn formal_key(key: &[u8], variant: &str) -> Result<ConfigKey, Error> {
     ConfigKey::decode(key).filter(|_| variant.is_empty()).ok_or_else(|| not_forwarded("beta and tagged variants"))
 }
 
-async fn present_md5(source: &Source, key: &ConfigKey) -> Result<Option<String>, Error> {
-    Ok(source.config(key).await.map_err(failed)?.map(|config| md5_of(&config.content)))
+/// The MD5 at the old servers, or that of a configuration which only the members have.
+async fn present_md5(shared: &Shared, source: &Source, key: &ConfigKey) -> Result<Option<String>, Error> {
+    let old = source.config(key).await.map_err(failed)?.map(|config| md5_of(&config.content));
+    let view = shared.member.view();
+    let own = checksums(&view, key).named("").map(|checksum| checksum.md5.clone());
+    Ok(old.or(own.filter(|_| !is_marked(&view, CONFIGS, &key.encode()))))
 }
 
 fn not_forwarded(changes: &str) -> Error {

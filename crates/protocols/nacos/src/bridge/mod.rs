@@ -28,8 +28,9 @@ pub(crate) use self::forward::{Forwarder, forward};
 pub(crate) use self::plan::ORIGIN;
 use crate::browser::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
 use crate::command::{Kind, Outcome, Verdict};
+use crate::error::Error;
 use crate::migration::READ_TIMEOUT;
-use crate::migration::client::{Client, Failure};
+use crate::migration::client::{Client, Failure, SENDER};
 use crate::migration::convert::{Findings, service_subject};
 use crate::migration::source::{Api, Source};
 use crate::prepare::moving::Change;
@@ -111,8 +112,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 async fn lead(shared: &Arc<Shared>, bridge: &Bridge) {
-    let sources =
-        connect(&bridge.old, QUICK_TIMEOUT).and_then(|quick| Ok((quick, connect(&bridge.old, READ_TIMEOUT)?)));
+    let sources = check_ensemble(&shared.member.view(), &bridge.old)
+        .and_then(|()| Ok((connect(&bridge.old, QUICK_TIMEOUT)?, connect(&bridge.old, READ_TIMEOUT)?)));
     match sources {
         Ok((quick, patient)) => {
             let (shared, bridge, health) = (Arc::clone(shared), bridge.clone(), Mutex::default());
@@ -134,6 +135,27 @@ async fn lead(shared: &Arc<Shared>, bridge: &Bridge) {
             let _ = shared.member.submit(PROTOCOL, StreamId::NONE, change.of(bridge).request()).await;
             tokio::time::sleep(TOLERANCE).await;
         }
+    }
+}
+
+/// A cluster that is restored for a trial would deregister the copies of the running one, and publish at its old servers.
+fn check_ensemble(view: &View, old: &OldServers) -> Result<(), Failure> {
+    if view.members.ensemble_id == old.ensemble_id {
+        return Ok(());
+    }
+    let cause =
+        "the bridge is from a backup of another cluster: repeat `conclave import follow nacos`, or use --abandon";
+    Err(Failure::Broken(cause.to_owned()))
+}
+
+/// Refuses a request of this ensemble's own bridge: a balancer or a DNS name of the old servers now leads to the members.
+/// The copies would keep themselves alive, and a publication would be forwarded in a circle.
+pub(crate) fn refuse_own(shared: &Shared, headers: &hyper::HeaderMap) -> Result<(), Error> {
+    match headers.get(SENDER) {
+        Some(sender) if *sender == shared.member.view().members.ensemble_id.to_string() => {
+            Err(Error::Unavailable("this address leads to the members: name the old servers themselves".to_owned()))
+        }
+        _ => Ok(()),
     }
 }
 

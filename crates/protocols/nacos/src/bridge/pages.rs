@@ -87,6 +87,8 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
 }
 
 async fn begin(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
+    let ensemble_id = shared.member.members().await.map_err(|failure| unavailable(&failure))?.ensemble_id;
+    let old = OldServers { ensemble_id, ..old };
     let tried = async { connect(&old, QUICK_TIMEOUT)?.services("").await }.await;
     tried.map_err(|failure| (StatusCode::BAD_GATEWAY, format!("cannot read the old servers: {failure}")))?;
     submit(&shared, Change::Begin(old)).await?;

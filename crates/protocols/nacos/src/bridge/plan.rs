@@ -5,6 +5,7 @@
 //! - A copy at the old servers has the metadata [`ORIGIN`], and is never copied back.
 //! - No step deregisters a client's own registration at the old servers.
 //! - A list of the members becomes empty only [`LINGER_MILLISECONDS`] after that of the old servers.
+//! - For the same time, no copy at the members ends after the old servers have lost their instances, as by a restart.
 //!
 //! An HTTP client that moves back finds its copy by its beats, and never registers. So the copy of a silent HTTP client is
 //! *released*: it becomes an instance of the old servers, which expires there unless the client sends its beats to them.
@@ -101,6 +102,10 @@ pub(super) struct Plan {
     copied: Option<Vec<Instance>>,
     empty_since: Option<u64>,
     last_time: u64,
+    /// The last list of the old servers: its length, and whether it had a copy.
+    last_list: (usize, bool),
+    /// The time at which the old servers have lost their instances.
+    loss_time: Option<u64>,
 }
 
 /// The registrations of both sides at one endpoint.
@@ -140,7 +145,24 @@ impl Plan {
             self.sent.extend(sent.map(|sent| (key, sent)));
             requests.extend(request);
         }
+        self.note_loss(now, old);
         Steps { copies: self.copies(now, here, old), requests }
+    }
+
+    /// The old servers have refused to deregister this copy. The next step asks again.
+    pub(super) fn repeat_end(&mut self, instance: &Instance, is_ephemeral: bool) {
+        let copy = Old { instance: instance.clone(), is_ephemeral };
+        self.sent.insert(endpoint(instance), Sent::Registered { copy, time: 0, beat_time: 0 });
+    }
+
+    /// A restarted server has lost the copies too, or all of several instances. Its clients return one by one.
+    fn note_loss(&mut self, now: u64, old: &[Old]) {
+        let has_copy = old.iter().any(Old::is_copy);
+        let (count, had_copy) = std::mem::replace(&mut self.last_list, (old.len(), has_copy));
+        let wants_copy = self.sent.values().any(|sent| matches!(sent, Sent::Registered { .. }));
+        if (had_copy && wants_copy && !has_copy) || (count >= 3 && old.is_empty()) {
+            self.loss_time = Some(now);
+        }
     }
 
     fn copies(&mut self, now: u64, here: &Here, old: &[Old]) -> Option<Vec<Instance>> {
@@ -152,6 +174,11 @@ impl Plan {
         };
         let foreign = old.iter().filter(|row| row.is_ephemeral).filter(is_foreign);
         let mut wanted: Vec<Instance> = foreign.map(|row| unmarked(&row.instance)).collect();
+        if self.loss_time.is_some_and(|time| now - time < LINGER_MILLISECONDS) {
+            let kept = here.copies.iter().filter(|(_, is_superseded)| !is_superseded);
+            let is_listed = |copy: &Instance| old.iter().any(|row| row.instance.address == copy.address);
+            wanted.extend(kept.map(|(copy, _)| copy.clone()).filter(|copy| !is_listed(copy)));
+        }
         wanted.sort_by_key(|instance| (instance.address.clone(), !instance.healthy));
         wanted.dedup_by(|next, kept| next.address == kept.address);
         let would_be_empty = !wanted.iter().any(|instance| instance.healthy) && !here.own.iter().any(takes_calls);

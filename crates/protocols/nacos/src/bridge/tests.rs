@@ -6,6 +6,7 @@ use registry::{Address, Instance};
 use test_kit::Random;
 
 use super::plan::{Here, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, Steps};
+use crate::migration::client::Failure;
 use crate::migration::source::Verb;
 
 const TICK: u64 = 500;
@@ -179,4 +180,38 @@ fn a_registration_that_inherits_the_metadata_of_a_copy_is_not_deregistered() {
         plan.step(5000, &Here::default(), &old),
         Steps { copies: Some(vec![instance(1)]), requests: Vec::new() }
     );
+}
+
+#[test]
+fn the_copies_stay_while_the_clients_of_a_restarted_server_return() {
+    for own in [vec![(instance(9), Life::Connection)], Vec::new()] {
+        let (mut plan, copies) = (Plan::default(), [1, 2, 3].map(|port| (instance(port), false)).into());
+        let (here, mut old) = (Here { own, copies }, vec![row(1), row(2), row(3)]);
+        let registered = plan.step(0, &here, &old).requests;
+        old.extend(registered.into_iter().map(|(_, copy)| copy));
+        plan.step(500, &here, &old);
+        let first_list = if here.own.is_empty() { Vec::new() } else { vec![row(1)] };
+        assert_eq!(plan.step(1000, &here, &first_list).copies, None);
+        assert_eq!(plan.step(1500, &here, &[row(1)]).copies, None);
+        assert_eq!(plan.step(1000 + LINGER_MILLISECONDS, &here, &[row(1)]).copies, Some(vec![instance(1)]));
+    }
+}
+
+#[test]
+fn a_refused_deregistration_is_repeated_and_its_copy_is_not_copied_back() {
+    let (mut plan, own) = (Plan::default(), vec![(instance(1), Life::Beats)]);
+    let (_, copy) = plan.step(0, &Here { own, copies: Vec::new() }, &[]).requests.remove(0);
+    for now in [500, 5000] {
+        let steps = plan.step(now, &Here::default(), std::slice::from_ref(&copy));
+        assert_eq!(steps, Steps { copies: None, requests: vec![(Verb::Deregister, copy.clone())] });
+        plan.repeat_end(&copy.instance, copy.is_ephemeral);
+    }
+}
+
+#[tokio::test]
+async fn a_slow_round_is_reported_before_its_end_and_counts_as_a_failure() {
+    let (sender, reported) = tokio::sync::oneshot::channel::<Failure>();
+    let round = async { Ok(reported.await.unwrap()) };
+    let outcome = super::instances::within(std::time::Duration::ZERO, round, |slow| sender.send(slow).unwrap()).await;
+    assert!(outcome.unwrap_err().to_string().starts_with("the old servers are slow"));
 }

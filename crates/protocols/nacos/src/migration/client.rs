@@ -30,6 +30,9 @@ const IDLE_MAX: usize = 16;
 /// The pause after a refused login. Servers lock a user out that tries more often.
 const LOGIN_PAUSE: Duration = Duration::from_secs(15);
 
+/// The header with the ID of the ensemble whose bridge sends a request.
+pub(crate) const SENDER: &str = "conclave-bridge";
+
 type Problem = Box<dyn Error + Send + Sync>;
 type Sender = SendRequest<Full<Bytes>>;
 
@@ -70,6 +73,7 @@ struct Server {
     authority: String,
     context_path: String,
     tls: Option<Connector>,
+    ensemble_id: u64,
     idle: Mutex<Vec<Sender>>,
 }
 
@@ -131,6 +135,7 @@ impl Client {
     pub(crate) fn new(old: &OldServers, timeout: Duration) -> Result<Client, String> {
         let authorities = old.authorities.as_deref().map(Path::new);
         let servers = old.addresses.split(',').map(|address| Server::new(address, authorities));
+        let servers = servers.map(|server| server.map(|server| Server { ensemble_id: old.ensemble_id, ..server }));
         Ok(Client {
             servers: servers.collect::<Result<_, _>>()?,
             place: AtomicUsize::new(0),
@@ -224,6 +229,7 @@ impl Server {
             authority: authority.to_string(),
             context_path: if has_path { url.path().trim_end_matches('/') } else { "/nacos" }.to_owned(),
             tls,
+            ensemble_id: 0,
             idle: Mutex::default(),
         })
     }
@@ -259,6 +265,9 @@ impl Server {
     fn request(&self, call: Call<'_>, token: Option<&str>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
         let (mut target, mut body) = (format!("{}{}", self.context_path, call.path), encode(call.parameters));
         let mut request = Request::builder().method(call.method).header(header::HOST, &self.authority);
+        if self.ensemble_id != 0 {
+            request = request.header(SENDER, self.ensemble_id);
+        }
         if call.method == Method::POST {
             request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded; charset=UTF-8");
         } else {

@@ -73,12 +73,16 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
 }
 
 async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, standing: &Standing) -> CommandResult {
+    check_members(members).await?;
     let (old, mut settings) = (options.old_servers(addresses)?, Settings::default());
     (settings.config.max_content_bytes, settings.naming.metadata_bytes) =
         (standing.content_bytes, standing.metadata_bytes);
     let copied = copy(&old, Some(Api::V1), settings, false).await;
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
     rows.findings.notes.retain(|note| note != TOKENS || !standing.has_previous_key);
+    if !rows.demands_login && standing.authentication == Some(true) {
+        rows.note("the members demand logins, and the old servers do not: give each application a user".to_owned());
+    }
     let report = options.accept(&rows)?;
     if rows.demands_login && !standing.authentication.unwrap_or_else(|| has_administrator(&rows.state)) {
         let cause = "the old servers demand logins, and the members would not: set nacos.admin_password_file";
@@ -95,6 +99,17 @@ async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, st
         return Err(CommandError::Remote("another command has ended the bridge".to_owned()));
     }
     Ok(describe(&standing) + "Applications can move now.\n")
+}
+
+/// As the leader, a member without the bridge stops it. An older one also stores publications that the next copy undoes.
+async fn check_members(members: &dyn AdminClient) -> Result<(), CommandError> {
+    for member in members.members() {
+        if members.request(&member, STATUS, None).await.is_err_and(|error| error.status == Some(404)) {
+            let advice = "each member must serve Nacos, and have a version with the bridge";
+            return Err(CommandError::Remote(format!("{member} cannot run the bridge: {advice}")));
+        }
+    }
+    Ok(())
 }
 
 /// Asks until the bridge has reached a state, or is broken.
@@ -143,4 +158,41 @@ fn describe(standing: &Standing) -> String {
     lines.extend(standing.old_services.iter().map(|service| format!("on the old servers: {service}")));
     lines.extend(standing.refusals.iter().map(|line| format!("refused: {line}")));
     lines.iter().map(|line| line.replace(char::is_control, " ") + "\n").collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+
+    use clap::Parser as _;
+    use frontend::AdminError;
+
+    use super::*;
+
+    struct Mixed;
+
+    impl AdminClient for Mixed {
+        fn members(&self) -> Vec<String> {
+            vec!["newer".to_owned(), "older".to_owned()]
+        }
+
+        fn request<'a>(
+            &'a self,
+            member: &'a str,
+            _: &'a str,
+            _: Option<String>,
+        ) -> Pin<Box<dyn Future<Output = Result<String, AdminError>> + Send + 'a>> {
+            let absent = AdminError { status: Some(404), message: String::new() };
+            Box::pin(std::future::ready(if member == "older" { Err(absent) } else { Ok("{}".to_owned()) }))
+        }
+
+        fn progress(&self, _: &str) {}
+    }
+
+    #[tokio::test]
+    async fn no_bridge_begins_beside_a_member_that_cannot_run_it() {
+        let arguments = Arguments::parse_from(["follow", &test_kit::free_address()]);
+        let error = run(arguments, Arc::new(Mixed)).await.unwrap_err();
+        assert!(error.to_string().contains("older cannot run the bridge"), "{error}");
+    }
 }

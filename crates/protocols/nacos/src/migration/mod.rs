@@ -78,6 +78,7 @@ impl Options {
             password: self.password_file.as_ref().map(password).transpose()?,
             authorities: self.cacert.as_ref().map(absolute).transpose()?.map(|file| file.display().to_string()),
             namespaces: self.namespace.iter().map(|id| stored_id(id).to_owned()).collect(),
+            ensemble_id: 0,
         })
     }
 
@@ -130,7 +131,7 @@ async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_histo
     }
     namespaces.extend(old.namespaces.iter().cloned());
     for namespace in &namespaces {
-        for listed in source.configs(namespace).await? {
+        for listed in source.configs(namespace, true).await? {
             let key = ConfigKey::new(namespace, &listed.group, &listed.data_id);
             copy_config(&source, &key, with_history, &mut rows).await?;
         }
@@ -174,6 +175,10 @@ async fn copy_config(source: &Source, key: &ConfigKey, with_history: bool, rows:
         }
     }
     rows.add_config(key, &Variant::Formal, formal);
+    // The server decrypts a beta variant too, and shows no MD5 that would tell it.
+    if rows.findings.refused.contains_key(&key.subject()) {
+        return Ok(());
+    }
     if let Some(beta) = source.beta(key).await? {
         rows.add_config(key, &Variant::Beta, beta);
     }

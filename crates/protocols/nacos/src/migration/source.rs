@@ -16,8 +16,9 @@ use crate::serve::naming::grouped_name;
 use crate::tables::configs::{self, ConfigKey};
 use crate::tables::namespaces::{shown_id, stored_id};
 
-/// A page of v1 has the contents of its configurations, with up to 10 MiB each.
-const CONFIG_PAGE: &str = "20";
+/// A page of v1 has the contents of its configurations, with up to 10 MiB each. The database counts all rows for each page.
+const CONFIG_PAGE: &str = "200";
+const SMALL_CONFIG_PAGE: &str = "20";
 const SERVICE_PAGE: &str = "10000";
 const ACCOUNT_PAGE: &str = "500";
 /// The instances of a cluster have no order, so one page holds them all.
@@ -75,11 +76,17 @@ impl Source {
         self.client.get(path, &[]).await?.json().map(|Envelope { data }| data)
     }
 
-    pub(crate) async fn configs(&self, namespace: &str) -> Result<BTreeSet<ListedConfig>, Failure> {
+    /// Without `is_exact`, a list that changes meanwhile may lack some items.
+    pub(crate) async fn configs(&self, namespace: &str, is_exact: bool) -> Result<BTreeSet<ListedConfig>, Failure> {
         let key = ConfigKey::new(namespace, "", "");
         // In a blurred search of older servers, the `_` of a namespace matches any character.
-        let query = self.about(&key, &[("search", "accurate"), ("pageSize", CONFIG_PAGE)]);
-        self.list(self.choose(CONFIGS, "/v3/admin/cs/config/list"), &query).await
+        let [large, small] = [CONFIG_PAGE, SMALL_CONFIG_PAGE]
+            .map(|size| self.about(&key, &[("search", "accurate"), ("pageSize", size)]));
+        let path = self.choose(CONFIGS, "/v3/admin/cs/config/list");
+        match self.pages(path, &large, is_exact).await {
+            Err(_) => self.pages(path, &small, is_exact).await,
+            listed => listed,
+        }
     }
 
     /// `None` if the server does not have it.
@@ -263,11 +270,20 @@ impl Source {
         confirmed(&self.client.call(Call::new(&Method::DELETE, CONFIGS, &self.about(key, &[]))).await?)
     }
 
-    /// All pages of a list. It begins again if the list changes meanwhile: an item may have slipped between two pages.
     async fn list<T: DeserializeOwned + Ord>(
         &self,
         path: &str,
         query: &[(&str, &str)],
+    ) -> Result<BTreeSet<T>, Failure> {
+        self.pages(path, query, true).await
+    }
+
+    /// All pages of a list. With `is_exact`, it begins again if the list changes meanwhile: an item may have slipped between two pages.
+    async fn pages<T: DeserializeOwned + Ord>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        is_exact: bool,
     ) -> Result<BTreeSet<T>, Failure> {
         for _ in 0..LIST_ATTEMPTS {
             let (mut items, mut total, mut count) = (BTreeSet::new(), None, 0);
@@ -278,10 +294,10 @@ impl Source {
                 count += page.items.len();
                 items.extend(page.items);
                 let is_steady = *total.get_or_insert(page.total) == page.total;
-                if is_whole || (is_steady && items.len() == page.total) {
+                if is_whole || (is_steady && items.len() == page.total) || (!is_exact && count >= page.total) {
                     return Ok(items);
                 }
-                if !is_steady || items.len() == before || count > page.total {
+                if (is_exact && !is_steady) || items.len() == before || count > page.total {
                     break;
                 }
             }

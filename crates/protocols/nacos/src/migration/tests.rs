@@ -7,8 +7,10 @@ use axum::http::{StatusCode, Uri};
 use registry::ServiceName;
 use serde_json::{Value, json};
 
+use super::client::Client;
 use super::copy;
 use super::rows::Rows;
+use super::source::{Api, Source};
 use crate::settings::Settings;
 use crate::tables::bridge::OldServers;
 use crate::tables::configs::{self, ConfigKey, Variant, Version};
@@ -92,7 +94,7 @@ fn answer_of_nacos_2(path: &str, query: &BTreeMap<String, String>, pages: &mut u
         ("cs/configs", "") => {
             page(["订单.yml", "a b", "cipher-aes-db"].map(|id| json!({"group": "G", "dataId": id})).into())
         }
-        ("cs/configs", "订单.yml") if parameter("beta") == "true" => {
+        ("cs/configs", "订单.yml" | "cipher-aes-db") if parameter("beta") == "true" => {
             json!({"code": 200, "data": {"content": "beta", "betaIps": "127.0.0.9"}})
         }
         ("cs/configs", _) if parameter("beta") == "true" => json!({"code": 200, "data": null}),
@@ -150,4 +152,20 @@ async fn an_import_from_nacos_2_brings_users_betas_and_history_and_names_all_tha
         ["ROLE_ADMIN", "ROLE_ALL_DATA", "team"].map(|role| (HASH.to_owned(), role.to_owned()))
     );
     assert_eq!(accounts::role(&state, "team").permissions.len(), 1);
+}
+
+#[tokio::test]
+async fn a_list_that_grows_with_each_page_is_read_with_small_pages_unless_it_must_be_exact() {
+    let serve = |Query(query): Query<BTreeMap<String, String>>| {
+        let number: usize = query["pageNo"].parse().unwrap();
+        let items = ["a", "b"].map(|name| json!({"group": query["pageNo"], "dataId": name}));
+        let page = json!({"totalCount": 3 + number, "pageItems": items}).to_string();
+        std::future::ready((query["pageSize"] == "20").then_some(page).ok_or(StatusCode::INTERNAL_SERVER_ERROR))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let old = OldServers { addresses: listener.local_addr().unwrap().to_string(), ..OldServers::default() };
+    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(serve)).await });
+    let source = Source::new(Client::new(&old, super::READ_TIMEOUT).unwrap(), Api::V1);
+    assert_eq!(source.configs("", false).await.unwrap().len(), 6);
+    assert!(source.configs("", true).await.is_err());
 }

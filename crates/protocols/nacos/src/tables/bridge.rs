@@ -30,6 +30,10 @@ pub(crate) struct OldServers {
     /// Namespaces that the servers do not list.
     #[prost(string, repeated, tag = "5")]
     pub(crate) namespaces: Vec<String>,
+    /// The ensemble that may use this way. A restored one has another ID.
+    #[prost(uint64, tag = "6")]
+    #[serde(skip)]
+    pub(crate) ensemble_id: u64,
 }
 
 impl std::fmt::Debug for OldServers {

@@ -1,8 +1,13 @@
 //! `conclave import follow nacos` on real members, with a second cluster as the old servers.
 
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::nacos::http::Client;
 use conclave_e2e::relay::Relay;
+use serde_json::{Value, json};
 use test_kit::{free_address, wait_until};
 
 use crate::backups::refused;
@@ -86,6 +91,8 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
     assert_eq!([old.ports("web"), new.ports("web")], [[1, 2], [1, 2]]);
     new.ask("POST", &format!("{CONFIG}a&content=third"));
     assert_eq!([&old, &new].map(|side| side.ask("GET", &format!("{CONFIG}a"))), ["third", "third"]);
+    let stale = new.call("POST", &format!("{CONFIG}own&content=other&casMd5={}", "0".repeat(32)));
+    assert!(stale.unwrap_err().to_string().contains("Cas publish fail"));
     assert!(refused(&follow(&member, &["--finish"])).contains("applications still register at the old servers"));
 
     link.switch_to(&free_address());
@@ -94,6 +101,8 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
     assert!(new.call("POST", &format!("{CONFIG}a&content=lost")).unwrap_err().to_string().contains("503"));
     let shown =
         status() + &well(&follow(&member, &["--status"])) + &well(&["why", "nacos/bridge", "--admin", &member.admin]);
+    link.switch_to(&member.nacos);
+    wait_for_words("the circle", || well(&follow(&member, &["--status"])), &["this address leads to the members"]);
     old.ask("POST", &format!("{CONFIG}a&content=fourth"));
     old.ask("DELETE", &format!("{INSTANCE}web&port=1"));
     link.switch_to(&source.members()[0].nacos);
@@ -131,4 +140,117 @@ fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
     well(&follow(member, &["--abandon"]));
     new.wait_for_ports("web", &[]);
     assert_eq!(new.ask("GET", &format!("{CONFIG}a")), "one");
+}
+
+#[test]
+fn a_restored_cluster_leaves_the_old_servers_alone_until_its_operator_begins_the_bridge() {
+    let (source, mut target) = (Ensemble::start(1).unwrap(), Ensemble::start(1).unwrap());
+    let (address, member) = (source.members()[0].nacos.as_str(), &target.members()[0].clone());
+    let [old, new] = [address, &member.nacos].map(|address| Side(Client::new(address), String::new()));
+    old.ask("POST", &format!("{CONFIG}a&content=one"));
+    well(&follow(member, &[address, "--namespace", "dev"]));
+    let backup = target.data().join("backup");
+    well(&["snapshot", "save", "--admin", &member.admin, text(&backup)]);
+    target.kill(&member.name).unwrap();
+    std::fs::remove_dir_all(&member.data).unwrap();
+    well(&["snapshot", "restore", text(&backup), "--config", text(&member.config)]);
+    target.restart(&member.name).unwrap();
+    let status = || conclave(&follow(member, &["--status"])).output;
+    wait_for_words("the bridge", status, &["is from a backup of another cluster"]);
+    assert!(new.call("POST", &format!("{CONFIG}a&content=trial")).is_err());
+    assert_eq!(old.ask("GET", &format!("{CONFIG}a")), "one");
+    well(&follow(member, &[address, "--namespace", "dev"]));
+    new.ask("POST", &format!("{CONFIG}a&content=two"));
+    assert_eq!(old.ask("GET", &format!("{CONFIG}a")), "two");
+}
+
+/// The stages of a stand-in for Nacos 2.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Stage {
+    First,
+    /// It has a beta variant, labels and a user.
+    Changed,
+    /// One server lists the configuration, and another one lacks it.
+    Split,
+    WithoutDatabase,
+}
+
+fn answer_of_nacos(stage: Stage, target: &str) -> Option<Value> {
+    let (path, query) = target.strip_prefix("/nacos/v1/")?.split_once('?')?;
+    let page = |items: &[Value]| json!({"totalCount": items.len(), "pageItems": items});
+    let (has, is_changed) = (|words| query.contains(words), stage >= Stage::Changed);
+    // The password is U*U.
+    let user = json!({"username": "app", "password": "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"});
+    let host = json!({"ip": "127.0.0.1", "port": if stage == Stage::WithoutDatabase { 2 } else { 1 },
+        "clusterName": "DEFAULT", "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true});
+    Some(match path {
+        "ns/catalog/services" if has("=public") => page(&[json!({"name": "web", "groupName": "DEFAULT_GROUP"})]),
+        "ns/catalog/services" => page(&[]),
+        "ns/catalog/service" => json!({"service": {}, "clusters": [{"name": "DEFAULT"}]}),
+        "ns/catalog/instances" => page(&[host]),
+        "ns/instance/list" => json!({"hosts": [host]}),
+        _ if stage == Stage::WithoutDatabase => return None,
+        "console/namespaces" => json!({"data": [{"namespace": ""}, {"namespace": "dev"}]}),
+        "cs/configs" if has("beta=true") => {
+            json!({"data": is_changed.then(|| json!({"content": "trial", "betaIps": "127.0.0.9"}))})
+        }
+        "cs/configs" if has("show=all") && stage == Stage::Split => Value::Null,
+        "cs/configs" if has("show=all") => json!({"content": "one", "configTags": is_changed.then_some("label")}),
+        "cs/configs" if has("tenant=dev") => page(&[json!({"group": "G", "dataId": "a", "content": "one"})]),
+        "auth/users" if is_changed => page(&[user]),
+        _ => page(&[]),
+    })
+}
+
+/// Serves until the test ends.
+fn stand_in(stage: Arc<Mutex<Stage>>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let mut reader = BufReader::new(&stream);
+            let head: Vec<String> =
+                reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+            let header = |name| head.iter().find_map(|line| line.strip_prefix(name));
+            let length = header("content-length: ").map_or(0, |length| length.parse().unwrap());
+            let _ = reader.read_exact(&mut vec![0; length]);
+            let target = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
+            let (code, body) = match answer_of_nacos(*stage.lock().unwrap(), target) {
+                _ if target.ends_with("/login") => (200, json!({"accessToken": "token"}).to_string()),
+                _ if header("authorization: ").is_none() => (403, String::new()),
+                Some(Value::Null) => (200, String::new()),
+                Some(body) => (200, body.to_string()),
+                None => (500, String::new()),
+            };
+            let _ = write!(
+                stream,
+                "HTTP/1.1 {code} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
+        }
+    });
+    address
+}
+
+#[test]
+fn a_bridge_follows_users_and_betas_and_outlasts_the_database_of_the_old_servers() {
+    let (target, stage) = (Ensemble::start_with(1, LOGINS).unwrap(), Arc::new(Mutex::new(Stage::First)));
+    let (member, file) = (&target.members()[0], target.data().join("password"));
+    let new = Side::of(member);
+    std::fs::write(&file, "only-the-old-servers-know-it").unwrap();
+    well(&follow(member, &[&stand_in(Arc::clone(&stage)), "--username", "boss", "--password-file", text(&file)]));
+    *stage.lock().unwrap() = Stage::Changed;
+    new.wait_for_config("a&beta=true", "trial");
+    new.wait_for_config("a&show=all", "label");
+    wait_until("the user's login", || new.0.call("POST", "/v1/auth/users/login?username=app&password=U*U"));
+
+    *stage.lock().unwrap() = Stage::Split;
+    let status = || well(&follow(member, &["--status"]));
+    wait_for_words("the refusal", status, &["list it, but do not show it"]);
+    assert_eq!(new.ask("GET", &format!("{CONFIG}a")), "one");
+
+    *stage.lock().unwrap() = Stage::WithoutDatabase;
+    new.wait_for_ports("web", &[2]);
+    wait_for_words("the failure", status, &["is broken", "500"]);
+    assert!(!well(&["log", "dump", "--json", "--data", text(&member.data)]).contains("only-the-old-servers-know-it"));
 }

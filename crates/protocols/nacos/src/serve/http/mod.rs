@@ -198,6 +198,7 @@ pub(crate) async fn serve(
 
 async fn read_and_route(call: &mut Call, query: &str, body: Body) -> Reply {
     let (body, _reserved) = body::read(body, &call.account, &call.shared.settings).await?;
+    crate::bridge::refuse_own(&call.shared, &call.headers)?;
     call.parse(query, body)?;
     let area = AREAS.iter().find(|(prefix, _)| call.path.starts_with(*prefix)).map_or(Area::Console, |(_, area)| *area);
     call.identify(area).await?;
