@@ -43,7 +43,7 @@ fn metric(member: &Member, name: &str) -> u64 {
 }
 
 /// Registers `count` instances as a client of Nacos does. With 0, they end.
-async fn publish(member: &Member, name: &str, count: u32) {
+pub(crate) async fn publish(member: &Member, name: &str, count: u32) {
     let publish = Publish {
         service: ServiceName::new("public", "DEFAULT_GROUP", name),
         session: 7,

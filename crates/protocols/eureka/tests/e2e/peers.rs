@@ -16,6 +16,7 @@ use frontend::view::Problem;
 use serde_json::{Value, json};
 use test_kit::{Authority, Cluster};
 
+use crate::lists::publish;
 use crate::member::HOST;
 use crate::{Answer, Member, eventually, instance};
 
@@ -281,6 +282,47 @@ async fn the_leader_copies_living_instances_and_the_status_names_their_applicati
             .concat()
             .contains("a renews at a Eureka server")
     );
+}
+
+#[tokio::test]
+async fn a_cached_list_brings_back_no_instance_of_nacos_and_none_that_a_full_delta_forgets() {
+    const OF_NACOS: &str = "127.0.0.12:A:1";
+    let (old, member) = Server::with_member(&[]).await;
+    publish(&member, "A", 1).await;
+    for number in 0..=registry::eureka::RECENT_ROWS / 1000 {
+        publish(&member, &format!("service{number}"), 1000).await;
+    }
+    member.register(&version("own", 1)).await;
+    assert!(member.status_of(OF_NACOS).await.is_some());
+    old.with(|old| old.listed = vec![version(OF_NACOS, 1), version("own", 1)]);
+    old.is_compared().await;
+
+    publish(&member, "A", 0).await;
+    assert_eq!(member.call("DELETE", "apps/A/own").await.status, 200);
+    old.is_compared().await;
+    assert_eq!([member.status_of(OF_NACOS).await, member.status_of("own").await], [None, None]);
+
+    old.with(|old| old.listed = vec![version(OF_NACOS, 2), version("own", 2)]);
+    old.is_compared().await;
+    assert!(member.status_of(OF_NACOS).await.is_some() && member.status_of("own").await.is_some());
+}
+
+/// An older release does not answer the members' question either.
+#[tokio::test]
+async fn the_status_names_a_member_that_does_not_replicate() {
+    // Nothing can listen on port 0.
+    let keys = [("eureka.peers", "http://127.0.0.1:0/eureka"), ("eureka.peer_interval", "20ms")];
+    let mut cluster = Cluster::of(3).serving(&FRONT_END, &keys);
+    cluster.plans[0].set_keys(&[]);
+    let [lacking, first, second] = cluster.start_array().await.map(Member::new);
+    let named = |member: &Member| member.problem("members_without_peers").map(|problem| problem.subjects);
+    let only = Some(vec![lacking.handle().status().name.clone()]);
+    eventually("one report", async || named(&first) == only && named(&second).is_none()).await;
+
+    let mut plan = lacking.stop().await;
+    plan.set_keys(&keys);
+    let members = [Member::new(plan.start().await), first, second];
+    eventually("its end", async || members.iter().all(|member| named(member).is_none())).await;
 }
 
 #[tokio::test]

@@ -18,6 +18,14 @@ const LIST_AGE_MILLISECONDS: i64 = 180_000;
 /// A difference that lasts this long is no effect of a cache.
 const LASTING: Duration = Duration::from_secs(60);
 
+/// As long as the delta has a removed instance.
+const REMEMBERED: Duration = Duration::from_secs(240);
+
+/// The instances that the registry had at recent comparisons, with their dirty timestamps. A cached list must not bring them back.
+///
+/// [`eureka::removed`] knows no instance of another protocol, and no further one while the delta is full.
+pub(super) type Seen = BTreeMap<Name, (i64, Instant)>;
+
 /// The result of a comparison.
 #[derive(Default)]
 pub(super) struct Findings<'a> {
@@ -48,6 +56,7 @@ pub(super) fn compare<'a>(
     list: &'a [u8],
     limits: Limits,
     now_milliseconds: i64,
+    seen: &mut Seen,
 ) -> Result<Findings<'a>, wire::Error> {
     let (mut findings, mut all) = (Findings::default(), BTreeMap::new());
     for application in peer::read_list(list)? {
@@ -73,8 +82,11 @@ pub(super) fn compare<'a>(
     let made = newest.min(now_milliseconds).max(now_milliseconds - LIST_AGE_MILLISECONDS);
     let lives = |listed: &Listed<'_>| listed.renewed_milliseconds.saturating_add(listed.lease_milliseconds) >= made;
 
+    let now = Instant::now();
+    seen.retain(|_, (_, time)| now.duration_since(*time) < REMEMBERED);
     for (application, id, standing) in eureka::standings(state, scope) {
         let name = (application, id);
+        seen.insert(name.clone(), (standing.dirty_milliseconds, now));
         match all.remove(&name) {
             Some(listed) if listed.dirty_milliseconds > standing.dirty_milliseconds => {
                 findings.copies.extend(lives(&listed).then_some((name, listed.text)));
@@ -98,7 +110,10 @@ pub(super) fn compare<'a>(
                     .extend(gone.is_cancelled.then(|| (name, Wanted::cancellation(gone.dirty_milliseconds))));
             }
             // A peer that starts copies the instances of other protocols too.
-            _ if eureka::entry(state, scope, &name.0, &name.1).is_some() => {}
+            _ if eureka::entry(state, scope, &name.0, &name.1).is_some() => {
+                seen.insert(name, (listed.dirty_milliseconds, now));
+            }
+            _ if seen.get(&name).is_some_and(|(dirty, _)| *dirty >= listed.dirty_milliseconds) => {}
             _ => findings.copies.push((name, listed.text)),
         }
     }

@@ -82,7 +82,8 @@ async fn follow(shared: &Arc<Shared>, peer: &Arc<Peer>) {
 fn plan(shared: &Shared, peer: &Peer, state: &State, answer: Answer) -> Result<Round, String> {
     let now = answer.date().unwrap_or_else(SystemTime::now).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let list = answer.into_body()?;
-    let findings = compare(state, &shared.scope, &list, shared.settings.body, i64::try_from(now).unwrap_or(0));
+    let now = i64::try_from(now).unwrap_or(0);
+    let findings = compare(state, &shared.scope, &list, shared.settings.body, now, &mut lock(&peer.seen));
     let findings = findings.map_err(|_| "the list is not that of Eureka")?;
     for (name, wanted) in findings.missed {
         peer.outbox.add(name, wanted);

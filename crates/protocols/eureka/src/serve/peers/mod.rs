@@ -6,6 +6,7 @@
 //! | `outbox` | each member passes the calls of its own clients on |
 //! | `inbox` | each member takes the batches of the peers |
 //! | `follow`, `compare` | the leader reads each peer's list, and repairs both sides |
+//! | `members` | the members find those among them that do not replicate |
 //!
 //! Invariant: no call that came from a peer goes to a peer. A peer passes on only the calls of its own clients, so nothing circles.
 
@@ -13,6 +14,7 @@ mod compare;
 mod follow;
 mod inbox;
 mod link;
+mod members;
 mod outbox;
 
 use std::collections::BTreeSet;
@@ -32,7 +34,9 @@ pub(crate) use self::link::{KEYS, PeerSettings};
 pub(super) use self::outbox::Wanted;
 use super::Shared;
 use super::lists::lock;
-use crate::browser::{APPLICATIONS_ON_OLD_SERVERS, INSTANCES_DIFFER, PEERS_NOT_SENDING, PEERS_UNREACHABLE};
+use crate::browser::{
+    APPLICATIONS_ON_OLD_SERVERS, INSTANCES_DIFFER, MEMBERS_WITHOUT_PEERS, PEERS_NOT_SENDING, PEERS_UNREACHABLE,
+};
 
 /// The application in upper case, and the ID.
 type Name = (String, String);
@@ -51,6 +55,7 @@ struct Peer {
     send_error: Mutex<Option<String>>,
     /// The result of the last comparison. Only the leader has one.
     compared: Mutex<Option<Result<BTreeSet<Name>, String>>>,
+    seen: Mutex<compare::Seen>,
 }
 
 impl Peer {
@@ -75,6 +80,8 @@ pub(crate) struct Peers {
     doubts: mpsc::Sender<inbox::Doubt>,
     doubted: Mutex<Option<mpsc::Receiver<inbox::Doubt>>>,
     last_batch: Mutex<Option<Instant>>,
+    /// The names of the members that do not replicate.
+    lacking: Mutex<Vec<String>>,
 }
 
 impl Peers {
@@ -82,10 +89,22 @@ impl Peers {
     pub(crate) fn open(settings: &PeerSettings, base: &Path) -> Result<Peers, String> {
         let peer = |link| {
             let outbox = outbox::Outbox::new(settings.queue);
-            Arc::new(Peer { link, outbox, send_error: Mutex::default(), compared: Mutex::default() })
+            Arc::new(Peer {
+                link,
+                outbox,
+                send_error: Mutex::default(),
+                compared: Mutex::default(),
+                seen: Mutex::default(),
+            })
         };
         let (all, (doubts, doubted)) = (settings.open(base)?.into_iter().map(peer), mpsc::channel(inbox::DOUBTS_MAX));
-        Ok(Peers { all: all.collect(), doubts, doubted: Mutex::new(Some(doubted)), last_batch: Mutex::default() })
+        Ok(Peers {
+            all: all.collect(),
+            doubts,
+            doubted: Mutex::new(Some(doubted)),
+            last_batch: Mutex::default(),
+            lacking: Mutex::default(),
+        })
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -123,9 +142,14 @@ impl Shared {
             }
         }
         let is_silent = replicas > 0 && lock(&self.peers.last_batch).is_none_or(|time| time.elapsed() > SILENCE);
+        let mut lacking = MEMBERS_WITHOUT_PEERS.warning();
+        for name in lock(&self.peers.lacking).iter() {
+            lacking.add(|| name.clone());
+        }
         summary
             .figure("instances_on_old_servers", replicas)
             .problem(on_old_servers)
+            .problem(lacking.local())
             .problem(self.unreachable_peers().local())
             .problem(PEERS_NOT_SENDING.warning().with_count(is_silent.into()).local())
             .problem(self.differing_instances().local())
@@ -161,6 +185,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let doubted = lock(&shared.peers.doubted).take().filter(|_| shared.peers.is_on());
     if let Some(doubted) = doubted {
         tasks.spawn(inbox::settle_doubts(Arc::clone(&shared), doubted));
+        tasks.spawn(members::watch(Arc::clone(&shared)));
     }
     for peer in &shared.peers.all {
         tasks.spawn(outbox::send(Arc::clone(&shared), Arc::clone(peer)));
