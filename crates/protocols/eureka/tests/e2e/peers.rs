@@ -315,9 +315,10 @@ async fn the_status_names_a_member_that_does_not_replicate() {
     let mut cluster = Cluster::of(3).serving(&FRONT_END, &keys);
     cluster.plans[0].set_keys(&[]);
     let [lacking, first, second] = cluster.start_array().await.map(Member::new);
-    let named = |member: &Member| member.problem("members_without_peers").map(|problem| problem.subjects);
-    let only = Some(vec![lacking.handle().status().name.clone()]);
-    eventually("one report", async || named(&first) == only && named(&second).is_none()).await;
+    let named = |member: &Member| member.problem("members_without_peers");
+    let only = format!("Members: {}.", lacking.handle().status().name);
+    let is_only = |problem: Problem| problem.advice.ends_with(&only) && problem.subjects.is_empty();
+    eventually("one report", async || named(&first).is_some_and(is_only) && named(&second).is_none()).await;
 
     let mut plan = lacking.stop().await;
     plan.set_keys(&keys);

@@ -142,17 +142,21 @@ impl Shared {
             }
         }
         let is_silent = replicas > 0 && lock(&self.peers.last_batch).is_none_or(|time| time.elapsed() > SILENCE);
-        let mut lacking = MEMBERS_WITHOUT_PEERS.warning();
-        for name in lock(&self.peers.lacking).iter() {
-            lacking.add(|| name.clone());
-        }
         summary
             .figure("instances_on_old_servers", replicas)
             .problem(on_old_servers)
-            .problem(lacking.local())
+            .problem(self.lacking_members().local())
             .problem(self.unreachable_peers().local())
             .problem(PEERS_NOT_SENDING.warning().with_count(is_silent.into()).local())
             .problem(self.differing_instances().local())
+    }
+
+    /// The names are in the advice, since `conclave why` takes a subject for an application.
+    fn lacking_members(&self) -> Problem {
+        let names = lock(&self.peers.lacking);
+        let mut problem = MEMBERS_WITHOUT_PEERS.warning().with_count(names.len() as u64);
+        problem.advice = format!("{} Members: {}.", problem.advice, names.join(", "));
+        problem
     }
 
     fn unreachable_peers(&self) -> Problem {
