@@ -381,6 +381,7 @@ mod tests {
 
     fn bridged() -> State {
         let mut state = State::new(&SPECS);
+        state.enable_tables(|_| true);
         assert_eq!(verdict(&mut state, Change::Begin(OldServers::default()).unguarded()), Verdict::Done);
         state
     }
@@ -415,6 +416,42 @@ mod tests {
         assert_eq!(accounts::users(&state).map(|(name, _)| name).collect::<Vec<_>>(), ["a", "b", "c", "nacos", "own"]);
         let Secrets { password_hash, token_key } = accounts::user(&state, "a").unwrap().secrets;
         assert_eq!((password_hash.as_str(), &token_key[..]), ("two", &b"one"[..]));
+    }
+
+    #[test]
+    fn no_bridge_begins_while_an_older_member_can_join() {
+        let mut state = State::new(&SPECS);
+        state.enable_tables(|_| false);
+        assert_eq!(verdict(&mut state, Change::Begin(OldServers::default()).unguarded()), Verdict::Unknown);
+        assert!(bridge::bridge(&state).is_none());
+    }
+
+    #[test]
+    fn a_forwarded_change_is_checked_again_if_the_bridge_has_ended() {
+        let (mut state, key) = (bridged(), ConfigKey::new("", "G", "a").encode());
+        let publish = |policy: Policy, cas_md5: &str, md5: &str| {
+            let config = Config { md5: md5.to_owned(), ..Config::default() };
+            let writes = vec![Write { key: key.clone(), config, cas_md5: cas_md5.to_owned(), must_exist: false }];
+            Change::Publish(Publish { writes, policy: policy.into(), ..Publish::default() })
+        };
+        let remove =
+            Change::Remove(Remove { keys: vec![key.clone()], cas_md5: Some("x".to_owned()), ..Remove::default() });
+        for (change, expected) in [
+            // The members may be behind the old servers.
+            (remove.clone(), Verdict::Done),
+            (publish(Policy::Overwrite, "", "1"), Verdict::Done),
+            (publish(Policy::Abort, "", "2"), Verdict::Done),
+            (publish(Policy::Overwrite, "x", "3"), Verdict::Done),
+            (Change::End(String::new()), Verdict::Done),
+            // The last round has copied it.
+            (publish(Policy::Overwrite, "x", "3"), Verdict::Done),
+            (publish(Policy::Overwrite, "x", "4"), Verdict::Changed),
+            (publish(Policy::Abort, "", "4"), Verdict::Exists),
+            (remove, Verdict::Changed),
+            (publish(Policy::Overwrite, "3", "4"), Verdict::Done),
+        ] {
+            assert_eq!(verdict(&mut state, change.unguarded()), expected);
+        }
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl Forwarder {
 }
 
 /// The command to submit for a publication or a removal. With a bridge, the old servers have made the change by then.
+/// The command keeps its conditions, because the bridge may end before the leader decides it.
 pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Error> {
     if bridge(&shared.member.view()).is_none() {
         return Ok(command);
@@ -65,9 +66,9 @@ pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Erro
     })
 }
 
-async fn publish(shared: &Shared, source: &Source, mut publish: Publish) -> Result<Publish, Error> {
+async fn publish(shared: &Shared, source: &Source, publish: Publish) -> Result<Publish, Error> {
     let is_creation = publish.policy() != Policy::Overwrite;
-    let [Write { key, config, cas_md5, must_exist }] = &mut publish.writes[..] else {
+    let [Write { key, config, cas_md5, must_exist }] = &publish.writes[..] else {
         return Err(not_forwarded("imports and clones"));
     };
     let key = formal_key(key, &config.variant)?;
@@ -84,9 +85,8 @@ async fn publish(shared: &Shared, source: &Source, mut publish: Publish) -> Resu
             _ => {}
         }
     }
-    source.publish(&key, config, &std::mem::take(cas_md5)).await.map_err(failed)?;
-    *must_exist = false;
-    Ok(Publish { policy: Policy::Overwrite.into(), ..publish })
+    source.publish(&key, config, cas_md5).await.map_err(failed)?;
+    Ok(publish)
 }
 
 async fn remove(shared: &Shared, source: &Source, remove: Remove) -> Result<Remove, Error> {
@@ -99,7 +99,7 @@ async fn remove(shared: &Shared, source: &Source, remove: Remove) -> Result<Remo
         }
         source.remove(&key).await.map_err(failed)?;
     }
-    Ok(Remove { cas_md5: None, ..remove })
+    Ok(remove)
 }
 
 /// `rnacos` would take a variant for the formal content.

@@ -85,7 +85,8 @@ async fn round(run: &Arc<Run>, plans: &mut BTreeMap<ServiceName, Plan>) -> Resul
             && tasks.len() < CONCURRENT
             && let Some(name) = names.next()
         {
-            let (run, mut plan) = (Arc::clone(run), plans.get(&name).cloned().unwrap_or_default());
+            let (run, mut plan) =
+                (Arc::clone(run), plans.get(&name).cloned().unwrap_or_else(|| Plan::of(run.bridge.old.ensemble_id)));
             tasks.spawn(async move { (service(&run, &name, &mut plan).await, name, plan) });
         }
         match tasks.join_next().await {

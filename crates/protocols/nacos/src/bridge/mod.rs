@@ -25,7 +25,7 @@ use registry::{Action, EndSession, Limits, Refusal, ServiceName, SessionId};
 use state::State;
 
 pub(crate) use self::forward::{Forwarder, forward};
-pub(crate) use self::plan::ORIGIN;
+pub(crate) use self::plan::{ENSEMBLE, ORIGIN};
 use crate::browser::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
 use crate::command::{Kind, Outcome, Verdict};
 use crate::error::Error;

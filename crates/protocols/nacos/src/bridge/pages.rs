@@ -1,5 +1,6 @@
 //! Pages of the bridge on the admin address, for `conclave import follow nacos`. No answer holds the old servers' password.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -19,11 +20,15 @@ use crate::tables::PROTOCOL;
 use crate::tables::bridge::{self, OldServers};
 
 pub(crate) const STATUS: &str = "/nacos/bridge";
+pub(crate) const OWN: &str = "/nacos/bridge/own";
 pub(crate) const BEGIN: &str = "/nacos/bridge/begin";
 pub(crate) const FINISH: &str = "/nacos/bridge/finish";
 pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
 
-/// The answer of each page.
+pub(crate) const UPGRADE_FIRST: &str =
+    "cannot begin a bridge while older members can join: upgrade all members, and run `conclave upgrade finish`";
+
+/// The answer of each page but [`OWN`].
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Standing {
@@ -40,6 +45,8 @@ pub(crate) struct Standing {
     pub(crate) authentication: Option<bool>,
     /// Whether the tokens of the old servers are accepted.
     pub(crate) has_previous_key: bool,
+    /// Whether a member without the bridge could still join.
+    pub(crate) awaits_upgrade: bool,
     /// `nacos.max_content_bytes`
     pub(crate) content_bytes: usize,
     /// `nacos.metadata_bytes`
@@ -50,7 +57,7 @@ type Answer = Result<Json<Standing>, (StatusCode, String)>;
 
 /// Adds the pages of the bridge.
 pub(crate) fn add(pages: Pages, shared: &Arc<Shared>) -> Pages {
-    let private = Router::new().route(STATUS, get(show));
+    let private = Router::new().route(STATUS, get(show)).route(OWN, get(own));
     let changing = Router::new().route(BEGIN, post(begin)).route(FINISH, post(finish)).route(ABANDON, post(abandon));
     Pages {
         private: pages.private.merge(private.with_state(Arc::clone(shared))),
@@ -69,6 +76,7 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
     let limits = Standing {
         authentication: settings.auth.authentication.or(crate::auth::is_enabled(&shared).then_some(true)),
         has_previous_key: crate::auth::has_previous_key(&shared),
+        awaits_upgrade: !bridge::excludes_older_members(&view),
         content_bytes: settings.config.max_content_bytes,
         metadata_bytes: settings.naming.metadata_bytes,
         ..Standing::default()
@@ -84,6 +92,13 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
         addresses: Some(bridge.old.addresses),
         ..limits
     }))
+}
+
+/// The items of the members that are no copies.
+async fn own(State(shared): State<Arc<Shared>>) -> Result<Json<BTreeSet<String>>, (StatusCode, String)> {
+    let view = shared.member.barrier().await.map_err(|failure| unavailable(&failure))?;
+    let subjects = tokio::task::spawn_blocking(move || bridge::own_subjects(&view)).await;
+    subjects.map(Json).map_err(|error| unavailable(&error))
 }
 
 async fn begin(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
@@ -112,7 +127,7 @@ async fn abandon(State(shared): State<Arc<Shared>>) -> Answer {
 async fn submit(shared: &Shared, change: Change) -> Result<(), (StatusCode, String)> {
     let decided = shared.member.submit(PROTOCOL, StreamId::NONE, change.unguarded().request()).await;
     match Outcome::decode(decided.map_err(|failure| unavailable(&failure))?.bytes).unwrap_or_default().verdict() {
-        Verdict::Unknown => Err(unavailable(&"the leader knows no bridge: finish the upgrade of all members")),
+        Verdict::Unknown => Err(unavailable(&UPGRADE_FIRST)),
         _ => Ok(()),
     }
 }

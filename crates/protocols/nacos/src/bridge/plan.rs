@@ -3,6 +3,7 @@
 //! Invariants:
 //!
 //! - A copy at the old servers has the metadata [`ORIGIN`], and is never copied back.
+//! - The copy of another ensemble counts as an instance of the old servers.
 //! - No step deregisters a client's own registration at the old servers.
 //! - A list of the members becomes empty only [`LINGER_MILLISECONDS`] after that of the old servers.
 //! - For the same time, no copy at the members ends after the old servers have lost their instances, as by a restart.
@@ -18,6 +19,8 @@ use crate::migration::source::Verb;
 
 /// The key in the metadata of a copy at the old servers.
 pub(crate) const ORIGIN: &str = "conclave.origin";
+/// The key for the ID of the ensemble that keeps a copy.
+pub(crate) const ENSEMBLE: &str = "conclave.ensemble";
 /// The values of [`ORIGIN`]: the copy of an instance with beats, that of any other instance, and a released one.
 const OF_BEATS: &str = "beats";
 const OF_OTHER: &str = "member";
@@ -68,8 +71,9 @@ impl Old {
         self.instance.metadata.get(ORIGIN).map(String::as_str)
     }
 
-    fn is_copy(&self) -> bool {
+    fn is_copy_of(&self, ensemble: &str) -> bool {
         matches!(self.origin(), Some(OF_BEATS | OF_OTHER))
+            && self.instance.metadata.get(ENSEMBLE).is_none_or(|keeper| keeper == ensemble)
     }
 }
 
@@ -98,6 +102,8 @@ enum Sent {
 /// The memory of one leader. A new plan reaches the same lists.
 #[derive(Clone, Default)]
 pub(super) struct Plan {
+    /// The value of [`ENSEMBLE`].
+    ensemble: String,
     sent: BTreeMap<Endpoint, Sent>,
     copied: Option<Vec<Instance>>,
     empty_since: Option<u64>,
@@ -121,6 +127,10 @@ fn takes_calls((instance, life): &(Instance, Life)) -> bool {
 }
 
 impl Plan {
+    pub(super) fn of(ensemble_id: u64) -> Plan {
+        Plan { ensemble: ensemble_id.to_string(), ..Plan::default() }
+    }
+
     /// `now` is in milliseconds, and never falls. If the old servers miss a request, the caller goes on with the plan from before.
     pub(super) fn step(&mut self, now: u64, here: &Here, old: &[Old]) -> Steps {
         let has_paused = now - std::mem::replace(&mut self.last_time, now) > PAUSE_MILLISECONDS;
@@ -133,13 +143,13 @@ impl Plan {
         }
         for row in old {
             let place = places.entry(endpoint(&row.instance)).or_default();
-            *(if row.is_copy() { &mut place.copy } else { &mut place.foreign }) = Some(row);
+            *(if row.is_copy_of(&self.ensemble) { &mut place.copy } else { &mut place.foreign }) = Some(row);
         }
         let mut requests = Vec::new();
         for (key, place) in places {
             let before = self.sent.remove(&key);
             let (sent, request) = match place.own.filter(|own| takes_calls(own)) {
-                Some(own) => keep_copy(now, own, &place, before),
+                Some(own) => keep_copy(now, &self.ensemble, own, &place, before),
                 None => end_copy(now, &place, before),
             };
             self.sent.extend(sent.map(|sent| (key, sent)));
@@ -157,7 +167,7 @@ impl Plan {
 
     /// A restarted server has lost the copies too, or all of several instances. Its clients return one by one.
     fn note_loss(&mut self, now: u64, old: &[Old]) {
-        let has_copy = old.iter().any(Old::is_copy);
+        let has_copy = old.iter().any(|row| row.is_copy_of(&self.ensemble));
         let (count, had_copy) = std::mem::replace(&mut self.last_list, (old.len(), has_copy));
         let wants_copy = self.sent.values().any(|sent| matches!(sent, Sent::Registered { .. }));
         if (had_copy && wants_copy && !has_copy) || (count >= 3 && old.is_empty()) {
@@ -169,8 +179,8 @@ impl Plan {
         // A row that outlasts its deregistration belongs to a client, whatever its metadata say.
         let is_foreign = |row: &&Old| match self.sent.get(&endpoint(&row.instance)) {
             Some(Sent::Released { .. }) => true,
-            Some(Sent::Deregistered { time }) => !row.is_copy() || now - time >= SETTLE_MILLISECONDS,
-            _ => !row.is_copy(),
+            Some(Sent::Deregistered { time }) => !row.is_copy_of(&self.ensemble) || now - time >= SETTLE_MILLISECONDS,
+            _ => !row.is_copy_of(&self.ensemble),
         };
         let foreign = old.iter().filter(|row| row.is_ephemeral).filter(is_foreign);
         let mut wanted: Vec<Instance> = foreign.map(|row| unmarked(&row.instance)).collect();
@@ -199,9 +209,15 @@ impl Plan {
 
 type Decided = (Option<Sent>, Option<(Verb, Old)>);
 
-fn keep_copy(now: u64, (instance, life): &(Instance, Life), place: &Place<'_>, before: Option<Sent>) -> Decided {
+fn keep_copy(
+    now: u64,
+    ensemble: &str,
+    (instance, life): &(Instance, Life),
+    place: &Place<'_>,
+    before: Option<Sent>,
+) -> Decided {
     // `rnacos` has one row for an endpoint: a copy would replace the registration of a connection, and later delete it.
-    let is_taken = |row: &Old| *life != Life::Beats && row.instance.healthy && row.origin() != Some(RELEASED);
+    let is_taken = |row: &Old| *life != Life::Beats && row.instance.healthy && row.origin().is_none();
     if place.copy.is_none() && place.foreign.is_some_and(is_taken) {
         return (None, None);
     }
@@ -209,6 +225,7 @@ fn keep_copy(now: u64, (instance, life): &(Instance, Life), place: &Place<'_>, b
         Old { instance: Instance { healthy: true, ..instance.clone() }, is_ephemeral: *life != Life::Persistent };
     let metadata = &mut copy.instance.metadata;
     metadata.insert(ORIGIN.to_owned(), if *life == Life::Beats { OF_BEATS } else { OF_OTHER }.to_owned());
+    metadata.insert(ENSEMBLE.to_owned(), ensemble.to_owned());
     if copy.is_ephemeral {
         metadata.extend(TIMEOUT_KEYS.map(|key| (key.to_owned(), TIMEOUT.to_owned())));
     }
@@ -253,6 +270,7 @@ fn end_copy(now: u64, place: &Place<'_>, before: Option<Sent>) -> Decided {
 fn unmarked(instance: &Instance) -> Instance {
     let mut instance = instance.clone();
     if instance.metadata.remove(ORIGIN).is_some() {
+        instance.metadata.remove(ENSEMBLE);
         instance.metadata.retain(|key, value| !TIMEOUT_KEYS.contains(&key.as_str()) || value != TIMEOUT);
     }
     instance

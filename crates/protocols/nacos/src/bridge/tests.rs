@@ -215,3 +215,16 @@ async fn a_slow_round_is_reported_before_its_end_and_counts_as_a_failure() {
     let outcome = super::instances::within(std::time::Duration::ZERO, round, |slow| sender.send(slow).unwrap()).await;
     assert!(outcome.unwrap_err().to_string().starts_with("the old servers are slow"));
 }
+
+#[test]
+fn the_copy_of_another_ensemble_counts_as_an_instance_of_the_old_servers() {
+    for life in [Life::Connection, Life::Beats, Life::Persistent] {
+        let here = Here { own: vec![(instance(1), life)], copies: Vec::new() };
+        let old = [Plan::of(1).step(0, &here, &[]).requests.remove(0).1];
+        let copies = (life != Life::Persistent).then(|| vec![instance(1)]);
+        assert_eq!(Plan::of(2).step(0, &Here::default(), &old), Steps { copies, requests: Vec::new() });
+        assert_eq!(Plan::of(1).step(0, &Here::default(), &old).requests.len(), 1, "its own ensemble ends it");
+        // A restored ensemble takes it over.
+        assert_eq!(Plan::of(2).step(0, &here, &old).requests[0].0, Verb::Register);
+    }
+}

@@ -1,16 +1,19 @@
 //! `conclave import follow nacos`: begins, shows and ends the bridge through the members' admin addresses. The members run it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use frontend::{AdminClient, CommandError, CommandResult, ProtocolCommand};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::source::Api;
 use super::{Options, TOKENS, copy};
-use crate::bridge::pages::{ABANDON, BEGIN, FINISH, STATUS, Standing};
+use crate::bridge::pages::{ABANDON, BEGIN, FINISH, OWN, STATUS, Standing, UPGRADE_FIRST};
 use crate::settings::Settings;
 use crate::tables::accounts::has_administrator;
+use crate::tables::bridge::own_subjects;
 
 /// The pause between two questions to the members.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -74,6 +77,9 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
 
 async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, standing: &Standing) -> CommandResult {
     check_members(members).await?;
+    if standing.awaits_upgrade {
+        return Err(CommandError::Remote(UPGRADE_FIRST.to_owned()));
+    }
     let (old, mut settings) = (options.old_servers(addresses)?, Settings::default());
     (settings.config.max_content_bytes, settings.naming.metadata_bytes) =
         (standing.content_bytes, standing.metadata_bytes);
@@ -82,6 +88,10 @@ async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, st
     rows.findings.notes.retain(|note| note != TOKENS || !standing.has_previous_key);
     if !rows.demands_login && standing.authentication == Some(true) {
         rows.note("the members demand logins, and the old servers do not: give each application a user".to_owned());
+    }
+    let own: BTreeSet<String> = fetch(members, OWN, None).await?;
+    for subject in own.intersection(&own_subjects(&rows.state)) {
+        rows.findings.notes.push(format!("{subject:?} of the members is replaced by that of the old servers"));
     }
     let report = options.accept(&rows)?;
     if rows.demands_login && !standing.authentication.unwrap_or_else(|| has_administrator(&rows.state)) {
@@ -131,8 +141,16 @@ async fn wait(members: &dyn AdminClient, is_reached: fn(&Standing) -> bool) -> R
     }
 }
 
-/// Any member that serves Nacos can answer. A repeated order does no harm.
 async fn ask(members: &dyn AdminClient, path: &str, body: Option<serde_json::Value>) -> Result<Standing, CommandError> {
+    fetch(members, path, body).await
+}
+
+/// Any member that serves Nacos can answer. A repeated order does no harm.
+async fn fetch<T: DeserializeOwned>(
+    members: &dyn AdminClient,
+    path: &str,
+    body: Option<serde_json::Value>,
+) -> Result<T, CommandError> {
     let mut failures = Vec::new();
     for member in members.members() {
         match members.request(&member, path, body.as_ref().map(ToString::to_string)).await {
@@ -169,11 +187,11 @@ mod tests {
 
     use super::*;
 
-    struct Mixed;
+    struct Members(&'static [&'static str]);
 
-    impl AdminClient for Mixed {
+    impl AdminClient for Members {
         fn members(&self) -> Vec<String> {
-            vec!["newer".to_owned(), "older".to_owned()]
+            self.0.iter().map(|name| (*name).to_owned()).collect()
         }
 
         fn request<'a>(
@@ -183,7 +201,11 @@ mod tests {
             _: Option<String>,
         ) -> Pin<Box<dyn Future<Output = Result<String, AdminError>> + Send + 'a>> {
             let absent = AdminError { status: Some(404), message: String::new() };
-            Box::pin(std::future::ready(if member == "older" { Err(absent) } else { Ok("{}".to_owned()) }))
+            Box::pin(std::future::ready(if member == "older" {
+                Err(absent)
+            } else {
+                Ok(json!({"awaits_upgrade": true}).to_string())
+            }))
         }
 
         fn progress(&self, _: &str) {}
@@ -191,8 +213,12 @@ mod tests {
 
     #[tokio::test]
     async fn no_bridge_begins_beside_a_member_that_cannot_run_it() {
-        let arguments = Arguments::parse_from(["follow", &test_kit::free_address()]);
-        let error = run(arguments, Arc::new(Mixed)).await.unwrap_err();
-        assert!(error.to_string().contains("older cannot run the bridge"), "{error}");
+        for (members, words) in
+            [(Members(&["newer", "older"]), "older cannot run the bridge"), (Members(&["newer"]), UPGRADE_FIRST)]
+        {
+            let arguments = Arguments::parse_from(["follow", &test_kit::free_address(), "--dry-run"]);
+            let error = run(arguments, Arc::new(members)).await.unwrap_err();
+            assert!(error.to_string().contains(words), "{error}");
+        }
     }
 }

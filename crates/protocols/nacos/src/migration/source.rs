@@ -221,7 +221,9 @@ impl Source {
             Verb::Deregister => (Method::DELETE, "/v1/ns/instance", "metadata", json!({})),
             // A server that has just lost the instance makes a new one of the beat. That one must have its origin too.
             Verb::Beat => {
-                let origin = metadata.get_key_value(crate::bridge::ORIGIN).into_iter();
+                let origin = [crate::bridge::ORIGIN, crate::bridge::ENSEMBLE]
+                    .into_iter()
+                    .filter_map(|key| metadata.get_key_value(key));
                 let beat = json!({"ip": address.ip, "port": address.port, "cluster": address.cluster, "weight": weight,
                     "serviceName": grouped, "metadata": origin.collect::<std::collections::BTreeMap<_, _>>()});
                 (Method::PUT, "/v1/ns/instance/beat", "beat", beat)

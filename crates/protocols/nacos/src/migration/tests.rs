@@ -169,3 +169,17 @@ async fn a_list_that_grows_with_each_page_is_read_with_small_pages_unless_it_mus
     assert_eq!(source.configs("", false).await.unwrap().len(), 6);
     assert!(source.configs("", true).await.is_err());
 }
+
+#[test]
+fn a_content_above_the_limit_is_copied_and_the_report_names_the_setting() {
+    let mut rows = Rows::new(0, Settings::default());
+    rows.settings.config.max_content_bytes = 4;
+    for content in ["fits", "large"] {
+        let source = serde_json::from_value(json!({"content": content})).unwrap();
+        rows.add_config(&ConfigKey::new("", "G", content), &Variant::Formal, source);
+    }
+    let report = rows.report();
+    assert_eq!(rows.state.len(CONFIGS), 2);
+    assert!(report.contains("\"config/public/G/large\" has 5 bytes: raise nacos.max_content_bytes = 4"), "{report}");
+    assert!(!report.contains("fits"), "{report}");
+}

@@ -11,10 +11,10 @@ use state::{LeaseId, State, TableId, Transaction};
 
 use super::accounts::{self, AccountCommand};
 use super::{configs, history};
-use crate::command::{Kind, Outcome, Publish, Remove, Retention, Verdict};
+use crate::command::{Kind, Outcome, Policy, Publish, Remove, Retention, Verdict, Write};
 use crate::tables::accounts::{ACCOUNTS, role_key, user_key};
 use crate::tables::bridge::{self, BRIDGE, Bridge, END, OldServers, REPORT, Report, is_marked, mark_key};
-use crate::tables::configs::{ConfigKey, Version};
+use crate::tables::configs::{ConfigKey, Version, checksums};
 use crate::tables::{CONFIGS, COUNTERS, DECISIONS};
 
 /// A request of an import or a bridge. The reply is an [`Outcome`].
@@ -113,6 +113,9 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         return Verdict::Absent.into();
     }
     match (change, present) {
+        (Change::Begin(_), _) if !bridge::excludes_older_members(transaction.state()) => {
+            return Verdict::Unknown.into();
+        }
         (Change::Begin(old), present) => {
             let (session, generation) = present.map_or((registry::SessionId::new(context.random).0, 0), |present| {
                 (present.session, present.generation + 1)
@@ -132,7 +135,10 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
             record(context, transaction, &cause, &present.old.addresses);
         }
         (Change::Report(report), Some(_)) => put(transaction, REPORT, &Report { time_milliseconds, ..report }),
-        (Change::Publish(publish), _) => {
+        (Change::Publish(mut publish), _) => {
+            if request.guard.is_empty() {
+                drop_met_conditions(transaction.state(), &mut publish);
+            }
             let keys: Vec<_> = publish.writes.iter().map(|write| write.key.clone()).collect();
             let outcome = configs::publish(context, transaction, publish);
             if outcome.verdict() == Verdict::Done {
@@ -140,7 +146,8 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
             }
             return outcome;
         }
-        (Change::Remove(remove), _) => {
+        (Change::Remove(mut remove), present) => {
+            remove.cas_md5.take_if(|_| request.guard.is_empty() && present.is_some());
             let verdict = configs::remove(context, transaction, &remove);
             if verdict == Verdict::Done && remove.variant.is_empty() {
                 remove.keys.iter().for_each(|key| set_mark(transaction, CONFIGS, key, false));
@@ -167,6 +174,21 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         }
     }
     Verdict::Done.into()
+}
+
+/// A forwarded publication has met its conditions at the old servers. If the bridge has ended meanwhile, the members own the
+/// configuration and check them again, unless the last round has copied this content.
+fn drop_met_conditions(state: &State, publish: &mut Publish) {
+    let is_copied = |write: &Write| {
+        let has_content = |key| checksums(state, &key).named("").is_some_and(|one| one.md5 == write.config.md5);
+        ConfigKey::decode(&write.key).is_some_and(has_content)
+    };
+    if is_bridged(state) || publish.writes.iter().all(is_copied) {
+        publish.policy = Policy::Overwrite.into();
+        for write in &mut publish.writes {
+            (write.cas_md5, write.must_exist) = (String::new(), false);
+        }
+    }
 }
 
 /// Whether the old servers own the configurations. A member that knows the bridge sends its changes as a [`Move`].

@@ -1,10 +1,14 @@
 //! The rows of the bridge to old servers. They lie among the counters, where older programs ignore them. Decides nothing.
 
+use std::collections::BTreeSet;
+
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use state::{State, TableId};
 
-use super::{COUNTERS, decode};
+use super::accounts::{self, ACCOUNTS, role_key, user_key};
+use super::configs::ConfigKey;
+use super::{CHECKSUMS, CONFIGS, COUNTERS, decode};
 
 /// The key of the [`Bridge`], and the prefix of all its rows.
 pub(crate) const BRIDGE: &[u8] = b"bridge";
@@ -107,4 +111,21 @@ pub(crate) fn marked(state: &State, table: TableId) -> Vec<Vec<u8>> {
     let prefix = mark_key(table, b"");
     let mut rows = state.prefix(COUNTERS, &prefix);
     std::iter::from_fn(|| rows.next().map(|(key, _)| key[prefix.len()..].to_vec())).collect()
+}
+
+/// The subjects of the configurations, users and roles without a mark.
+pub(crate) fn own_subjects(state: &State) -> BTreeSet<String> {
+    let mut rows = state.prefix(CHECKSUMS, &[]);
+    let keys = std::iter::from_fn(|| rows.next().map(|(key, _)| ConfigKey::decode(key))).flatten();
+    let configs = keys.map(|key| (CONFIGS, key.encode(), key.subject()));
+    let users = accounts::users(state).map(|(name, _)| (ACCOUNTS, user_key(&name), format!("user/{name}")));
+    let roles = accounts::roles(state).map(|(name, _)| (ACCOUNTS, role_key(&name), format!("role/{name}")));
+    let own = configs.chain(users).chain(roles).filter(|(table, key, _)| !is_marked(state, *table, key));
+    own.map(|(.., subject)| subject).collect()
+}
+
+/// Whether the cluster refuses programs without the bridge. As the leader, those store publications that the next copy undoes.
+/// The late tables are as old as the bridge.
+pub(crate) fn excludes_older_members(state: &State) -> bool {
+    state.may_write(TableId::LATE[0])
 }

@@ -1,9 +1,11 @@
 //! `conclave import follow nacos` on real members, with a second cluster as the old servers.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::nacos::http::Client;
 use conclave_e2e::relay::Relay;
@@ -167,6 +169,8 @@ fn a_restored_cluster_leaves_the_old_servers_alone_until_its_operator_begins_the
 /// The stages of a stand-in for Nacos 2.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Stage {
+    /// It demands no login.
+    Open,
     First,
     /// It has a beta variant, labels and a user.
     Changed,
@@ -215,9 +219,10 @@ fn stand_in(stage: Arc<Mutex<Stage>>) -> String {
             let length = header("content-length: ").map_or(0, |length| length.parse().unwrap());
             let _ = reader.read_exact(&mut vec![0; length]);
             let target = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
-            let (code, body) = match answer_of_nacos(*stage.lock().unwrap(), target) {
+            let stage = *stage.lock().unwrap();
+            let (code, body) = match answer_of_nacos(stage, target) {
                 _ if target.ends_with("/login") => (200, json!({"accessToken": "token"}).to_string()),
-                _ if header("authorization: ").is_none() => (403, String::new()),
+                _ if stage != Stage::Open && header("authorization: ").is_none() => (403, String::new()),
                 Some(Value::Null) => (200, String::new()),
                 Some(body) => (200, body.to_string()),
                 None => (500, String::new()),
@@ -253,4 +258,63 @@ fn a_bridge_follows_users_and_betas_and_outlasts_the_database_of_the_old_servers
     new.wait_for_ports("web", &[2]);
     wait_for_words("the failure", status, &["is broken", "500"]);
     assert!(!well(&["log", "dump", "--json", "--data", text(&member.data)]).contains("only-the-old-servers-know-it"));
+}
+
+#[test]
+fn a_dry_run_names_the_users_and_configurations_of_the_members_that_the_bridge_replaces() {
+    let (target, address) = (Ensemble::start_with(1, LOGINS).unwrap(), stand_in(Arc::new(Mutex::new(Stage::Changed))));
+    let (member, file) = (&target.members()[0], target.data().join("password"));
+    let new = Side::of(member);
+    for (config, user) in [("a", "app"), ("own", "own")] {
+        new.ask("POST", &format!("{CONFIG}{config}&content=mine"));
+        new.ask("POST", &format!("/v1/auth/users?username={user}&password={PASSWORD}"));
+    }
+    std::fs::write(&file, PASSWORD).unwrap();
+    let begin = [address.as_str(), "--username", "boss", "--password-file", text(&file)];
+    let replaced = || -> Vec<String> {
+        let report = well(&follow(member, &[&begin[..], &["--dry-run"]].concat()));
+        let lines = report.lines().filter(|line| line.contains("is replaced"));
+        lines.map(|line| line.split('"').nth(1).unwrap().to_owned()).collect()
+    };
+    assert_eq!(replaced(), ["config/dev/G/a", "user/app"]);
+    assert_eq!(new.ask("GET", &format!("{CONFIG}a")), "mine");
+    well(&follow(member, &begin));
+    assert_eq!((replaced().len(), new.ask("GET", &format!("{CONFIG}a")).as_str()), (0, "one"));
+}
+
+#[test]
+fn no_view_and_no_console_page_shows_the_password_of_the_old_servers() {
+    let (target, stage) = (Ensemble::start(1).unwrap(), Arc::new(Mutex::new(Stage::Open)));
+    let (member, file, address) = (&target.members()[0], target.data().join("password"), stand_in(Arc::clone(&stage)));
+    std::fs::write(&file, PASSWORD).unwrap();
+    well(&follow(member, &[&address, "--username", "boss", "--password-file", text(&file)]));
+    *stage.lock().unwrap() = Stage::WithoutDatabase;
+    let why = || well(&["why", "nacos/bridge", "--admin", &member.admin]);
+    wait_for_words("the failure", why, &["is broken"]);
+    assert!(!why().contains(PASSWORD));
+    let views =
+        ["/status", "/metrics", "/view", "/view/nacos", "/view/nacos/clients", "/nacos/bridge", "/nacos/bridge/own"];
+    for path in views {
+        let (code, body) = admin::get(&member.admin, path).unwrap();
+        assert!(code == 200 && !body.contains(PASSWORD), "{path}: {code} {body}");
+    }
+    // All pages that links lead to, but those of other protocols.
+    let (mut waiting, mut seen, mut shows_bridge) = (vec!["overview".to_owned()], BTreeSet::new(), false);
+    while let Some(page) = waiting.pop() {
+        let body = admin::get(&member.admin, &format!("/console/{page}")).unwrap().1;
+        assert!(!body.contains(PASSWORD), "{page}: {body}");
+        shows_bridge |= body.contains("to the old servers that are broken");
+        for rest in body.split("<a ").skip(1).filter_map(|tag| tag.split("href=\"").nth(1)) {
+            let link = rest.split(['"', '#']).next().unwrap().trim_start_matches("/console/").replace("&amp;", "&");
+            let is_wanted = !link.contains('?') || link.contains("nacos");
+            if is_wanted
+                && !["://", "next=", "lang=", "theme="].iter().any(|part| link.contains(part))
+                && seen.insert(link.clone())
+            {
+                waiting.push(link);
+            }
+        }
+        assert!(seen.len() < 300, "{seen:?}");
+    }
+    assert!(shows_bridge, "{seen:?}");
 }
