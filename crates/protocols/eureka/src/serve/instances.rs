@@ -90,10 +90,9 @@ async fn keep_alive(
     let renew = {
         let view = caller.member.view();
         let stored = || eureka::standing(&view, &shared.scope, &application_name(&target.app), &target.id);
-        let has_moved = shared.peers.is_on()
-            && stored().is_some_and(|(stored, _)| {
-                stored.is_replica && dirty.is_none_or(|dirty| dirty >= stored.dirty_milliseconds)
-            });
+        let has_moved = stored().is_some_and(|(stored, _)| {
+            stored.is_replica && dirty.is_none_or(|dirty| dirty >= stored.dirty_milliseconds)
+        });
         touch(shared, &view, lease, has_moved.then_some(false), || in_scope(caller, target))
     };
     shared.peers.pass_on(&target.app, &target.id, Wanted::RENEWAL);

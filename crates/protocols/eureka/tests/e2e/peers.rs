@@ -285,6 +285,43 @@ async fn the_leader_copies_living_instances_and_the_status_names_their_applicati
 }
 
 #[tokio::test]
+async fn the_status_reports_a_silent_peer_that_lists_an_expired_instance() {
+    let (old, member) = Server::with_member(&[]).await;
+    member.register(&version("cancelled", 1)).await;
+    member.call("DELETE", "apps/A/cancelled").await;
+    old.with(|old| old.listed.push(version("cancelled", 1)));
+    old.is_compared().await;
+    assert!(member.problem("peers_not_sending").is_none());
+
+    let mut back = version("back", 1);
+    back["leaseInfo"] = json!({"durationInSecs": 1, "renewalIntervalInSecs": 1});
+    member.register(&back).await;
+    eventually("the expiry", async || member.status_of("back").await.is_none()).await;
+    old.with(|old| old.listed.push(version("back", 1)));
+    eventually("the problem", async || member.problem("peers_not_sending")).await;
+
+    old.with(|old| old.listed.clear());
+    eventually("its end", async || member.problem("peers_not_sending").is_none()).await;
+}
+
+#[tokio::test]
+async fn a_renewal_moves_a_replica_also_after_the_peers_are_removed() {
+    let (_old, member) = Server::with_member(&[]).await;
+    let mut replica = item("Register", "a", 5, "UP");
+    replica["instanceInfo"]["leaseInfo"]["durationInSecs"] = json!(3600);
+    assert_eq!(member.codes(&[replica]).await, [200]);
+    let mut plan = member.stop().await;
+    plan.set_keys(&[]);
+    let member = Member::new(plan.start().await);
+    for (dirty, has_moved) in [(4, false), (5, true)] {
+        let path = format!("apps/A/a?lastDirtyTimestamp={dirty}");
+        eventually("the renewal", async || member.call("PUT", &path).await.status == 200).await;
+        let why = (FRONT_END.explain)(&member.handle().barrier().await.unwrap(), "A").unwrap().answer.concat();
+        assert_eq!(why.contains("a renews at a Eureka server"), !has_moved, "{why}");
+    }
+}
+
+#[tokio::test]
 async fn a_cached_list_brings_back_no_instance_of_nacos_and_none_that_a_full_delta_forgets() {
     const OF_NACOS: &str = "127.0.0.12:A:1";
     let (old, member) = Server::with_member(&[]).await;

@@ -39,6 +39,8 @@ pub(super) struct Findings<'a> {
     pub(super) differing: Vec<Name>,
     /// Applications with an instance that cannot be read. The ID is empty.
     pub(super) unreadable: BTreeSet<Name>,
+    /// Whether the list shows the life of an instance that has expired in the registry. Its client may have moved back.
+    pub(super) lists_expired: bool,
 }
 
 struct Listed<'a> {
@@ -105,6 +107,7 @@ pub(super) fn compare<'a>(
     for (name, listed) in all.into_iter().filter(|(_, listed)| lives(listed)) {
         match eureka::removed(state, scope, &name.0, &name.1) {
             Some(gone) if gone.dirty_milliseconds >= listed.dirty_milliseconds => {
+                findings.lists_expired |= !gone.is_cancelled;
                 findings
                     .missed
                     .extend(gone.is_cancelled.then(|| (name, Wanted::cancellation(gone.dirty_milliseconds))));

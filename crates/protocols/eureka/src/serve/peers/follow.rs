@@ -85,6 +85,7 @@ fn plan(shared: &Shared, peer: &Peer, state: &State, answer: Answer) -> Result<R
     let now = i64::try_from(now).unwrap_or(0);
     let findings = compare(state, &shared.scope, &list, shared.settings.body, now, &mut lock(&peer.seen));
     let findings = findings.map_err(|_| "the list is not that of Eureka")?;
+    *lock(&peer.lists_expired) = findings.lists_expired;
     for (name, wanted) in findings.missed {
         peer.outbox.add(name, wanted);
     }

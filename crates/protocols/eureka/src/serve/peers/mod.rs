@@ -56,6 +56,8 @@ struct Peer {
     /// The result of the last comparison. Only the leader has one.
     compared: Mutex<Option<Result<BTreeSet<Name>, String>>>,
     seen: Mutex<compare::Seen>,
+    /// [`compare::Findings::lists_expired`] of the last list.
+    lists_expired: Mutex<bool>,
 }
 
 impl Peer {
@@ -67,6 +69,12 @@ impl Peer {
             None => info!(peer = self.link.name(), "replication to a Eureka server works again"),
         }
         *last = error;
+    }
+
+    /// Whether a client seems to renew there, although its instance has expired here. Only the leader knows.
+    fn has_lost_client(&self) -> bool {
+        let is_compared = matches!(*lock(&self.compared), Some(Ok(_)));
+        is_compared && *lock(&self.lists_expired)
     }
 
     fn list_error(&self) -> Option<String> {
@@ -95,6 +103,7 @@ impl Peers {
                 send_error: Mutex::default(),
                 compared: Mutex::default(),
                 seen: Mutex::default(),
+                lists_expired: Mutex::default(),
             })
         };
         let (all, (doubts, doubted)) = (settings.open(base)?.into_iter().map(peer), mpsc::channel(inbox::DOUBTS_MAX));
@@ -141,7 +150,8 @@ impl Shared {
                 last = Some(application);
             }
         }
-        let is_silent = replicas > 0 && lock(&self.peers.last_batch).is_none_or(|time| time.elapsed() > SILENCE);
+        let have_clients = replicas > 0 || self.peers.all.iter().any(|peer| peer.has_lost_client());
+        let is_silent = have_clients && lock(&self.peers.last_batch).is_none_or(|time| time.elapsed() > SILENCE);
         summary
             .figure("instances_on_old_servers", replicas)
             .problem(on_old_servers)
