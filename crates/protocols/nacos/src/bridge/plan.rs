@@ -4,7 +4,7 @@
 //!
 //! - A copy at the old servers has the metadata [`ORIGIN`], and is never copied back.
 //! - The copy of another ensemble counts as an instance of the old servers.
-//! - No step deregisters a client's own registration at the old servers.
+//! - No step deregisters a client's own registration at the old servers. A persistent row that replaces a persistent copy counts as an edit of it.
 //! - A list of the members becomes empty only [`LINGER_MILLISECONDS`] after that of the old servers.
 //! - For the same time, no copy at the members ends after the old servers have lost their instances, as by a restart.
 //!
@@ -218,7 +218,13 @@ fn keep_copy(
 ) -> Decided {
     // `rnacos` has one row for an endpoint: a copy would replace the registration of a connection, and later delete it.
     let is_taken = |row: &Old| *life != Life::Beats && row.instance.healthy && row.origin().is_none();
-    if place.copy.is_none() && place.foreign.is_some_and(is_taken) {
+    // An edit of the metadata at `rnacos` removes the mark. A persistent row never expires, so it would outlast its instance.
+    let is_edited = *life == Life::Persistent
+        && matches!(&before, Some(Sent::Registered { copy, .. }) if !copy.is_ephemeral)
+        && place
+            .foreign
+            .is_some_and(|row| !row.is_ephemeral && row.origin().is_none() && row.instance.address == instance.address);
+    if !is_edited && place.copy.is_none() && place.foreign.is_some_and(is_taken) {
         return (None, None);
     }
     let mut copy =
@@ -238,7 +244,7 @@ fn keep_copy(
     let (verb, time, beat_time) = match before {
         Some(Sent::Registered { copy: sent, time, beat_time }) if sent == copy => match place.copy {
             Some(_) if copy.is_ephemeral && now - beat_time >= BEAT_MILLISECONDS => (Some(Verb::Beat), time, now),
-            None if now - time >= SETTLE_MILLISECONDS => (Some(Verb::Register), now, now),
+            None if is_edited || now - time >= SETTLE_MILLISECONDS => (Some(Verb::Register), now, now),
             _ => (None, time, beat_time),
         },
         // The copy of an earlier leader.

@@ -228,3 +228,15 @@ fn the_copy_of_another_ensemble_counts_as_an_instance_of_the_old_servers() {
         assert_eq!(Plan::of(2).step(0, &here, &old).requests[0].0, Verb::Register);
     }
 }
+
+#[test]
+fn a_persistent_copy_that_loses_its_mark_gets_it_again_and_ends_with_its_instance() {
+    let here = Here { own: vec![(instance(1), Life::Persistent)], copies: Vec::new() };
+    let (mut plan, unmarked) = (Plan::default(), [Old { is_ephemeral: false, ..row(1) }]);
+    assert_eq!(plan.step(0, &here, &unmarked).requests, [], "this row has never been a copy");
+    let (_, copy) = plan.step(TICK, &here, &[]).requests.remove(0);
+    assert_eq!(plan.clone().step(2 * TICK, &here, &[row(1)]).requests, [], "an ephemeral row belongs to a client");
+    assert_eq!(plan.step(2 * TICK, &here, &unmarked).requests, [(Verb::Register, copy.clone())]);
+    let ended = plan.step(3 * TICK, &Here::default(), std::slice::from_ref(&copy));
+    assert_eq!(ended.requests, [(Verb::Deregister, copy)]);
+}
