@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use frontend::{AdminClient, CommandError, CommandResult, ProtocolCommand};
 use serde::de::DeserializeOwned;
@@ -17,8 +17,8 @@ use crate::tables::bridge::own_subjects;
 
 /// The pause between two questions to the members.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The questions in a row that may fail, as they do during an election.
-const FAILURES_MAX: usize = 120;
+/// The time since the last answer in which questions may fail, as they do during an election.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Bridge running Nacos servers and the members, so that applications move one by one
 #[derive(clap::Parser)]
@@ -64,7 +64,7 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
         return Ok(describe(&standing));
     }
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
-    let standing = wait(members, |standing| !standing.is_finishing).await?;
+    let standing = wait(members, PATIENCE, |standing| !standing.is_finishing).await?;
     if standing.addresses.is_some() {
         return Err(CommandError::Remote(format!(
             "cannot finish: {}\n{}",
@@ -104,7 +104,7 @@ async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, st
     report.lines().for_each(|line| members.progress(line));
     ask(members, BEGIN, Some(json!(old))).await?;
     members.progress("The members copy the data. They go on if you stop this command.");
-    let standing = wait(members, |standing| standing.is_copied || standing.addresses.is_none()).await?;
+    let standing = wait(members, PATIENCE, |standing| standing.is_copied || standing.addresses.is_none()).await?;
     if standing.addresses.is_none() {
         return Err(CommandError::Remote("another command has ended the bridge".to_owned()));
     }
@@ -123,8 +123,12 @@ async fn check_members(members: &dyn AdminClient) -> Result<(), CommandError> {
 }
 
 /// Asks until the bridge has reached a state, or is broken.
-async fn wait(members: &dyn AdminClient, is_reached: fn(&Standing) -> bool) -> Result<Standing, CommandError> {
-    let mut failures = 0;
+async fn wait(
+    members: &dyn AdminClient,
+    patience: Duration,
+    is_reached: fn(&Standing) -> bool,
+) -> Result<Standing, CommandError> {
+    let (mut answered, mut is_failing) = (Instant::now(), false);
     loop {
         match ask(members, STATUS, None).await {
             Ok(standing) if is_reached(&standing) => return Ok(standing),
@@ -133,9 +137,17 @@ async fn wait(members: &dyn AdminClient, is_reached: fn(&Standing) -> bool) -> R
                     "the bridge is broken, and the members keep trying: {failure}"
                 )));
             }
-            Ok(_) => failures = 0,
-            Err(error) if failures == FAILURES_MAX => return Err(error),
-            Err(_) => failures += 1,
+            Ok(_) => (answered, is_failing) = (Instant::now(), false),
+            Err(error) => {
+                if !std::mem::replace(&mut is_failing, true) {
+                    error.to_string().lines().for_each(|line| members.progress(line));
+                }
+                if answered.elapsed() >= patience {
+                    let advice =
+                        "the members go on when they have a quorum: see `conclave import follow nacos --status`";
+                    return Err(CommandError::Remote(format!("outcome unknown: {advice}\n{error}")));
+                }
+            }
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -181,13 +193,15 @@ fn describe(standing: &Standing) -> String {
 #[cfg(test)]
 mod tests {
     use std::pin::Pin;
+    use std::sync::Mutex;
 
     use clap::Parser as _;
     use frontend::AdminError;
 
     use super::*;
 
-    struct Members(&'static [&'static str]);
+    /// Their names, and the lines of progress.
+    struct Members(&'static [&'static str], Mutex<Vec<String>>);
 
     impl AdminClient for Members {
         fn members(&self) -> Vec<String> {
@@ -208,14 +222,25 @@ mod tests {
             }))
         }
 
-        fn progress(&self, _: &str) {}
+        fn progress(&self, line: &str) {
+            self.1.lock().unwrap().push(line.to_owned());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_wait_without_answers_shows_the_failure_and_ends_at_its_deadline() {
+        let members = Members(&["older"], Mutex::default());
+        let error = wait(&members, Duration::ZERO, |_| true).await.err().unwrap();
+        assert!(error.to_string().contains("go on when they have a quorum"), "{error}");
+        assert!(members.1.lock().unwrap().concat().contains("no member answers"));
     }
 
     #[tokio::test]
     async fn no_bridge_begins_beside_a_member_that_cannot_run_it() {
-        for (members, words) in
-            [(Members(&["newer", "older"]), "older cannot run the bridge"), (Members(&["newer"]), UPGRADE_FIRST)]
-        {
+        for (members, words) in [
+            (Members(&["newer", "older"], Mutex::default()), "older cannot run the bridge"),
+            (Members(&["newer"], Mutex::default()), UPGRADE_FIRST),
+        ] {
             let arguments = Arguments::parse_from(["follow", &test_kit::free_address(), "--dry-run"]);
             let error = run(arguments, Arc::new(members)).await.unwrap_err();
             assert!(error.to_string().contains(words), "{error}");
