@@ -216,7 +216,7 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
 async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {
     let max_variants = shared.settings.config.max_variants as u64;
     let publish = Publish { writes, policy: policy.into(), retention: retention(shared), max_variants };
-    let outcome = submit(caller, forward(shared, Kind::Publish(publish)).await?).await?;
+    let outcome = store(shared, caller, Kind::Publish(publish)).await?;
     match outcome.verdict() {
         // Applications look for this text, because gRPC has no code for a conflict.
         Verdict::Changed => Err(Error::Conflict("Cas publish fail, server md5 may have changed.".to_owned())),
@@ -266,10 +266,27 @@ async fn remove_all(
         retention: retention(shared),
         cas_md5,
     };
-    if submit(caller, forward(shared, Kind::Remove(remove)).await?).await?.verdict() == Verdict::Changed {
+    if store(shared, caller, Kind::Remove(remove)).await?.verdict() == Verdict::Changed {
         return Err(Error::Conflict("the configuration was changed or deleted after it was read".to_owned()));
     }
     Ok(())
+}
+
+/// Submits a publication or a removal. With a bridge, the old servers get it first.
+async fn store(shared: &Shared, caller: &Caller, command: Kind) -> Result<Outcome, Error> {
+    let command = forward(shared, command).await?;
+    let is_forwarded = !matches!(command, Kind::Publish(_) | Kind::Remove(_));
+    submit(caller, command).await.map_err(|error| if is_forwarded { after_forward(error) } else { error })
+}
+
+/// The bridge can still copy a change that the members have not applied.
+fn after_forward(error: Error) -> Error {
+    match error {
+        Error::Failed(Failure::NotApplied(reason)) => Error::Unavailable(format!(
+            "outcome unknown: the old servers have the change, and the members may copy it later: {reason}"
+        )),
+        other => other,
+    }
 }
 
 fn author(caller: &Caller, source_user: String) -> Author {
@@ -286,5 +303,16 @@ pub(crate) fn retention_within(settings: &ConfigSettings, room: u64) -> Retentio
         milliseconds: settings.history_days as u64 * DAY_MILLISECONDS,
         versions: settings.history_versions as u64,
         bytes: settings.history_bytes.min(room),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_the_old_servers_have_is_never_called_not_applied() {
+        let text = after_forward(Reason::NoLeader.into()).to_string();
+        assert!(text.starts_with("outcome unknown") && !text.contains("not applied"), "{text}");
     }
 }
