@@ -34,6 +34,8 @@ impl Cluster {
         let brokers = Brokers::start_under(&Controllers::of(&ensemble).unwrap(), 4, setup).unwrap();
         let (client, tools) = (brokers.client().unwrap(), brokers.tools().unwrap());
         let mut cluster = Cluster { client, tools, brokers, ensemble };
+        // The brokers report the disk of this machine, which may be nearly full.
+        cluster.command("balance set disk_low=100 disk_high=100");
         assert_eq!(cluster.ask(&format!("create numbers {PARTITIONS} 3 2")), "created");
         assert_eq!(cluster.ask("fill numbers 48"), "filled");
         assert_eq!(cluster.ask("start numbers"), "started");
