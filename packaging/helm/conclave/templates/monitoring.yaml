@@ -1,0 +1,47 @@
+{{- $job := print "conclave-" .Release.Name -}}
+{{- if .Values.podMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  {{- include "conclave.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.podMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector: { matchLabels: {{ include "conclave.selector" . }} }
+  podMetricsEndpoints:
+    {{- range prepend .Values.protocols "" }}
+    {{- /* ZooKeeper's metrics are among those of the member. */}}
+    {{- if ne . "zookeeper" }}
+    {{- $isOnAdmin := and . (ne . "etcd") }}
+    - port: {{ ternary "etcd-metrics" "admin" (eq . "etcd") }}
+      path: /metrics{{ if $isOnAdmin }}/{{ . }}{{ end }}
+      interval: {{ $.Values.podMonitor.interval }}
+      relabelings:
+        - { action: replace, targetLabel: job, replacement: {{ quote $job }} }
+        {{- if $isOnAdmin }}
+        - { action: replace, targetLabel: protocol, replacement: {{ . }} }
+        {{- end }}
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- if .Values.prometheusRule.enabled }}
+{{- if not .Values.podMonitor.enabled }}{{ fail "prometheusRule needs the labels of the PodMonitor: set podMonitor.enabled to true" }}{{ end }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  {{- include "conclave.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.prometheusRule.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  {{- /* Each release alerts for its own pods only. Another namespace may have a release of the same name. */}}
+  {{- $rules := .Files.Get "files/prometheus-rules.yaml" | fromYaml }}
+  {{- $own := printf "up{namespace=%q, job=%q}" .Release.Namespace $job }}
+  {{- range $rules.groups }}{{ range .rules }}
+  {{- $_ := set . "expr" (printf "(%s) and on (namespace, job) %s" (replace " (job" " (namespace, job" .expr) $own) }}
+  {{- end }}{{ end }}
+  {{- toYaml $rules | nindent 2 }}
+{{- end }}
