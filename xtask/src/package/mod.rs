@@ -10,6 +10,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
 
+use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
 use crate::screen::say;
 use crate::test::install::need;
@@ -72,7 +73,7 @@ fn build_static(root: &Path) -> anyhow::Result<PathBuf> {
     let target = static_target(root)?;
     let folder = folder(root)?;
     let mut build = Command::new("cargo");
-    build.args(["build", "--release", "--locked", "--package", "conclave", "--target", &target]);
+    build.args(["build", "--release", "--locked", "--package", "conclave", "--target", &target]).args(WITH_S3);
     // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
     build.args(["--config", &format!("target.{target}.rustflags = ['-C', 'target-feature=+crt-static']")]);
     // Other release builds have no line numbers, so this one has a folder of its own.
@@ -99,7 +100,7 @@ fn split(program: &Path, symbols: &Path) -> anyhow::Result<()> {
 
 fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
     let mut install = Command::new("cargo");
-    install.args(["install", "--locked", "--path"]).arg(root.join("crates/conclave"));
+    install.args(["install", "--locked", "--path"]).arg(root.join("crates/conclave")).args(WITH_S3);
     must_succeed(install.args(target.iter().flat_map(|target| [Path::new("--root"), target])))
 }
 
@@ -113,7 +114,13 @@ fn deb(root: &Path) -> anyhow::Result<()> {
         fs::remove_dir_all(&source).with_context(|| format!("cannot remove {}", source.display()))?;
     }
     fs::create_dir(&source).with_context(|| format!("cannot make {}", source.display()))?;
-    let files = ["packaging/debian", "packaging/conclave.service", "packaging/conclave.toml", "CHANGELOG.md"];
+    let files = [
+        "packaging/debian",
+        "packaging/conclave.service",
+        "packaging/conclave@.service",
+        "packaging/conclave.toml",
+        "CHANGELOG.md",
+    ];
     must_succeed(Command::new("cp").arg("--recursive").args(files).arg(&source).current_dir(root))?;
     must_succeed(Command::new("cp").arg(&program).arg(folder.join("conclave.debug")).arg(&source))?;
     fs::write(source.join("debian/changelog"), changelog(root)?)?;

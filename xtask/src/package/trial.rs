@@ -49,7 +49,9 @@ pub(super) fn run(root: &Path) -> anyhow::Result<()> {
     enter_private_system(&folder(root)?)?;
 
     shell(install)?;
-    shell(&format!("systemd-analyze verify --man=no {UNIT} && test -s /usr/share/man/man1/conclave.1.gz"))?;
+    shell(&format!(
+        "systemd-analyze verify --man=no {UNIT} conclave@second.service && test -s /usr/share/man/man1/conclave.1.gz"
+    ))?;
     save_backup()?;
     shell(restore)?;
     let mut members = vec![start_unit()?];

@@ -1,7 +1,8 @@
 //! `conclave config init`: writes the files, certificates and first passwords of a secure cluster. Each protocol describes its part, so it
 //! knows none by name.
 
-mod certificates;
+pub(crate) mod certificates;
+mod instance;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -15,10 +16,11 @@ use admin::shell_word;
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
 use frontend::access::Setup;
-use settings::translation::{Address, host_of, is_any, is_loopback};
+use settings::translation::{host_of, is_any, is_loopback};
 
 use self::certificates::{Authority, Pair};
-use super::{ADMIN, PEER, ports, written};
+use self::instance::Instance;
+use super::{ADMIN, PEER, Port, ports, written};
 use crate::protocols::{FRONT_ENDS, named};
 use crate::terminal::{self, printable};
 
@@ -32,9 +34,10 @@ const CONSOLE_PORT: u16 = 7282;
 
 const INSTALL: &str = r#"set -eu
 umask 027
-cd /etc/conclave
+[ -d "$folder" ] || install -d -g conclave -m 0750 "$folder"
+cd "$folder"
 if [ -e conclave.toml ]; then
-    echo "/etc/conclave/conclave.toml exists: remove it first, unless this machine is a member already" >&2
+    echo "$folder/conclave.toml exists: remove it first, unless this machine is a member already" >&2
     exit 1
 fi
 put() {
@@ -42,7 +45,7 @@ put() {
     chown root:conclave "$1"
 }
 "#;
-const START: &str = "conclave config check --config conclave.toml\nsystemctl enable --now conclave\n";
+const START: &str = "conclave config check --config conclave.toml\nsystemctl enable --now";
 const WAIT: &str = r#"for _ in $(seq 120); do
     if conclave health --config conclave.toml > /dev/null 2>&1; then exit 0; fi
     sleep 1
@@ -59,18 +62,30 @@ pub(crate) struct Arguments {
     /// Protocols to serve, or `all`
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', required = true)]
     protocols: Vec<String>,
-    /// Name of the cluster
-    #[arg(long, value_name = "NAME", default_value = "main")]
-    ensemble: String,
+    /// Name of the cluster [default: that of --instance, or main]
+    #[arg(long, value_name = "NAME")]
+    ensemble: Option<String>,
     /// Name of the first operator
     #[arg(long, value_name = "NAME", default_value = "admin")]
     operator: String,
-    /// Data folder on each machine
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave")]
-    data: String,
+    /// Data folder on each machine [default: /var/lib/conclave, or /var/lib/conclave-NAME with --instance]
+    #[arg(long, value_name = "DIR")]
+    data: Option<String>,
+    #[command(flatten)]
+    instance: Instance,
     /// Folder for the files. It must be new or empty
     #[arg(long, value_name = "DIR", default_value = ".")]
     output: PathBuf,
+}
+
+impl Arguments {
+    fn ensemble(&self) -> &str {
+        self.ensemble.as_deref().or(self.instance.name.as_deref()).unwrap_or("main")
+    }
+
+    fn data(&self) -> String {
+        self.data.clone().unwrap_or_else(|| self.instance.data_folder())
+    }
 }
 
 /// The files by their paths, and the keys of the members.
@@ -97,9 +112,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         operator.starts_with(char::is_alphanumeric) && operator.chars().all(is_plain),
         "invalid --operator {operator:?}: use letters, digits and -_.@"
     );
+    arguments.instance.check(&served(&protocols))?;
+    arguments.instance.check_data(&arguments.data())?;
 
     let mut plan = Plan::default();
-    let authority = plan.add_authority(MEMBERS, &arguments.ensemble)?;
+    let authority = plan.add_authority(MEMBERS, arguments.ensemble())?;
+    plan.set("bootstrap.require_all", "true");
     plan.set("peers.tls_authorities", "members-ca.pem");
     plan.set("tls.certificate", "member.pem");
     plan.set("tls.key", "member.key");
@@ -112,19 +130,19 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     plan.common.insert("operators".to_owned(), account);
     plan.common.insert("readers".to_owned(), "# One line `user:password` for each reader.\n".to_owned());
     for protocol in &protocols {
-        plan.add_protocol(protocol, &arguments.ensemble)?;
+        plan.add_protocol(protocol, arguments.ensemble())?;
     }
     let mut warnings = BTreeSet::new();
     for (number, host) in (1..).zip(&hosts) {
         let name = format!("m{number}");
-        plan.set("console.listen", &Address::on(host, CONSOLE_PORT).to_string());
+        plan.set("console.listen", &arguments.instance.address(host, CONSOLE_PORT));
         let (file, text) =
             (Path::new(&name).join("conclave.toml"), plan.configuration(arguments, &name, &hosts, &protocols));
         warnings.extend(super::parse(&file, &text)?.warnings);
         plan.files.insert(file, text);
         plan.add_pair(&name, "member", authority.issue(&name, vec![host.trim_matches(['[', ']']).to_owned()])?);
         plan.files.extend(plan.common.iter().map(|(file, text)| (Path::new(&name).join(file), text.clone())));
-        plan.files.insert(format!("{name}.sh").into(), plan.script(&name, number == hosts.len()));
+        plan.files.insert(format!("{name}.sh").into(), plan.script(&arguments.instance, &name, number == hosts.len()));
     }
     plan.write(output)?;
     for warning in warnings {
@@ -166,8 +184,14 @@ fn protocols(stated: &[String]) -> anyhow::Result<Vec<&'static FrontEnd>> {
         .collect())
 }
 
+/// The ports in the list of members.
+fn served(protocols: &[&FrontEnd]) -> Vec<Port> {
+    let is_served = |name| [PEER, ADMIN].contains(&name) || protocols.iter().any(|protocol| protocol.name == name);
+    ports().filter(|port| is_served(port.name)).collect()
+}
+
 /// 192 random bits. Its characters need no quotes in a URL, a shell or a file of properties.
-fn password() -> anyhow::Result<String> {
+pub(crate) fn password() -> anyhow::Result<String> {
     let secret = frontend::credentials::secret().context("the system has no random numbers")?;
     Ok(secret[..24].iter().map(|byte| format!("{byte:02x}")).collect())
 }
@@ -220,14 +244,13 @@ impl Plan {
     }
 
     fn configuration(&self, arguments: &Arguments, member: &str, hosts: &[String], protocols: &[&FrontEnd]) -> String {
-        let [ensemble, data] = [&arguments.ensemble, &arguments.data].map(|text| toml::Value::String(text.clone()));
+        let [ensemble, data] = [arguments.ensemble().to_owned(), arguments.data()].map(toml::Value::String);
         let mut text = format!("ensemble = {ensemble}\nmember = \"{member}\"\ndata = {data}\n");
-        let is_served = |name| [PEER, ADMIN].contains(&name) || protocols.iter().any(|protocol| protocol.name == name);
         // Writing to a string does not fail.
         for (id, host) in (1..).zip(hosts) {
             let _ = write!(text, "\n[[members]]\nid = {id}\nname = \"m{id}\"\n");
-            for port in ports().filter(|port| is_served(port.name)) {
-                let _ = writeln!(text, "{} = \"{}\"", port.name, Address::on(host, port.standard()));
+            for port in served(protocols) {
+                let _ = writeln!(text, "{} = \"{}\"", port.name, arguments.instance.address(host, port.standard()));
             }
         }
         for (section, lines) in written(&self.keys).sections {
@@ -237,14 +260,17 @@ impl Plan {
     }
 
     /// A script that installs the files of a member beside the Debian package, and starts it. The last member completes the cluster.
-    fn script(&self, member: &str, is_last: bool) -> String {
+    fn script(&self, instance: &Instance, member: &str, is_last: bool) -> String {
         let files = self
             .files
             .iter()
             .filter_map(|(path, text)| Some((path.strip_prefix(member).ok()?.display(), shell_word(text))));
         let files: String = files.map(|(name, text)| format!("put {name} {text}\n")).collect();
         let wait = if is_last { WAIT } else { "" };
-        format!("# Installs and starts the member {member}. Run it as root.\n{INSTALL}{files}{START}{wait}")
+        let (folder, unit) = (instance.configuration_folder(), instance.unit());
+        format!(
+            "# Installs and starts the member {member}. Run it as root.\nfolder={folder}\n{INSTALL}{files}{START} {unit}\n{wait}"
+        )
     }
 
     /// Only the user can read the files.

@@ -16,6 +16,7 @@ pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 pub(crate) const TIMED_OUT: i32 = 124;
 
 const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
+const TEMPLATE: &str = include_str!("../../../../../packaging/conclave@.service");
 
 /// The private system: changes of /etc and /var/lib stay in memory, and the workstation has the switch.
 const SYSTEM: &str = r#"
@@ -44,7 +45,7 @@ ip -n "$host" address add "$host/24" dev eth0
 ip -n "$host" link set eth0 up
 ip -n "$host" link set lo up
 mkdir -p "$MACHINES/$host/etc"
-install -d -o conclave -g conclave -m 0700 "$MACHINES/$host/data"
+install -d -o conclave -g conclave -m 0700 "$MACHINES/$host/lib/conclave"
 "#;
 
 /// `ssh root@HOST COMMAND` enters the machine, which has its own folders for configuration and data.
@@ -53,7 +54,7 @@ export host="${1#root@}"
 shift
 exec ip netns exec "$host" sh -ec "
     mount --bind $MACHINES/$host/etc /etc/conclave
-    mount --bind $MACHINES/$host/data /var/lib/conclave
+    mount --bind $MACHINES/$host/lib /var/lib
     cd /
     $*"
 "#;
@@ -127,12 +128,20 @@ impl Drop for Machines {
 
 /// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other tests.
 fn start_of_the_unit() -> String {
-    let value = |key: &str| UNIT.lines().find_map(|line| line.strip_prefix(key)).unwrap();
+    let (plain, instance) = (start_of(UNIT), start_of(&TEMPLATE.replace("%i", "${3#conclave@}")));
+    format!(
+        "case \"$*\" in\n'enable --now conclave') {plain};;\n'enable --now conclave@'*) {instance};;\n*) exit 1;;\nesac"
+    )
+}
+
+fn start_of(unit: &str) -> String {
+    let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).unwrap();
     let (user, command) = (value("User="), value("ExecStart=").replace("/usr/local/bin", "/run/bin"));
+    let (data, file) = (value("StateDirectory="), command.rsplit(' ').next().unwrap());
     let steady = STEADY.map(|setting| format!("-e '1i {}\"'", setting.replace('=', " = \""))).join(" ");
     format!(
-        "test \"$*\" = 'enable --now conclave'\n\
-         sed --in-place {steady} /etc/conclave/conclave.toml\n\
-         setsid --fork setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null > \"$MACHINES/$host/log\" 2>&1"
+        "install -d -o {user} -g {user} -m 0700 /var/lib/{data}\n\
+         sed --in-place {steady} {file}\n\
+         setsid --fork setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null >> \"$MACHINES/$host/log\" 2>&1"
     )
 }
