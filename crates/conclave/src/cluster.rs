@@ -20,7 +20,8 @@ pub(crate) struct Cluster {
     /// Admin address of a member (repeatable). The other members are found through it
     #[arg(long, value_name = "HOST:PORT", global = true)]
     admin: Vec<String>,
-    /// Configuration file of a member. Its certificate proves the role operator, unless there are --credentials
+    /// Configuration file of a member. Its certificate proves the role operator, unless there are --credentials [default: the
+    /// environment variable CONCLAVE_CONFIG, without --admin and --data]
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) config: Option<PathBuf>,
     /// File with the line `user:password` of an operator or reader [default: the environment variable CONCLAVE_CREDENTIALS]
@@ -35,9 +36,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    /// The file of `--config`, or that of `CONCLAVE_CONFIG` if no option names a cluster. An image sets the variable also for
+    /// `conclave dev`, without the file.
+    pub(crate) fn config(&self) -> Option<&Path> {
+        let is_named = !self.admin.is_empty() || self.data.is_some();
+        let inherited = crate::config_variable::file().filter(|file| !is_named && (file.exists() || !has_dev_folder()));
+        self.config.as_deref().or(inherited)
+    }
+
     /// All members that the arguments lead to.
     pub(crate) async fn find(&self) -> anyhow::Result<Vec<Source>> {
-        find(&self.admin, self.config.as_deref(), self.data.as_deref()).await
+        find(&self.admin, self.config(), self.data.as_deref()).await
     }
 
     /// The same with the member on this machine first, which may take orders only from here. `--admin` counts too: an address that
@@ -50,19 +59,14 @@ impl Cluster {
 
     /// The account of `--credentials`, or else the certificate of the member of `--config`.
     pub(crate) fn credentials(&self) -> anyhow::Result<Option<Credentials>> {
-        let configuration = self.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+        let configuration = self.config().map(config::load).transpose()?.map(|loaded| loaded.configuration);
         let Some(file) = self.account_file() else {
             let encryption = configuration.map(|own| own.encryption()).transpose().context("peers.tls_*")?;
             return Ok(encryption.flatten().map(Credentials::Member));
         };
-        let lines = settings::users::read("--credentials", &file)?;
-        let [line] = &lines[..] else {
-            bail!("--credentials {} has {} users: it needs one line `user:password`", file.display(), lines.len());
-        };
         let of_members = configuration.and_then(|own| Some(own.base.join(own.peers_tls.client_authorities?)));
         let authority = self.admin_ca.clone().or_else(|| variable("CONCLAVE_ADMIN_CA")).or(of_members);
-        let tls = authority.map(|file| tls::Connector::new(&file, None)).transpose().context("--admin-ca")?;
-        Ok(Some(Credentials::account(&line.name, &line.password, tls)))
+        account("--credentials", &file, authority).map(Some)
     }
 
     /// The same for a command that also works for a user who cannot read the member's key.
@@ -73,6 +77,26 @@ impl Cluster {
     fn account_file(&self) -> Option<PathBuf> {
         self.credentials.clone().or_else(|| variable("CONCLAVE_CREDENTIALS"))
     }
+}
+
+fn has_dev_folder() -> bool {
+    Path::new(DEV_FOLDER).join("m1.toml").exists()
+}
+
+/// The account of `CONCLAVE_CREDENTIALS`, for a member that has no certificate.
+pub(crate) fn account_of_environment() -> anyhow::Result<Option<Credentials>> {
+    const NAME: &str = "CONCLAVE_CREDENTIALS";
+    variable(NAME).map(|file| account(NAME, &file, variable("CONCLAVE_ADMIN_CA"))).transpose()
+}
+
+/// The account in a file. `source` is the option or the variable that names the file.
+fn account(source: &'static str, file: &Path, authority: Option<PathBuf>) -> anyhow::Result<Credentials> {
+    let lines = settings::users::read(source, file)?;
+    let [line] = &lines[..] else {
+        bail!("{source} {} has {} users: it needs one line `user:password`", file.display(), lines.len());
+    };
+    let tls = authority.map(|file| tls::Connector::new(&file, None)).transpose().context("--admin-ca")?;
+    Ok(Credentials::account(&line.name, &line.password, tls))
 }
 
 fn variable(name: &str) -> Option<PathBuf> {
@@ -92,13 +116,14 @@ async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> a
     let mut further: Vec<(String, String)> = Vec::new();
     if let Some(path) = config {
         let configuration = config::load(path)?.configuration;
-        sources.extend(of_configuration(&configuration));
+        let listed = of_configuration(&configuration);
+        sources.extend(crate::take_over::without_replaced(&configuration.data_folder(), listed).await);
         further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
     }
     let named = data.is_some() || config.is_some() || !admin.is_empty();
     let folder = data.or_else(|| (!named).then_some(Path::new(DEV_FOLDER)));
     if let Some(folder) = folder {
-        if !named && !folder.join("m1.toml").exists() {
+        if !named && !has_dev_folder() {
             bail!(
                 "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no \
                  {DEV_FOLDER}/ here)"

@@ -3,6 +3,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`config`] | the table of keys, and reading a configuration file by it |
+//! | [`config_variable`] | `CONCLAVE_CONFIG` in place of `--config` |
 //! | [`serve`] | one member: binds its ports, starts the member and the protocols, stops them in order |
 //! | [`supervisor`], [`scopes`] | the threads and limits of each protocol and service, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
@@ -15,27 +16,33 @@
 //! | [`upgrade`] | the versions of the members, and the end of a rolling upgrade |
 //! | [`commands`], [`admin_command`] | the commands that protocols and services add |
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
+//! | [`backup_place`] | the folder or bucket of a continuous backup, and its encryption |
 //! | [`migration`] | data of other systems as a backup, and back |
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
+//! | [`kubernetes`] | the commands of the Helm chart's Jobs |
 //! | [`cluster`] | finding the members |
 //! | [`why`] | the causes of a leader change, and of a protocol's decisions |
 //! | [`parent_death`] | ties a process's life to its parent's |
+//! | [`systemd`] | tells systemd when the member has started |
 //! | [`open_files`] | how many files and sockets may be open |
 //! | [`terminal`] | standard output and errors |
 //!
 //! It wires crates together and decides nothing about consensus, storage or protocols.
 
 mod admin_command;
+mod backup_place;
 mod cluster;
 mod commands;
 mod config;
+mod config_variable;
 mod console_link;
 mod deferred_start;
 mod dev;
 mod file_owner;
 mod health;
 mod inspect;
+mod kubernetes;
 mod live_import;
 mod logging;
 mod member;
@@ -53,6 +60,8 @@ mod serve;
 mod snapshot;
 mod status;
 mod supervisor;
+mod systemd;
+mod take_over;
 mod terminal;
 mod upgrade;
 mod why;
@@ -61,7 +70,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Rows are made by one thread and let go by others, which costs the system's own allocator a lock each time.
 #[global_allocator]
@@ -71,6 +80,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// RocketMQ, Nacos, Eureka, Redis Sentinel, and a Redis for locks.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
+#[command(after_help = "The environment variable CONCLAVE_CONFIG stands for --config in all commands.")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -113,6 +123,9 @@ enum Command {
     /// List configuration keys, and write, check or convert configuration files
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Run the steps of the Helm chart's Jobs
+    #[command(subcommand)]
+    Kubernetes(kubernetes::Task),
 }
 
 #[derive(Subcommand)]
@@ -154,7 +167,11 @@ const REMOVED: u8 = 4;
 
 fn main() -> ExitCode {
     panics::abort_on_panic();
-    match run(Arguments::parse().command) {
+    // Before the command line is parsed: that would take a large page of 2 MiB, which the member keeps.
+    if std::env::args_os().nth(1).is_some_and(|word| word == "serve") {
+        node::use_small_pages();
+    }
+    match run(arguments().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             terminal::print_error(&format!("{error:#}"));
@@ -169,6 +186,14 @@ fn main() -> ExitCode {
     }
 }
 
+/// Parses the command line, or ends the process with the usage.
+fn arguments() -> Arguments {
+    let mut command = config_variable::as_default(Arguments::command());
+    let mut matches = command.get_matches_mut();
+    let arguments = Arguments::from_arg_matches_mut(&mut matches);
+    arguments.unwrap_or_else(|error| error.format(&mut command).exit())
+}
+
 fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Dev(arguments) => {
@@ -177,7 +202,6 @@ fn run(command: Command) -> anyhow::Result<()> {
         }
         Command::Serve(arguments) => {
             arguments.parent_death.bind_to_parent()?;
-            node::use_small_pages();
             let loaded = arguments.load()?;
             if loaded.configuration.memory_bytes.is_some() {
                 node::forbid_large_pages();
@@ -201,6 +225,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Member(arguments) => runtime()?.block_on(member::run(arguments)),
         Command::Upgrade(arguments) => runtime()?.block_on(upgrade::run(arguments)),
         Command::OfProtocol(command) => command.run(),
+        Command::Kubernetes(task) => kubernetes::run(task),
         Command::Log(arguments) => inspect::run(arguments),
         Command::Snapshot(arguments) => runtime()?.block_on(snapshot::run(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),

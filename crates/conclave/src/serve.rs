@@ -65,6 +65,8 @@ struct Servers {
     /// The supervisor of each served protocol, and of each service.
     front_ends: JoinSet<()>,
     admin: JoinSet<()>,
+    /// The state of the admin address, once the member runs.
+    attached: Option<Arc<Admin>>,
 }
 
 /// Runs the member until it is told to stop or must stop by itself.
@@ -79,6 +81,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         warn!("{warning}");
     }
     let configuration = Arc::new(loaded.configuration);
+    crate::take_over::check_fence(&configuration.data_folder())?;
     info!("{}", configuration.sizing());
     let _audit = frontend::audit::start(&configuration.audit, &configuration.base, &configuration.member)
         .map_err(anyhow::Error::msg)?;
@@ -106,6 +109,8 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
             _ = interrupted.recv() => "SIGINT",
             _ = terminated.recv() => "SIGTERM",
             error = deferred_start::until_refused(&configuration, member.handle()) => return Err(error),
+            never = crate::systemd::report_start(member.handle()) => match never {},
+            error = crate::take_over::until_fenced(servers.attached.take()) => return Err(error),
             reason = member.failed() => match reason {
                 node::Fatal::Numbered(given) => {
                     number = Some(given);
@@ -216,7 +221,9 @@ async fn start(
     }
     servers.admin.spawn(finish_loads(handle.clone(), told_to_stop.clone()));
     servers.admin.spawn(Arc::clone(scopes).watch_clients(handle.clone(), told_to_stop.clone()));
+    servers.admin.spawn(crate::member::join::run(Arc::clone(configuration), handle.clone(), told_to_stop.clone()));
     admin.attach(&member);
+    servers.attached = Some(Arc::clone(&admin));
     log_start(configuration);
     Ok(member)
 }
@@ -308,6 +315,7 @@ fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
         data: configuration.data_folder(),
         certificates: config::common(configuration).into_iter().filter_map(file).collect(),
         members: crate::cluster::of_configuration(configuration),
+        zones: configuration.zones(),
         memory_bytes: configuration.limits.memory_bytes.map(|bytes| bytes.max(configuration.need().memory_bytes())),
         learner_limit: configuration.limits.learners,
         backup: configuration.backup_options(),
