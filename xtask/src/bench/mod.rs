@@ -87,6 +87,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Memory and CPU time of each member of 30 idle clusters for etcd
+    Clusters {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Placement of replicas beside the allocators of Elasticsearch and Helix (`peers`), and with a million replicas (`scale`)
     Placement {
         /// The tables to measure; both by default
@@ -130,6 +136,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Redis { arguments } => long::trial(root, "bench redis", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench neighbours", arguments),
         Benchmark::Footprint { arguments } => long::trial(root, "bench footprint", arguments),
+        Benchmark::Clusters { arguments } => long::trial(root, "bench clusters", arguments),
         Benchmark::Placement { tables } => placement::run(root, tables),
         Benchmark::Workers { arguments } => long::trial(root, "bench workers", arguments),
         Benchmark::Rocketmq => long::trial(root, "bench rocketmq", &[]),

@@ -3,6 +3,7 @@
 //! The words of a subcommand are the path of its module: `bench eureka` is [`bench::eureka`].
 
 mod bench;
+mod chart;
 mod clickhouse;
 mod clients;
 mod command_line;
@@ -25,6 +26,7 @@ use std::process::{ExitCode, Termination as _};
 type Subcommand = (&'static str, fn() -> ExitCode);
 
 const SUBCOMMANDS: &[Subcommand] = &[
+    ("bench clusters", || bench::clusters::main().report()),
     ("bench console", || bench::console::main().report()),
     ("bench eureka", || bench::eureka::main().report()),
     ("bench footprint", || bench::footprint::main().report()),
@@ -37,6 +39,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("bench storage", || bench::storage::main().report()),
     ("bench watchers", || bench::watchers::main().report()),
     ("bench workers", || bench::workers::main().report()),
+    ("chart", || chart::main().report()),
     ("clickhouse", || clickhouse::main().report()),
     ("clients", || clients::main().report()),
     ("compare", || compare::main().report()),

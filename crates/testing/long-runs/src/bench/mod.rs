@@ -1,5 +1,6 @@
 //! Benchmarks of single protocols and parts. Most compare members with the real server.
 
+pub(crate) mod clusters;
 pub(crate) mod console;
 pub(crate) mod eureka;
 pub(crate) mod footprint;
