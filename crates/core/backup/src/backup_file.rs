@@ -18,6 +18,7 @@ use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket
 use state::snapshot::TableSize;
 use state::{State, TableId, TableSpec};
 
+use crate::survivor::{Survivor, folder_swap, read_survivor};
 use member::SnapshotRequest;
 use member::initial_revision::mark;
 use member::release::{FeatureLevel, NEWEST_VERSION};
@@ -86,6 +87,19 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
         // A running member writes its next snapshot over an old one.
         false => io::Error::new(io::ErrorKind::NotFound, "the member deleted the file during the read"),
     })?;
+    backup_of(&meta, state)
+}
+
+/// Reads a backup from a stream.
+///
+/// # Errors
+/// As [`read_backup`].
+pub fn read_backup_from(source: &mut dyn io::Read, protocols: &[Arc<dyn Protocol>]) -> io::Result<Backup> {
+    let (meta, state) = node::load_stream(source, &specs(protocols))?;
+    backup_of(&meta, state)
+}
+
+fn backup_of(meta: &SnapshotMeta, state: State) -> io::Result<Backup> {
     // Every leader commits an entry before it serves.
     if meta.last.index == Index::ZERO {
         return Err(io::Error::other(
@@ -100,7 +114,7 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
 /// ([`Options::join`]).
 ///
 /// # Errors
-/// The folder is not empty, or cannot be written.
+/// [`check_target`] refuses the folder, or it cannot be written.
 pub fn bootstrap_from(
     options: &Options,
     protocols: &[Arc<dyn Protocol>],
@@ -111,7 +125,33 @@ pub fn bootstrap_from(
     let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
     let membership =
         marked(Roster::founding(&options.members), state.revision().saturating_add(revisions_ahead) ^ content);
-    found(options, member::restored::mark(membership), protocols, state, revisions_ahead)
+    let membership = member::restored::mark(membership);
+    if !has_only_waited(options, protocols) {
+        return found(options, membership, protocols, state, revisions_ahead);
+    }
+    let beginning = Options { data: node::unfinished_recovery(&options.data), ..options.clone() };
+    if beginning.data.exists() {
+        std::fs::remove_dir_all(&beginning.data)?;
+    }
+    found(&beginning, membership, protocols, state, revisions_ahead)?;
+    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| now.as_secs());
+    folder_swap::exchange(&options.data, now).map(drop)
+}
+
+/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for a cluster.
+///
+/// # Errors
+/// It holds something else.
+pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
+    if has_only_waited(options, protocols) { Ok(()) } else { check_empty(&options.data) }
+}
+
+fn has_only_waited(options: &Options, protocols: &[Arc<dyn Protocol>]) -> bool {
+    let is_blank = |held: Survivor| {
+        let is_whole = held.problems.is_empty() && held.missing.is_none();
+        is_whole && held.members.ensemble_id == 0 && held.last.1 <= FIRST.index.0 && held.state.bytes() == 0
+    };
+    read_survivor(&options.data, options, protocols).is_ok_and(is_blank)
 }
 
 /// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].

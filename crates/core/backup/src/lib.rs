@@ -21,10 +21,13 @@ use std::sync::Arc;
 use node::{Options, Protocol, Running, StartError};
 
 pub use archive::{
-    ArchiveSpan, ArchiveState, FolderStore, ObjectStore, RestoreError, RestorePoint, Restored, Until,
-    restore as restore_archive, spans as archive_spans, states as archive_states,
+    AGE_HEADER, ArchiveSpan, ArchiveSpans, ArchiveState, FolderStore, ObjectStore, Place, Progress, RestoreError,
+    RestorePoint, Restored, Until, restore as restore_archive, spans as archive_spans, states as archive_states,
 };
-pub use backup_file::{Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, read_backup};
+pub use backup_file::{
+    Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, check_target, read_backup,
+    read_backup_from,
+};
 pub use initial_revision::begin_at;
 pub use options::BackupOptions;
 pub use survivor::{Survivor, finish_new_ensemble, force_new_ensemble, read_survivor};
@@ -34,11 +37,12 @@ pub use survivor::{Survivor, finish_new_ensemble, force_new_ensemble, read_survi
 /// # Errors
 /// As [`node::start`].
 pub async fn start(
-    options: Options,
+    mut options: Options,
     protocols: Vec<Arc<dyn Protocol>>,
     backup: Option<BackupOptions>,
 ) -> Result<Running, StartError> {
     let Some(backup) = backup else { return node::start(options, protocols).await };
+    options.limits.bootstrap_checks_backup = backup.checked_before_bootstrap.is_some();
     let (queue, entries) = node::applied_queue();
     let own = options.clone().numbered().id;
     let mut running = node::start_with(options, protocols, Some(queue)).await?;

@@ -5,7 +5,7 @@
 //! acknowledged and is here is kept. It gets a number of its own, by which the members that were lost are refused if they
 //! come back, a history of its own, and revisions far beyond any that the old one can have given.
 
-mod folder_swap;
+pub(crate) mod folder_swap;
 
 use std::fs;
 use std::io;

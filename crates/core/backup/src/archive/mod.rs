@@ -5,26 +5,37 @@
 //! |---|---|
 //! | `E-I-R-T.snapshot` | the state behind entry I: revision R, the leader's time T; a backup as `conclave snapshot` knows it |
 //! | `E-F-L.entries` | entries F to L |
+//! | `newest` | the names of the newest of both kinds; the only object that changes |
+//! | `keys-K` | nothing: the newest snapshot is encrypted for the keys with the checksum K |
 //!
 //! E is the ensemble's number (16 hexadecimal digits), the others have 20 decimal digits. An `entries` object: `CENT`, format
 //! (1), index of the entry before (8), the entries as a record of the log has them, CRC-32C of all so far (4).
 //!
 //! It may not know where objects lie: that is an [`ObjectStore`].
 
+mod expiry;
+mod guard;
+mod lag;
+mod listing;
+mod newest;
 mod object_store;
+mod place;
+mod read_ahead;
 mod restore;
 mod spans;
 mod worker;
 mod writer;
 
-use std::io;
+use std::io::{self, Read};
 
 use bytes::Bytes;
 use raft::Entry;
 
+pub use self::lag::Progress;
 pub use self::object_store::{FolderStore, ObjectStore};
+pub use self::place::Place;
 pub use self::restore::{ArchiveState, RestoreError, RestorePoint, Restored, Until, restore, states};
-pub use self::spans::{ArchiveSpan, spans};
+pub use self::spans::{ArchiveSpan, ArchiveSpans, spans};
 pub(crate) use self::worker::ArchiveWorker;
 use member::codec::{Reader, Writer};
 use node::Batch;
@@ -33,6 +44,9 @@ const MAGIC: &[u8; 4] = b"CENT";
 const FORMAT: u8 = 1;
 /// The longest `entries` object that is read.
 const ENTRIES_BYTES_MAX: u64 = 1 << 30;
+/// The first bytes of a file that age has encrypted.
+pub const AGE_HEADER: &[u8] = b"age-encryption.org/";
+const UNPOISONED: &str = "no thread of the backup panics";
 
 /// The name of an object, understood. Sorts by ensemble, then by place in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +63,22 @@ impl Object {
             }
             Object::Entries { ensemble, first, last } => format!("{ensemble:016x}-{first:020}-{last:020}.entries"),
         }
+    }
+
+    fn ensemble(self) -> u64 {
+        let (Object::Snapshot { ensemble, .. } | Object::Entries { ensemble, .. }) = self;
+        ensemble
+    }
+
+    /// The last entry that it holds.
+    fn last(self) -> u64 {
+        let (Object::Snapshot { index: last, .. } | Object::Entries { last, .. }) = self;
+        last
+    }
+
+    /// Whether it is of this ensemble, and of a later moment than this entry.
+    fn goes_on_behind(self, of: u64, entry: u64) -> bool {
+        self.ensemble() == of && self.last() > entry
     }
 
     /// `None` for what is no object of an archive.
@@ -68,6 +98,21 @@ impl Object {
         // There is one way to write a name.
         (object.name() == name).then_some(object)
     }
+}
+
+fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{name}: {problem}"))
+}
+
+/// Opens an object. An error has its name, and keeps its kind.
+fn open<'s>(store: &'s mut dyn ObjectStore, name: &str) -> io::Result<impl Read + use<'s>> {
+    let failed = |problem: io::Error| io::Error::new(problem.kind(), format!("{name}: {problem}"));
+    let (mut source, mut head) = (store.open(name).map_err(failed)?, Vec::new());
+    source.by_ref().take(AGE_HEADER.len() as u64).read_to_end(&mut head).map_err(failed)?;
+    if head == AGE_HEADER {
+        return Err(named(name, &"it is encrypted. Give the secret key by --identity FILE"));
+    }
+    Ok(io::Cursor::new(head).chain(source))
 }
 
 fn encode_entries(previous: u64, entries: &[Entry<Batch>]) -> Bytes {

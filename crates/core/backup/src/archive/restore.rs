@@ -1,6 +1,7 @@
 //! From the objects of an archive to the state of some moment. It may not know where the objects lie, or what becomes of
 //! the state.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _};
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use std::sync::Arc;
 use raft::{Body, Entry, Index, LogId, Term};
 use state::{Delta, State};
 
-use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, decode_entries};
+use super::listing::Listing;
+use super::read_ahead::read_ahead;
+use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, Place, decode_entries, named, open};
 use crate::backup_file::specs;
 use node::{Batch, Protocol, load_stream};
 
@@ -34,6 +37,8 @@ pub struct Restored {
     pub last: (u64, u64),
     /// The ensemble's number.
     pub ensemble_id: u64,
+    /// The folder that it comes from.
+    pub from: Place,
 }
 
 impl Restored {
@@ -59,7 +64,7 @@ pub struct RestorePoint {
 pub enum RestoreError {
     /// What was decided between two moments is not there, and the one that is wanted lies there or may do so.
     #[error(
-        "gap in the backup from entry {} (revision {}){}",
+        "gap in the backup from entry {} (revision {}){}: missing {missing}",
         before.index,
         before.revision,
         behind.map_or(String::new(), |behind| format!(" to entry {} (revision {})", behind.index, behind.revision))
@@ -69,6 +74,8 @@ pub enum RestoreError {
         before: RestorePoint,
         /// The first one behind it, if anything behind it can be restored.
         behind: Option<RestorePoint>,
+        /// The names of the objects that would fill it.
+        missing: String,
     },
     /// The wanted time lies behind the last change. Nothing tells whether the cluster was idle since, or the backup had stopped.
     #[error("the backup ends at entry {} (revision {}), before this time", end.index, end.revision)]
@@ -79,14 +86,6 @@ pub enum RestoreError {
     /// It does not reach that moment, or what is needed is damaged or missing.
     #[error(transparent)]
     Failed(#[from] io::Error),
-}
-
-/// A snapshot of the archive that the way begins with.
-#[derive(Clone, Copy)]
-struct Start {
-    object: Object,
-    ensemble: u64,
-    index: u64,
 }
 
 /// A whole state that an archive holds.
@@ -129,7 +128,7 @@ pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
     for object in objects {
         if let Object::Entries { ensemble, first, last } = *object
             && ensemble == of
-            && first <= reached + 1
+            && first <= reached.saturating_add(1)
         {
             reached = reached.max(last);
         }
@@ -138,70 +137,109 @@ pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
 }
 
 /// Makes the state of a moment again. With several ensembles in the archive it is that of the one that changed last, or of
-/// the one that is named.
+/// the one that is named. Of several members' folders it uses the one that reaches furthest and has the moment.
+///
+/// Invariant: **no earlier moment is given back while an object of any member shows that a later one was backed up.**
 ///
 /// # Errors
 /// The archive does not reach that moment or has a hole there; or what is needed is damaged or missing, with its name.
 pub fn restore(
-    store: &mut dyn ObjectStore,
+    place: &Place,
     protocols: &[Arc<dyn Protocol>],
     ensemble: Option<u64>,
     until: Until,
 ) -> Result<Restored, RestoreError> {
-    let names = store.list()?;
-    let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
-    let ensemble = match ensemble {
-        Some(named) => named,
-        None => changed_last(store, &objects)?,
-    };
-    let start = choose(&objects, ensemble, until)?;
-    let name = start.object.name();
-    let source = store.open(&name)?;
-    let (meta, mut state) = load_stream(&mut BufReader::with_capacity(READ_AHEAD, source), &specs(protocols))
-        .map_err(|problem| named(&name, &problem))?;
-    if meta.last.index.0 != start.index {
-        return Err(io::Error::other(format!("{name} is of entry {}", meta.last.index.0)).into());
+    let mut listings = place.with_folders()?.into_iter().map(Listing::read).collect::<io::Result<Vec<_>>>()?;
+    let ensemble = ensemble.map_or_else(|| changed_last(&listings), Ok)?;
+    listings.sort_by_cached_key(|listing| Reverse(listing.reach(ensemble)));
+    let mut first_hole = None;
+    for listing in &listings {
+        let Some(start) = choose(&listing.objects, ensemble, until) else { continue };
+        let (restored, is_reached) = replay(listing, start, protocols, until)?;
+        match if is_reached { Ok(()) } else { check_end(listing, &listings, &restored, until) } {
+            Ok(()) => return Ok(restored),
+            // Another member may have been there at that time.
+            Err(hole @ RestoreError::Hole { .. }) if until != Until::Newest => first_hole = first_hole.or(Some(hole)),
+            Err(error) => return Err(error),
+        }
     }
-    let mut last = LogId::new(Term(0), Index(start.index));
-    for object in &objects {
-        let &Object::Entries { ensemble, first, last: end } = object else { continue };
-        if ensemble != start.ensemble || end <= last.index.0 {
-            continue;
+    Err(first_hole.unwrap_or_else(|| no_start(&listings, ensemble, until).into()))
+}
+
+/// Goes from the snapshot `start` to the moment, or as far as entries follow. True if the moment is certainly reached.
+fn replay(
+    listing: &Listing,
+    start: Object,
+    protocols: &[Arc<dyn Protocol>],
+    until: Until,
+) -> io::Result<(Restored, bool)> {
+    let (ensemble_id, from) = (start.ensemble(), listing.place.clone());
+    let mut state = read_state(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
+    let mut last = LogId::new(Term(0), Index(start.last()));
+    let (mut way, mut reached) = (Vec::new(), start.last());
+    for object in &listing.objects {
+        // What lies behind a hole is reached from a later snapshot.
+        if matches!(*object, Object::Entries { first, .. } if first <= reached.saturating_add(1))
+            && object.goes_on_behind(ensemble_id, reached)
+        {
+            reached = object.last();
+            way.push(*object);
         }
-        if first > last.index.0 + 1 {
-            // A hole: what lies behind it is reached from a later snapshot.
-            break;
-        }
-        let name = object.name();
-        let entries = read_entries(store, *object)?;
-        for (index, entry) in (first..=end).zip(&entries) {
+    }
+    let mut is_reached = false;
+    'objects: for (object, entries) in way.iter().zip(read_ahead(&from, way.clone())?) {
+        let &Object::Entries { first, last: end, .. } = object else { continue };
+        for (index, entry) in (first..=end).zip(entries.map_err(|problem| listing.failure(problem))?) {
             if index <= last.index.0 {
                 continue;
             }
-            if let Body::Command(batch) = &entry.body
-                && !apply(&mut state, &batch.deltas(), until).map_err(|problem| named(&name, &problem))?
-            {
-                return Ok(Restored { state, last: (last.term.0, last.index.0), ensemble_id: start.ensemble });
+            if let Body::Command(batch) = &entry.body {
+                let applied = apply(&mut state, &batch.deltas(), until);
+                is_reached = !applied.map_err(|problem| listing.failure(named(&object.name(), &problem)))?;
+                if is_reached {
+                    break 'objects;
+                }
             }
             last = LogId::new(entry.term, Index(index));
         }
     }
-    let restored = Restored { state, last: (last.term.0, last.index.0), ensemble_id: start.ensemble };
-    let revision = restored.state.revision();
-    match until {
-        Until::Revision(wanted) if revision >= wanted => return Ok(restored),
-        _ => refuse_renamed(&names, start.ensemble, last.index.0)?,
+    is_reached |= matches!(until, Until::Revision(wanted) if state.revision() >= wanted);
+    Ok((Restored { state, last: (last.term.0, last.index.0), ensemble_id, from }, is_reached))
+}
+
+fn read_state(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn Protocol>]) -> io::Result<State> {
+    let name = object.name();
+    let mut source = BufReader::with_capacity(READ_AHEAD, open(store, &name)?);
+    let (meta, state) = load_stream(&mut source, &specs(protocols)).map_err(|problem| named(&name, &problem))?;
+    if meta.last.index.0 != object.last() {
+        return Err(io::Error::other(format!("{name} is of entry {}", meta.last.index.0)));
+    }
+    Ok(state)
+}
+
+/// Whether the end of the entries of `own` is the wanted moment.
+fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) -> Result<(), RestoreError> {
+    let (ensemble, end) = (restored.ensemble_id, restored.moment());
+    for listing in std::iter::once(own).chain(all) {
+        listing.refuse_renamed(ensemble, end.index)?;
+        if let Some(missing) = listing.missing_behind(ensemble, end.index) {
+            let states = all.iter().flat_map(|listing| points(&listing.objects, ensemble));
+            let behind = states.filter(|point| point.index > end.index).min_by_key(|point| point.index);
+            return Err(RestoreError::Hole { before: end, behind, missing });
+        }
+    }
+    if let Err(problem) = &own.newest {
+        let advice =
+            format!("Without it, deleted objects may go unnoticed. Use --at {} for the last moment", end.revision);
+        return Err(own.failure(format!("{problem}. {advice}")).into());
     }
     match until {
-        _ if goes_on_behind(&objects, start.ensemble, last.index.0) => Err(hole(&objects, &restored)),
         Until::Revision(wanted) => Err(RestoreError::Failed(io::Error::other(format!(
-            "revision {wanted} is not in the backup, which ends at revision {revision} (entry {})",
-            last.index.0
+            "revision {wanted} is not in the backup, which ends at revision {} (entry {})",
+            end.revision, end.index
         )))),
-        Until::UnixMilliseconds(wanted) if wanted > restored.state.time_milliseconds() => {
-            Err(RestoreError::Ended { end: restored.moment() })
-        }
-        _ => Ok(restored),
+        Until::UnixMilliseconds(wanted) if wanted > end.unix_milliseconds => Err(RestoreError::Ended { end }),
+        _ => Ok(()),
     }
 }
 
@@ -209,7 +247,7 @@ pub fn restore(
 pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
     let name = object.name();
     let mut bytes = Vec::new();
-    store.open(&name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes)?;
+    open(store, &name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes).map_err(|problem| named(&name, &problem))?;
     let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
     let held = (previous.saturating_add(1), previous.saturating_add(entries.len() as u64));
     if !matches!(object, Object::Entries { first, last, .. } if (first, last) == held) {
@@ -218,37 +256,34 @@ pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::R
     Ok(entries)
 }
 
-/// Refuses to end at `entry` if a later object is there under another name, as after `gzip`.
-fn refuse_renamed(names: &[String], of: u64, entry: u64) -> io::Result<()> {
-    for name in names {
-        let Some((end, _)) = name.match_indices('.').nth(1) else { continue };
-        let original = &name[..end];
-        let is_later = Object::parse(original).is_some_and(|object| goes_on_behind(&[object], of, entry));
-        if is_later && !names.iter().any(|other| other == original) {
-            return Err(named(name, &format!("it holds later changes. Unpack it, or rename it to {original}")));
-        }
-    }
-    Ok(())
-}
-
 /// The ensemble with the newest change. The times of snapshots do not tell it: a restored ensemble begins with an old one.
-fn changed_last(store: &mut dyn ObjectStore, objects: &[Object]) -> io::Result<u64> {
+fn changed_last(listings: &[Listing]) -> io::Result<u64> {
+    // The time and the revision of each ensemble.
     let mut newest: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    for object in objects {
-        let (ensemble, moment) = match *object {
-            Object::Snapshot { ensemble, revision, time_milliseconds, .. } => (ensemble, (time_milliseconds, revision)),
-            Object::Entries { ensemble, .. } => (ensemble, (0, 0)),
-        };
-        newest.entry(ensemble).and_modify(|known| *known = moment.max(*known)).or_insert(moment);
+    for listing in listings {
+        for object in listing.objects.iter().chain(&listing.lost) {
+            let known = newest.entry(object.ensemble()).or_default();
+            if let Object::Snapshot { revision, time_milliseconds, .. } = *object {
+                *known = (known.0.max(time_milliseconds), known.1.max(revision));
+            }
+        }
+        // It counts also if all objects of its ensemble are gone.
+        if let Ok(noted) = &listing.newest {
+            for object in noted.objects() {
+                newest.entry(object.ensemble()).and_modify(|known| known.0 = known.0.max(noted.time_milliseconds));
+            }
+        }
     }
     if newest.len() > 1 {
         for (of, (time, _)) in &mut newest {
-            *time = last_change(store, objects, *of)?.max(*time);
+            let Some(listing) = listings.iter().max_by_key(|listing| listing.reach(*of)) else { continue };
+            let changed = last_change(&mut *listing.place.read()?, &listing.objects, *of);
+            *time = changed.map_err(|problem| listing.failure(problem))?.max(*time);
         }
     }
     let found = newest.into_iter().max_by_key(|(_, moment)| *moment).map(|(ensemble, _)| ensemble);
     found.ok_or_else(|| {
-        io::Error::other("no snapshot in the backup: use the folder of backup.folder, and unpack compressed files")
+        io::Error::other("no snapshot in the backup: use backup.folder or backup.url, and unpack compressed files")
     })
 }
 
@@ -269,56 +304,40 @@ fn last_change(store: &mut dyn ObjectStore, objects: &[Object], of: u64) -> io::
     Ok(0)
 }
 
-/// Whether there is anything of an ensemble that is of a later moment than this entry.
-fn goes_on_behind(objects: &[Object], of: u64, entry: u64) -> bool {
-    objects.iter().any(|object| match *object {
-        Object::Snapshot { ensemble, index, .. } => ensemble == of && index > entry,
-        Object::Entries { ensemble, last, .. } => ensemble == of && last > entry,
-    })
-}
-
-/// What lies around the hole at which the way to a moment ended.
-fn hole(objects: &[Object], end: &Restored) -> RestoreError {
-    let behind = objects.iter().filter_map(|object| match *object {
-        Object::Snapshot { ensemble, index, revision, time_milliseconds }
-            if ensemble == end.ensemble_id && index > end.last.1 =>
-        {
+/// The moments of an ensemble's snapshots.
+fn points(objects: &[Object], of: u64) -> impl Iterator<Item = RestorePoint> {
+    objects.iter().filter_map(move |object| match *object {
+        Object::Snapshot { ensemble, index, revision, time_milliseconds } if ensemble == of => {
             Some(RestorePoint { index, revision, unix_milliseconds: time_milliseconds })
         }
         _ => None,
-    });
-    RestoreError::Hole { before: end.moment(), behind: behind.min_by_key(|moment| moment.index) }
-}
-
-pub(super) fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
-    io::Error::other(format!("{name}: {problem}"))
+    })
 }
 
 /// The newest snapshot at or before the moment.
-fn choose(objects: &[Object], chosen: u64, until: Until) -> io::Result<Start> {
-    let snapshots = || {
-        objects.iter().filter_map(|object| match *object {
-            Object::Snapshot { ensemble, index, revision, time_milliseconds } => {
-                Some((ensemble, index, revision, time_milliseconds, *object))
-            }
-            Object::Entries { .. } => None,
-        })
-    };
-    let own = || snapshots().filter(|&(ensemble, ..)| ensemble == chosen);
-    let early_enough = own().filter(|&(_, _, revision, time, _)| match until {
+fn choose(objects: &[Object], ensemble: u64, until: Until) -> Option<Object> {
+    let early_enough = points(objects, ensemble).filter(|point| match until {
         Until::Newest => true,
-        Until::Revision(wanted) => revision <= wanted,
-        Until::UnixMilliseconds(wanted) => time <= wanted,
+        Until::Revision(wanted) => point.revision <= wanted,
+        Until::UnixMilliseconds(wanted) => point.unix_milliseconds <= wanted,
     });
-    let found = early_enough.max_by_key(|&(_, index, ..)| index);
-    let (ensemble, index, _, _, object) = found.ok_or_else(|| {
-        let earliest = own().map(|(_, _, revision, time, _)| (revision, time)).min();
-        io::Error::other(earliest.map_or_else(
-            || format!("it has no snapshot of cluster {chosen:016x}"),
-            |(revision, time)| format!("it begins later: with revision {revision}, at {time} ms since 1970"),
-        ))
-    })?;
-    Ok(Start { object, ensemble, index })
+    let RestorePoint { index, revision, unix_milliseconds } = early_enough.max_by_key(|point| point.index)?;
+    Some(Object::Snapshot { ensemble, index, revision, time_milliseconds: unix_milliseconds })
+}
+
+/// Why no member has a snapshot at or before the moment.
+fn no_start(listings: &[Listing], ensemble: u64, until: Until) -> io::Error {
+    let lost = listings.iter().find_map(|listing| Some((listing, choose(&listing.lost, ensemble, until)?)));
+    if let Some((listing, object)) = lost {
+        return listing.failure(format!("{}: the full copy is missing", object.name()));
+    }
+    let states = listings.iter().flat_map(|listing| points(&listing.objects, ensemble));
+    io::Error::other(match states.min_by_key(|point| point.index) {
+        None => format!("it has no snapshot of cluster {ensemble:016x}. --ensemble selects another cluster"),
+        Some(RestorePoint { revision, unix_milliseconds, .. }) => {
+            format!("it begins later: with revision {revision}, at {unix_milliseconds} ms since 1970")
+        }
+    })
 }
 
 /// Applies what was decided up to the moment. False if something was decided behind it.

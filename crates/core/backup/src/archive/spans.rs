@@ -1,12 +1,14 @@
-//! Spans of an archive in which every moment can be restored. Reads the names of all objects, but the content of only a few.
+//! Spans of an archive in which every moment can be restored. Reads the names of all objects, but the content of only a few, and
+//! of none if they are encrypted.
 
 use std::io;
 
 use raft::Body;
 use state::{Delta, Edit};
 
-use super::restore::{named, read_entries};
-use super::{Object, ObjectStore, RestorePoint};
+use super::restore::read_entries;
+use super::{Object, ObjectStore, RestorePoint, named};
+use crate::BackupOptions;
 
 /// The objects that are read for one end of a span. An object without a change is rare: it holds only elections.
 const READS_MAX: usize = 16;
@@ -18,12 +20,23 @@ pub struct ArchiveSpan {
     pub ensemble_id: u64,
     /// Its first snapshot. One of an empty state has the time of the first change, or 0 without a change.
     pub start: RestorePoint,
-    /// Its last change.
+    /// Its last change. In an encrypted archive it is the last one that is known: of a snapshot, or of the running member.
     pub end: RestorePoint,
     /// The number of its snapshots.
     pub snapshots: u64,
     /// The error of an object that was read. The others are not checked.
     pub problem: Option<String>,
+}
+
+/// The newest spans of an archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveSpans {
+    /// The oldest first.
+    pub spans: Vec<ArchiveSpan>,
+    /// The number of older ones.
+    pub left_out: usize,
+    /// See [`ObjectStore::listed_bytes`].
+    pub listed_bytes: u64,
 }
 
 /// A span as the names tell it. Its end is its last snapshot.
@@ -34,18 +47,23 @@ struct Run<'a> {
     entries: Vec<&'a Object>,
 }
 
-/// The newest `limit` spans, the oldest first, and the number of the others.
+/// The newest `limit` spans of the archive that a member with these options writes.
 ///
 /// # Errors
 /// The archive cannot be listed.
-pub fn spans(store: &mut dyn ObjectStore, limit: usize) -> io::Result<(Vec<ArchiveSpan>, usize)> {
+pub fn spans(options: &BackupOptions, limit: usize) -> io::Result<ArchiveSpans> {
+    let saved = options.progress.saved();
+    let mut store = options.place.read()?;
     let mut objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
     objects.sort_unstable();
     let mut runs = runs(&objects);
     // A restored ensemble has higher revisions than the one that it comes from.
     runs.sort_by_key(|run| (run.span.start.revision, run.span.start.unix_milliseconds));
     let left_out = runs.len().saturating_sub(limit);
-    Ok((runs.into_iter().skip(left_out).map(|run| run.read_ends(store)).collect(), left_out))
+    let (listed_bytes, is_encrypted) = (store.listed_bytes(), options.place.keys().is_some());
+    let runs = runs.into_iter().skip(left_out);
+    let spans = runs.map(|run| if is_encrypted { run.ending_at(saved) } else { run.read_ends(&mut *store) }).collect();
+    Ok(ArchiveSpans { spans, left_out, listed_bytes })
 }
 
 /// One pass over the sorted objects: a week of backups has more than 100,000.
@@ -77,6 +95,13 @@ fn runs(objects: &[Object]) -> Vec<Run<'_>> {
 }
 
 impl Run<'_> {
+    fn ending_at(self, saved: Option<(u64, RestorePoint)>) -> ArchiveSpan {
+        let Run { span, reach, .. } = self;
+        let own =
+            saved.filter(|(of, point)| *of == span.ensemble_id && (span.end.index..=reach).contains(&point.index));
+        ArchiveSpan { end: own.map_or(span.end, |(_, point)| point), ..span }
+    }
+
     fn read_ends(self, store: &mut dyn ObjectStore) -> ArchiveSpan {
         let Run { mut span, entries, .. } = self;
         let mut read = |object: &&Object| {

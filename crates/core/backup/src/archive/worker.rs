@@ -1,156 +1,304 @@
-//! Keeps an archive up to date: takes the entries that were committed here, and has them put there every few seconds. It has a
-//! thread of its own, and nobody waits for it: entries wait in the log, and a state takes the place of purged ones. Where
-//! they cannot be put it tries again: with entries every few seconds, with states after pauses that grow.
+//! Keeps an archive up to date: takes the entries that were committed here, and has them put there every few seconds. Nobody
+//! waits for it: entries wait in the log, and a state takes the place of purged ones. Where they cannot be put it tries again:
+//! with entries every few seconds, with states after pauses that grow.
+//!
+//! The worker's own thread never touches the store, so it can end while the store hangs. One more thread puts the entries, and
+//! another one a full copy, so that a slow copy makes no gap.
 
 use std::io;
-use std::sync::mpsc::RecvTimeoutError;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use raft::NodeId;
 use tracing::{info, warn};
 
-use super::writer::ArchiveWriter;
-use super::{FolderStore, ObjectStore};
+use super::writer::{ArchiveWriter, FullCopy};
+use super::{Object, ObjectStore, RestorePoint, UNPOISONED, expiry, guard};
 use crate::BackupOptions;
 use member::Archived;
 use node::{AppliedEntries, Handle, View, lower_priority};
 
 /// The longest that states rest after one that failed.
 const REST_MAX: Duration = Duration::from_secs(600);
+/// How long a stopping member waits for a put.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// During a put, the worker looks this often whether the member has stopped.
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// Applied entries that have not come after this time will not come: the member got them in a snapshot.
+const OVERDUE: Duration = Duration::from_secs(5);
 
-/// Opens the place of an archive. That may take long, or for ever.
-pub(crate) type Open = Box<dyn FnMut() -> io::Result<Box<dyn ObjectStore>> + Send>;
-
-/// What the thread works with.
+/// What the worker's own thread works with.
 pub(crate) struct ArchiveWorker {
+    keeper: Arc<Mutex<Keeper>>,
+    flush_interval: Duration,
+    waiting: AppliedEntries,
+    /// Ends the check before a bootstrap when it is dropped.
+    _checking: Sender<()>,
+}
+
+/// What its threads share. The thread that puts entries holds the lock meanwhile.
+struct Keeper {
     writer: ArchiveWriter,
-    open: Open,
+    options: BackupOptions,
     /// Opened anew after every failure: what lies there may be another file system by then.
     store: Option<Box<dyn ObjectStore>>,
-    flush_interval: Duration,
     /// No state is begun before this moment: one that fails may have filled the disk before it did.
     states_from: Instant,
     /// How long they rested after the last failure.
     rest: Duration,
-    /// What stands against it since the last time that all was well.
+    /// The last put of entries failed.
+    is_failing: bool,
+    /// The last failure, until all is well again.
     problem: Option<String>,
-    waiting: AppliedEntries,
+    is_deleting: bool,
+    /// Since when no entry has followed this one, although the member has applied more.
+    silent: Option<(u64, Instant)>,
     member: Handle,
 }
 
+fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.into()).spawn(body)
+}
+
+fn lock(keeper: &Mutex<Keeper>) -> MutexGuard<'_, Keeper> {
+    keeper.lock().expect(UNPOISONED)
+}
+
 impl ArchiveWorker {
-    /// Keeps the continuous backup of this member on a thread of its own, which ends after the member has stopped. The folder is
-    /// opened there: it may lie on a machine that is down, and nobody else waits for that.
+    /// Keeps the continuous backup of this member on a thread of its own, which ends after the member has stopped.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub(crate) fn start(
         own: NodeId,
         options: BackupOptions,
-        entries: AppliedEntries,
-        member: Handle,
-    ) -> io::Result<JoinHandle<()>> {
-        let folder = options.folder.clone();
-        let open = move || Ok(Box::new(FolderStore::open(&folder)?) as Box<dyn ObjectStore>);
-        let worker = ArchiveWorker::new(own, options, Box::new(open), entries, member);
-        std::thread::Builder::new().name("backup".into()).spawn(move || worker.run())
-    }
-
-    pub(crate) fn new(
-        own: NodeId,
-        options: BackupOptions,
-        open: Open,
         waiting: AppliedEntries,
         member: Handle,
-    ) -> ArchiveWorker {
-        ArchiveWorker {
-            flush_interval: options.flush_interval,
-            writer: ArchiveWriter::new(own, options),
-            open,
+    ) -> io::Result<JoinHandle<()>> {
+        let (checking, stopped) = channel();
+        if let Some(place) = options.checked_before_bootstrap.clone() {
+            let member = member.clone();
+            spawn("backup-check", move || guard::run(&place, &member, &stopped))?;
+        }
+        let flush_interval = options.flush_interval;
+        let keeper = Keeper {
+            writer: ArchiveWriter::new(own, options.clone()),
+            options,
             store: None,
             states_from: Instant::now(),
             rest: Duration::ZERO,
+            is_failing: false,
             problem: None,
-            waiting,
+            is_deleting: false,
+            silent: None,
             member,
-        }
+        };
+        let worker =
+            ArchiveWorker { keeper: Arc::new(Mutex::new(keeper)), flush_interval, waiting, _checking: checking };
+        spawn("backup", move || worker.run())
     }
 
     /// Works until the member stops, and puts the rest there then.
-    pub(crate) fn run(mut self) {
+    fn run(mut self) {
+        // The other threads inherit it.
         lower_priority();
         let mut due = Instant::now() + self.flush_interval;
         loop {
-            // While the archive fails, further entries wait in the log.
-            if self.problem.is_some() && self.writer.is_full() {
-                let ends = self.waiting.stops_within(due.saturating_duration_since(Instant::now()));
-                self.bring_up_to_date();
-                due = Instant::now() + self.flush_interval;
-                if ends && self.writer.is_full() {
+            let ends = self.take(due.saturating_duration_since(Instant::now()));
+            if ends || lock(&self.keeper).is_pressing() || Instant::now() >= due {
+                if !self.flush() {
                     return;
                 }
-                continue;
-            }
-            self.waiting.skip_to(self.writer.taken());
-            let taken = self.waiting.next(due.saturating_duration_since(Instant::now()));
-            let ends = matches!(taken, Err(RecvTimeoutError::Disconnected));
-            if let Ok(applied) = taken {
-                self.writer.take(applied);
-            }
-            // Nothing is pressing where the last attempt failed: entries wait, and states rest.
-            let presses = self.problem.is_none() && self.writer.is_pressing();
-            if ends || presses || Instant::now() >= due {
-                self.bring_up_to_date();
                 due = Instant::now() + self.flush_interval;
             }
             if ends {
-                return;
+                break;
             }
+        }
+        // Without this copy, the newest entries cannot be restored.
+        let began = Instant::now();
+        while lock(&self.keeper).writer.awaits_copy() && began.elapsed() < STOP_TIMEOUT {
+            std::thread::sleep(LOOK_AGAIN);
         }
     }
 
-    /// Puts there what is to be there, and tells what became of it.
-    fn bring_up_to_date(&mut self) {
-        // Published before the entries came here, so it is at least as new as they are.
-        let view = self.member.view();
-        let result = self.put_there(&view);
-        self.writer.news().into_iter().for_each(|archived| self.tell(archived));
-        match result {
-            Err(failure) => {
-                self.store = None;
-                let why = failure.to_string();
-                if self.problem.as_ref() != Some(&why) {
-                    warn!("backup failing: {why}");
+    /// Waits this long for the next entry. True if the member has stopped, and no entry is left to take.
+    fn take(&mut self, timeout: Duration) -> bool {
+        let keeper = lock(&self.keeper);
+        let (is_blocked, taken) = (keeper.is_failing && keeper.writer.is_full(), keeper.writer.taken());
+        drop(keeper);
+        if is_blocked {
+            // Further entries wait in the log.
+            return self.waiting.stops_within(timeout);
+        }
+        self.waiting.skip_to(taken);
+        let applied = match self.waiting.next(timeout) {
+            Ok(applied) => applied,
+            Err(error) => return error == RecvTimeoutError::Disconnected,
+        };
+        let mut keeper = lock(&self.keeper);
+        keeper.writer.take(applied);
+        if keeper.options.progress.lags_since().is_none() {
+            keeper.observe();
+        }
+        false
+    }
+
+    /// Has the entries put there. False if the member has stopped, and the store is given up.
+    fn flush(&self) -> bool {
+        let patience = if lock(&self.keeper).is_failing { LOOK_AGAIN } else { STOP_TIMEOUT };
+        let (keeper, (working, done)) = (Arc::clone(&self.keeper), channel::<()>());
+        let thread = spawn("backup-put", move || {
+            bring_up_to_date(&keeper);
+            drop(working);
+        });
+        if let Err(error) = thread {
+            let mut keeper = lock(&self.keeper);
+            keeper.is_failing = true;
+            keeper.fail(&error);
+        }
+        while done.recv_timeout(LOOK_AGAIN) == Err(RecvTimeoutError::Timeout) {
+            if self.waiting.stops_within(Duration::ZERO) {
+                let is_done = done.recv_timeout(patience) != Err(RecvTimeoutError::Timeout);
+                if !is_done {
+                    warn!("the store of the backup does not answer: the member stops without its newest changes there");
                 }
-                self.problem = Some(why.clone());
-                self.tell(Archived::Failed { why });
+                return is_done;
             }
-            Ok(()) if self.problem.is_some() && !self.writer.lacks_state(&view) => {
-                info!("backup working again");
-                self.problem = None;
-            }
-            Ok(()) => {}
+        }
+        true
+    }
+}
+
+/// Puts the entries there, and begins a full copy if one is due.
+fn bring_up_to_date(shared: &Arc<Mutex<Keeper>>) {
+    let mut keeper = lock(shared);
+    // Published before the entries came here, so it is at least as new as they are.
+    let view = keeper.member.view();
+    keeper.notice_silence(&view);
+    keeper.observe();
+    let (result, was_failing) = (keeper.put_entries(&view), keeper.is_failing);
+    keeper.is_failing = result.is_err();
+    keeper.report();
+    if let Err(failure) = result {
+        keeper.store = None;
+        return keeper.fail(&failure);
+    }
+    if !keeper.writer.lacks_state(&view) {
+        if was_failing && keeper.writer.is_restorable() {
+            // An idle cluster has nothing to put, and its status must not keep the failure.
+            keeper.member.archived(Archived::Entries { last: keeper.writer.saved(), bytes: 0 });
+        }
+        if !keeper.writer.is_copying() {
+            keeper.recover();
+        }
+    } else if Instant::now() >= keeper.states_from {
+        let copy = keeper.writer.begin_copy(&view);
+        let (object, shared, options) = (copy.object, Arc::clone(shared), keeper.options.clone());
+        if let Err(error) = spawn("backup-copy", move || put_copy(&shared, &options, copy)) {
+            keeper.finish_copy(object, &Err(error));
         }
     }
+}
 
-    fn put_there(&mut self, view: &View) -> io::Result<()> {
+/// Puts a full copy there, and deletes expired objects. It deletes also after a failure, for that may make room.
+fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
+    let (object, now_milliseconds) = (copy.object, copy.time_milliseconds);
+    let mut store = match options.place.write() {
+        Ok(store) => store,
+        Err(error) => return lock(shared).finish_copy(object, &Err(error)),
+    };
+    let result = copy.put(&mut *store);
+    lock(shared).finish_copy(object, &result);
+    if std::mem::replace(&mut lock(shared).is_deleting, true) {
+        return;
+    }
+    let deleted = store.list().and_then(|names| {
+        let noted = if result.is_ok() { expiry::note_keys(&mut *store, &names, options) } else { Ok(()) };
+        let expired = expiry::expired(&names, object.ensemble(), now_milliseconds, options.keep);
+        expiry::remove(&mut *store, expired.into_iter().map(Object::name)).and(noted)
+    });
+    if let Err(why) = deleted {
+        // No failure of the backup: a bucket with object lock refuses deletes.
+        warn!("cannot delete expired objects of the backup, retrying after the next full copy: {why}");
+    }
+    lock(shared).is_deleting = false;
+}
+
+impl Keeper {
+    /// Whether something should be put there before its time: much waits, or no moment until then could be restored. Nothing
+    /// is pressing where the last attempt failed.
+    fn is_pressing(&self) -> bool {
+        let needs_state = self.writer.is_broken_off() && Instant::now() >= self.states_from;
+        !self.is_failing && (self.writer.is_full() || needs_state)
+    }
+
+    fn put_entries(&mut self, view: &View) -> io::Result<()> {
         let store = match &mut self.store {
             Some(store) => store,
-            closed => closed.insert((self.open)()?),
+            closed => closed.insert(self.options.place.write()?),
         };
-        self.writer.put_entries(&mut **store, view)?;
-        if !self.writer.lacks_state(view) || Instant::now() < self.states_from {
-            return Ok(());
-        }
-        let result = self.writer.put_state(&mut **store, view);
-        self.rest = if result.is_ok() { Duration::ZERO } else { longer(self.rest, self.flush_interval) };
-        self.states_from = Instant::now() + self.rest;
-        result
+        self.writer.put_entries(&mut **store, view)
     }
 
-    fn tell(&self, archived: Archived) {
-        self.member.archived(archived);
+    fn notice_silence(&mut self, view: &View) {
+        let taken = self.writer.taken();
+        if view.index <= taken.max(self.writer.saved()) || self.writer.is_full() {
+            self.silent = None;
+        } else if let Some((_, since)) = self.silent.filter(|(last, _)| *last == taken) {
+            if since.elapsed() >= OVERDUE {
+                self.writer.expect_no_entries();
+            }
+        } else {
+            self.silent = Some((taken, Instant::now()));
+        }
+    }
+
+    fn finish_copy(&mut self, object: Object, result: &io::Result<u64>) {
+        self.writer.finish_copy(object, result);
+        self.rest = if result.is_ok() { Duration::ZERO } else { longer(self.rest, self.options.flush_interval) };
+        self.states_from = Instant::now() + self.rest;
+        self.report();
+        if let Err(failure) = result {
+            self.fail(failure);
+        }
+    }
+
+    /// Tells the member what was put there. The lag is up to date by then.
+    fn report(&mut self) {
+        self.observe();
+        self.writer.news().into_iter().for_each(|archived| self.member.archived(archived));
+    }
+
+    fn observe(&self) {
+        let view = self.member.view();
+        if view.members.ensemble_id == 0 {
+            return;
+        }
+        let (revision, unix_milliseconds) = (view.state.revision(), view.state.time_milliseconds());
+        let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
+        let applied = RestorePoint { index: view.index, revision, unix_milliseconds };
+        self.options.progress.observe(view.members.ensemble_id, applied, self.writer.saved(), now);
+    }
+
+    fn fail(&mut self, failure: &io::Error) {
+        let why = failure.to_string();
+        // Each attempt may have another object.
+        let reason =
+            why.split_once(": ").filter(|(name, _)| Object::parse(name).is_some()).map_or(&*why, |(_, rest)| rest);
+        if self.problem.as_deref() != Some(reason) {
+            warn!("backup failing: {why}");
+        }
+        self.problem = Some(reason.to_owned());
+        self.member.archived(Archived::Failed { why });
+    }
+
+    fn recover(&mut self) {
+        if self.problem.take().is_some() {
+            info!("backup working again");
+        }
     }
 }
 

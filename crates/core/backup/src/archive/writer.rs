@@ -1,14 +1,19 @@
-//! Writer of an archive: appends entries in order, adds a snapshot where one is missing, and deletes expired objects. It may not
+//! Writer of an archive: appends entries in order, and begins a full copy where one is missing. It may not
 //! know threads, clocks or where objects lie. After an error everything still waits that was not put there, and it may be asked
 //! again.
+//!
+//! Entries go on while a full copy is under way. Invariant: **entries are reported only once a full copy before them is there.**
 
 use std::io;
-use std::time::Duration;
 
+use bytes::Bytes;
 use raft::{Entry, NodeId};
+use tracing::warn;
 
+use super::expiry::has_other_keys;
+use super::newest::{NEWEST, Newest};
 use super::restore::reach;
-use super::{Object, ObjectStore, encode_entries};
+use super::{Object, ObjectStore, encode_entries, named};
 use crate::BackupOptions;
 use crate::backup_file::backup_pieces;
 use member::Archived;
@@ -33,7 +38,34 @@ pub(super) struct ArchiveWriter {
     waiting_bytes: usize,
     /// Entries are missing behind those that wait: only a state can go on from here.
     left_out: bool,
+    /// The member has applied entries that do not come here.
+    expects_no_entries: bool,
+    /// The newest full copy is encrypted in another way than new objects are.
+    has_other_keys: bool,
+    is_copying: bool,
+    /// The newest entry that can be restored.
+    saved: u64,
+    /// The content of the object `newest`, and whether it is still to be put.
+    newest: Newest,
+    is_newest_due: bool,
+    is_newest_refused: bool,
     news: Vec<Archived>,
+}
+
+/// A full copy that was begun. Any thread can put it.
+pub(super) struct FullCopy {
+    pub(super) object: Object,
+    /// The leader's time of its last change.
+    pub(super) time_milliseconds: u64,
+    pieces: Box<dyn Iterator<Item = Bytes> + Send>,
+}
+
+impl FullCopy {
+    /// The result is for [`ArchiveWriter::finish_copy`].
+    pub(super) fn put(mut self, store: &mut dyn ObjectStore) -> io::Result<u64> {
+        let name = self.object.name();
+        store.put(&name, &mut self.pieces).map_err(|problem| named(&name, &problem))
+    }
 }
 
 /// How far an archive of one ensemble is.
@@ -43,6 +75,8 @@ struct Progress {
     reached: u64,
     /// The leader's time of the newest state in it; 0 if that is of a time before the first change.
     newest_snapshot: u64,
+    /// False until the full copy that these entries follow is there.
+    is_restorable: bool,
 }
 
 impl ArchiveWriter {
@@ -56,14 +90,44 @@ impl ArchiveWriter {
             first: 0,
             waiting_bytes: 0,
             left_out: false,
+            expects_no_entries: false,
+            has_other_keys: false,
+            is_copying: false,
+            saved: 0,
+            newest: Newest::default(),
+            is_newest_due: false,
+            is_newest_refused: false,
             news: Vec::new(),
         }
     }
 
-    /// Whether something should be put there before its time: much waits, or every moment until then is one that cannot be
-    /// restored.
-    pub(super) fn is_pressing(&self) -> bool {
-        self.is_full() || self.left_out || self.progress.is_none()
+    /// Whether no further entry can be put there before a full copy is begun, and none is under way.
+    pub(super) fn is_broken_off(&self) -> bool {
+        !self.is_copying && (self.left_out || self.progress.is_none())
+    }
+
+    pub(super) fn is_copying(&self) -> bool {
+        self.is_copying
+    }
+
+    /// Whether the entries that were put last can be restored.
+    pub(super) fn is_restorable(&self) -> bool {
+        self.progress.as_ref().is_some_and(|progress| progress.is_restorable)
+    }
+
+    /// Whether they depend on a full copy that is under way.
+    pub(super) fn awaits_copy(&self) -> bool {
+        self.is_copying && !self.is_restorable()
+    }
+
+    /// The newest entry that can be restored; 0 until that is known.
+    pub(super) fn saved(&self) -> u64 {
+        self.saved
+    }
+
+    /// The member has applied entries that will not come here. A full copy takes their place.
+    pub(super) fn expect_no_entries(&mut self) {
+        self.expects_no_entries = true;
     }
 
     /// Entries up to this one are of no use any more.
@@ -86,8 +150,12 @@ impl ArchiveWriter {
         if index <= self.taken {
             return;
         }
-        let follows = self.taken == 0 || index == self.taken + 1;
-        self.taken = index;
+        let mut follows = self.taken == 0 || index == self.taken + 1;
+        if let Some(progress) = self.progress.as_mut().filter(|_| self.waiting.is_empty() && index == self.saved + 1) {
+            // A full copy has the entries that did not come.
+            (progress.reached, follows) = (self.saved, true);
+        }
+        (self.taken, self.expects_no_entries) = (index, false);
         if !follows || self.left_out || self.waiting_bytes >= WAITING_BYTES_MAX {
             self.left_out = true;
             return;
@@ -104,46 +172,83 @@ impl ArchiveWriter {
     /// # Errors
     /// The archive's own.
     pub(super) fn put_entries(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
-        let ensemble = view.members.ensemble_id;
-        if ensemble == 0 || self.taken == 0 {
-            // Its number comes with one of the first entries.
+        if !self.has_begun(view) {
             return Ok(());
         }
+        let ensemble = view.members.ensemble_id;
         if self.progress.as_ref().is_none_or(|progress| progress.ensemble != ensemble) {
             self.progress = self.found(store, ensemble)?;
             self.compare(view);
         }
-        let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) else { return Ok(()) };
-        let (first, last) = (self.first, self.first + self.waiting.len() as u64 - 1);
-        let name = Object::Entries { ensemble, first, last }.name();
-        let bytes = store.put(&name, &mut std::iter::once(encode_entries(first - 1, &self.waiting)))?;
-        progress.reached = last;
-        if progress.newest_snapshot == 0 {
-            // The interval begins with the first change.
-            progress.newest_snapshot = view.state.time_milliseconds();
+        if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
+            let (first, last) = (self.first, self.first + self.waiting.len() as u64 - 1);
+            let object = Object::Entries { ensemble, first, last };
+            let put = store.put(&object.name(), &mut std::iter::once(encode_entries(first - 1, &self.waiting)));
+            let bytes = put.map_err(|problem| named(&object.name(), &problem))?;
+            progress.reached = last;
+            if progress.newest_snapshot == 0 {
+                // The interval begins with the first change.
+                progress.newest_snapshot = view.state.time_milliseconds();
+            }
+            if progress.is_restorable {
+                self.saved = self.saved.max(last);
+                self.news.push(Archived::Entries { last, bytes });
+            }
+            self.forget_waiting();
+            self.newest.add(object);
+            self.is_newest_due = true;
         }
-        self.forget_waiting();
-        self.news.push(Archived::Entries { last, bytes });
+        self.put_newest(store, view);
         Ok(())
     }
 
-    /// How far the archive of this ensemble reaches already.
-    fn found(&self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
-        let objects = objects(store, ensemble)?;
-        let newest = objects.iter().rev().find_map(|object| match *object {
-            Object::Snapshot { index, time_milliseconds, .. } => Some((index, time_milliseconds)),
-            Object::Entries { .. } => None,
-        });
-        let Some((index, newest_snapshot)) = newest else { return Ok(None) };
+    /// The number of the ensemble comes with one of the first entries.
+    fn has_begun(&self, view: &View) -> bool {
+        view.members.ensemble_id != 0 && (self.taken != 0 || self.expects_no_entries)
+    }
+
+    /// Its failure is none of the backup: some buckets refuse to overwrite an object.
+    fn put_newest(&mut self, store: &mut dyn ObjectStore, view: &View) {
+        if !std::mem::take(&mut self.is_newest_due) {
+            return;
+        }
+        self.newest.time_milliseconds = view.state.time_milliseconds();
+        let refusal = store.put(NEWEST, &mut std::iter::once(self.newest.encode())).err();
+        if let Some(why) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
+            warn!("cannot write the object `{NEWEST}` of the backup: {why}. A restore may not notice deleted objects");
+            // Once more, also if no entry follows.
+            self.is_newest_due = true;
+        }
+        self.is_newest_refused = refusal.is_some();
+    }
+
+    /// How far the archive of this ensemble reaches already. Another member of the same name may have written it.
+    fn found(&mut self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
+        let names = store.list()?;
+        let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+        objects.retain(|object| object.ensemble() == ensemble);
+        self.has_other_keys = has_other_keys(&names, &self.options);
+        self.newest = Newest::default();
+        objects.iter().for_each(|object| self.newest.add(*object));
+        let Some(Object::Snapshot { index, time_milliseconds: newest_snapshot, .. }) = self.newest.state else {
+            return Ok(None);
+        };
         let reached = reach(&objects, ensemble, index);
+        self.saved = reached;
         let ends = objects.iter().filter_map(|object| match *object {
             Object::Entries { last, .. } => Some(last),
             Object::Snapshot { .. } => None,
         });
         // The newest state may have been put there ahead of entries before it, and those may come again.
         let follows = ends.max().filter(|&end| !self.waiting.is_empty() && self.first <= end + 1);
-        let reached = follows.map_or(reached, |end| end.min(reached));
-        Ok(Some(Progress { ensemble, reached, newest_snapshot }))
+        // Entries whose full copy never arrived lead nowhere.
+        let is_restorable = |&end: &u64| {
+            let state =
+                objects.iter().rfind(|object| matches!(object, Object::Snapshot { index, .. } if *index <= end));
+            state.is_some_and(|state| reach(&objects, ensemble, state.last()) >= end)
+        };
+        let reached = follows.filter(is_restorable).map_or(reached, |end| end.min(reached));
+        Ok(Some(Progress { ensemble, reached, newest_snapshot, is_restorable: true }))
     }
 
     /// Forgets what waits and is there already, or is of no use because something is missing before it.
@@ -169,75 +274,51 @@ impl ArchiveWriter {
 
     /// Whether a whole state is to be put there: nothing can follow what is there, or it is time for one.
     pub(super) fn lacks_state(&self, view: &View) -> bool {
-        if view.members.ensemble_id == 0 || self.taken == 0 {
+        if !self.has_begun(view) || self.is_copying {
             return false;
         }
         let Some(progress) = self.progress.as_ref().filter(|_| !self.left_out) else { return true };
         let interval = u64::try_from(self.options.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
         let due = progress.newest_snapshot.saturating_add(interval);
-        progress.newest_snapshot != 0 && view.state.time_milliseconds() >= due && view.index >= progress.reached
+        let is_due = progress.newest_snapshot != 0 && view.state.time_milliseconds() >= due;
+        ((is_due || self.has_other_keys) && view.index >= self.saved)
+            || (self.expects_no_entries && view.index > self.saved)
     }
 
-    /// Puts the present state there, and removes what is too old. To be called behind [`put_entries`](ArchiveWriter::put_entries).
-    ///
-    /// # Errors
-    /// The archive's own.
-    pub(super) fn put_state(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
+    /// Begins a full copy of the present state. To be called behind [`put_entries`](ArchiveWriter::put_entries).
+    pub(super) fn begin_copy(&mut self, view: &View) -> FullCopy {
+        assert!(!self.is_copying, "one full copy is under way at a time");
         let (ensemble, time_milliseconds) = (view.members.ensemble_id, view.state.time_milliseconds());
-        // First, for that may be what makes room.
-        let removed = self.remove_old(store, ensemble, time_milliseconds);
-        let revision = view.state.revision();
-        let name = Object::Snapshot { ensemble, index: view.index, revision, time_milliseconds }.name();
-        let bytes = store.put(&name, &mut backup_pieces(view, self.own))?;
-        let before = self.progress.as_ref().filter(|_| !self.left_out).map(|progress| progress.reached);
-        // It may be ahead of entries that are still to come. They are put there all the same: they are the way to every
-        // moment between.
-        let reached = before.unwrap_or(view.index);
-        self.progress = Some(Progress { ensemble, reached, newest_snapshot: time_milliseconds });
-        if before.is_none() {
+        // Otherwise it may be ahead of entries that are still to come. They are put there all the same: they are the way to
+        // every moment between.
+        if self.is_broken_off() {
+            let (reached, newest_snapshot) = (view.index, time_milliseconds);
+            self.progress = Some(Progress { ensemble, reached, newest_snapshot, is_restorable: false });
             self.forget_waiting();
             self.left_out = false;
             self.taken = self.taken.max(reached);
         }
-        self.news.push(Archived::State { index: view.index, revision, reached, bytes });
-        removed
+        self.is_copying = true;
+        let object =
+            Object::Snapshot { ensemble, index: view.index, revision: view.state.revision(), time_milliseconds };
+        FullCopy { object, time_milliseconds, pieces: Box::new(backup_pieces(view, self.own)) }
     }
 
-    /// Removes what is not needed to restore any moment of the time that is to be kept.
-    fn remove_old(&self, store: &mut dyn ObjectStore, ensemble: u64, now_milliseconds: u64) -> io::Result<()> {
-        if self.options.keep == Duration::ZERO {
-            return Ok(());
-        }
-        let keep = u64::try_from(self.options.keep.as_millis()).unwrap_or(u64::MAX);
-        let Some(oldest) = now_milliseconds.checked_sub(keep) else { return Ok(()) };
-        let objects = objects(store, ensemble)?;
-        let begin = objects.iter().rev().find_map(|object| match *object {
-            Object::Snapshot { index, time_milliseconds, .. } if time_milliseconds <= oldest => Some(index),
-            _ => None,
-        });
-        let Some(begin) = begin else { return Ok(()) };
-        for object in objects {
-            let needed = match object {
-                Object::Snapshot { index, .. } => index >= begin,
-                Object::Entries { last, .. } => last > begin,
-            };
-            if !needed {
-                store.remove(&object.name())?;
-            }
-        }
-        Ok(())
+    /// The put of the full copy has ended.
+    pub(super) fn finish_copy(&mut self, object: Object, result: &io::Result<u64>) {
+        self.is_copying = false;
+        let progress = self.progress.as_mut().expect("a full copy begins with a progress");
+        let (Ok(bytes), Object::Snapshot { index, revision, time_milliseconds, .. }) = (result, object) else {
+            // Entries without a full copy before them only take room.
+            self.left_out |= !progress.is_restorable;
+            return;
+        };
+        progress.is_restorable = true;
+        progress.newest_snapshot = progress.newest_snapshot.max(time_milliseconds);
+        self.saved = self.saved.max(progress.reached).max(index);
+        let reached = if std::mem::take(&mut self.expects_no_entries) { self.saved } else { progress.reached };
+        self.newest.add(object);
+        (self.is_newest_due, self.has_other_keys) = (true, false);
+        self.news.push(Archived::State { index, revision, reached, bytes: *bytes });
     }
-}
-
-/// The objects of one ensemble, in the order of its log.
-fn objects(store: &mut dyn ObjectStore, of: u64) -> io::Result<Vec<Object>> {
-    let mut objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
-    objects.retain(|object| match *object {
-        Object::Snapshot { ensemble, .. } | Object::Entries { ensemble, .. } => ensemble == of,
-    });
-    objects.sort_by_key(|object| match *object {
-        Object::Snapshot { index, .. } => index,
-        Object::Entries { first, .. } => first,
-    });
-    Ok(objects)
 }

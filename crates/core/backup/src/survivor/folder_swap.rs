@@ -22,7 +22,7 @@ fn is_half_done(data: &Path) -> bool {
 }
 
 /// Puts the new folders in the place of the old ones, and gives the folder in which those lie now.
-pub(super) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
+pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     for folder in OTHERS {
         // So that each of the old ones has a counterpart, by which it is known to be an old one.
         fs::create_dir_all(unfinished(data).join(folder))?;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_backup::{
-    BackupOptions, FolderStore, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
+    BackupOptions, FolderStore, Place, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
 };
 use node::{Handle, Limits, MemberAddress, MembershipChange, Options, Running, Status};
 use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
@@ -135,7 +135,7 @@ async fn the_continuous_backup_gives_every_revision_back() {
     let options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     let archive = folder.path().join("archive");
     let flush_interval = Duration::from_millis(20);
-    let backup = BackupOptions { folder: archive.clone(), flush_interval, ..BackupOptions::default() };
+    let backup = BackupOptions { place: Place::folder(&archive), flush_interval, ..BackupOptions::default() };
     let mut hashes = Vec::new();
     for life in 0..2 {
         let running = alone(&options, Some(backup.clone())).await;
@@ -153,7 +153,7 @@ async fn the_continuous_backup_gives_every_revision_back() {
     assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the second life goes on where the first ended");
     let begins = archive_states(&mut store).unwrap()[0].revision;
     for (revision, hash) in hashes.into_iter().filter(|(revision, _)| *revision >= begins) {
-        let restored = restore_archive(&mut store, &protocols(), None, Until::Revision(revision)).unwrap();
+        let restored = restore_archive(&backup.place, &protocols(), None, Until::Revision(revision)).unwrap();
         assert_eq!(restored.state.hash(), hash, "revision {revision}");
     }
 }
@@ -165,7 +165,7 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     let archive = folder.path().join("archive");
     std::fs::write(&archive, "a file is no folder").unwrap();
     let flush_interval = Duration::from_millis(20);
-    let backup = BackupOptions { folder: archive.clone(), flush_interval, ..BackupOptions::default() };
+    let backup = BackupOptions { place: Place::folder(&archive), flush_interval, ..BackupOptions::default() };
     let running = alone(&options, Some(backup.clone())).await;
     let handle = running.handle();
     put(&handle, 1, 100).await;
@@ -177,8 +177,7 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     wait_for_status(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal))
         .await;
     running.stop().await;
-    let mut store = FolderStore::look(&archive).unwrap();
-    let restored = restore_archive(&mut store, &protocols(), None, Until::Newest).unwrap();
+    let restored = restore_archive(&backup.place, &protocols(), None, Until::Newest).unwrap();
     assert_eq!(restored.state.hash(), handle.view().state.hash());
 }
 

@@ -4,3 +4,4 @@
 mod background;
 mod backup;
 mod identity;
+mod stores;

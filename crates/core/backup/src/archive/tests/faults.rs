@@ -7,7 +7,7 @@ use std::time::Duration;
 use log::Operation;
 use log::memory::MemoryStorage;
 
-use super::super::writer::ArchiveWriter;
+use super::super::writer::{ArchiveWriter, FullCopy};
 use super::*;
 use crate::BackupOptions;
 use member::{Archived, Random};
@@ -26,6 +26,8 @@ struct World {
     /// Opened anew after every failure, as the keeper does.
     store: Option<FolderStore<MemoryStorage>>,
     writer: ArchiveWriter,
+    /// A full copy that is under way.
+    copy: Option<FullCopy>,
     keep: Duration,
     state: State,
     /// All entries, and how many of them the archivist was given.
@@ -49,6 +51,7 @@ impl World {
             writer: writer(keep),
             folder,
             store: None,
+            copy: None,
             keep,
             behind: BTreeMap::from([(0, (state.revision(), 0, state.hash()))]),
             state,
@@ -135,7 +138,15 @@ impl World {
             closed => closed.insert(FolderStore::over(self.folder.clone())?),
         };
         self.writer.put_entries(store, &view)?;
-        if self.writer.lacks_state(&view) { self.writer.put_state(store, &view) } else { Ok(()) }
+        if self.writer.lacks_state(&view) {
+            self.copy = Some(self.writer.begin_copy(&view));
+        }
+        // One in three is slow, and further entries pass it.
+        let Some(copy) = self.copy.take_if(|_| !self.chance.next().is_multiple_of(3)) else { return Ok(()) };
+        let now = copy.time_milliseconds;
+        let result = finish(&mut self.writer, store, copy);
+        let expired = expiry::expired(&store.list()?, ENSEMBLE, now, self.keep);
+        result.and(expiry::remove(store, expired.into_iter().map(Object::name)))
     }
 
     fn view(&self) -> View {
@@ -157,7 +168,7 @@ impl World {
                     self.meet("entries put there");
                     self.told.push(last);
                 }
-                Archived::Failed { why } => unreachable!("that is the keeper's to tell: {why}"),
+                other => unreachable!("that is the keeper's to tell: {other:?}"),
             }
         }
     }
@@ -191,7 +202,7 @@ impl World {
             self.meet("losses of power");
             self.folder.crash(self.chance.next())
         };
-        self.store = None;
+        (self.store, self.copy) = (None, None);
         self.writer = writer(self.keep);
         // What the member's log holds behind its own snapshot is applied again.
         self.given = self.given.saturating_sub(usize::try_from(self.below(30)).expect("a small number"));
@@ -202,9 +213,11 @@ impl World {
     fn look(&mut self) {
         let folder = self.folder.fork();
         folder.fail_nothing();
-        let mut store = FolderStore::over(folder).expect("nothing fails here");
+        let names = FolderStore::over(folder.clone()).and_then(|mut store| store.list()).expect("nothing fails here");
+        let content = |name: String| (name.clone(), folder.content(&name).expect("it is listed"));
+        let store = Memory(names.into_iter().map(content).collect());
         let newest = self.told.iter().copied().max();
-        match restored(&mut store, Until::Newest) {
+        match restored(&store, Until::Newest) {
             Ok(found) => {
                 assert!(
                     Some(found.last.1) >= newest,
@@ -212,6 +225,11 @@ impl World {
                     found.last
                 );
                 assert_eq!(found.state.hash(), self.behind[&found.last.1].2, "entry {}", found.last.1);
+            }
+            // Entries that wait for their full copy show that later changes are lost.
+            Err(RestoreError::Hole { before, behind: None, .. }) => {
+                assert!(Some(before.index) >= newest, "it ends at {before:?}, and {newest:?} was told to be there");
+                self.meet("entries without their state");
             }
             Err(why) => assert_eq!(newest, None, "{why}"),
         }
@@ -228,21 +246,22 @@ impl World {
             }
             self.meet("moments restored");
             let found =
-                restored(&mut store, Until::Revision(revision)).unwrap_or_else(|why| panic!("entry {index}: {why}"));
+                restored(&store, Until::Revision(revision)).unwrap_or_else(|why| panic!("entry {index}: {why}"));
             assert_eq!((found.state.revision(), found.state.hash()), (revision, hash), "entry {index}");
         }
-        self.look_at_any_time(&mut store, newest.expect("something was told"));
+        self.look_at_any_time(&store, newest.expect("something was told"));
     }
 
     /// A moment between comes back as it was, or is refused.
-    fn look_at_any_time(&mut self, store: &mut dyn ObjectStore, newest: u64) {
+    fn look_at_any_time(&mut self, store: &Memory, newest: u64) {
         let index = self.below(newest + 1);
         let (_, time, hash) = self.behind[&index];
         match restored(store, Until::UnixMilliseconds(time)) {
             Ok(found) => assert_eq!(found.state.hash(), hash, "entry {index}"),
-            Err(RestoreError::Hole { before, behind }) => {
-                let behind = behind.expect("a state follows every hole");
-                assert!((before.index..behind.index).contains(&index), "entry {index}: {before:?} {behind:?}");
+            Err(RestoreError::Hole { before, behind, .. }) => {
+                let end = behind.map_or(newest + 1, |behind| behind.index);
+                assert!((before.index..end).contains(&index), "entry {index}: {before:?} {behind:?}");
+                assert!(behind.is_some() || index == newest, "a state follows every hole before entry {newest}");
                 self.meet("holes named");
             }
             Err(RestoreError::Ended { end }) => panic!("entry {index} was told to be there: {end:?}"),
@@ -251,13 +270,25 @@ impl World {
     }
 }
 
-fn writer(keep: Duration) -> ArchiveWriter {
+fn finish(writer: &mut ArchiveWriter, store: &mut dyn ObjectStore, copy: FullCopy) -> io::Result<()> {
+    let object = copy.object;
+    let result = copy.put(store);
+    writer.finish_copy(object, &result);
+    result.map(drop)
+}
+
+pub(super) fn put_state(writer: &mut ArchiveWriter, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
+    let copy = writer.begin_copy(view);
+    finish(writer, store, copy)
+}
+
+pub(super) fn writer(keep: Duration) -> ArchiveWriter {
     let options = BackupOptions { snapshot_interval: SNAPSHOT_EVERY, keep, ..BackupOptions::default() };
     ArchiveWriter::new(NodeId(1), options)
 }
 
 /// Entries of one change each, one to a second, and the state behind each.
-fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
+pub(super) fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
     let mut state = State::new(&SPECS);
     let mut entry = |number: u64| {
         let mut transaction = state.begin(1000 * (number + 1));
@@ -269,7 +300,11 @@ fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
 }
 
 /// Gives the archivist entries with these numbers, of which the first is 1.
-fn take(writer: &mut ArchiveWriter, entries: &[(Entry<Batch>, State)], numbers: std::ops::RangeInclusive<u64>) {
+pub(super) fn take(
+    writer: &mut ArchiveWriter,
+    entries: &[(Entry<Batch>, State)],
+    numbers: std::ops::RangeInclusive<u64>,
+) {
     for number in numbers {
         let at = usize::try_from(number - 1).expect("it is in memory");
         writer.take((number, entries[at].0.clone()));
@@ -282,19 +317,19 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("memory takes it");
-    writer.put_state(&mut store, &first).expect("memory takes it");
+    put_state(&mut writer, &mut store, &first).expect("memory takes it");
     // Under load the entries up to the present state are still on their way when the next one is due.
     take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
     writer.put_entries(&mut store, &ahead).expect("memory takes it");
     assert!(writer.lacks_state(&ahead), "the interval has passed");
-    writer.put_state(&mut store, &ahead).expect("memory takes it");
+    put_state(&mut writer, &mut store, &ahead).expect("memory takes it");
     take(&mut writer, &entries, 11..=40);
     writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("memory takes it");
     for (_, state) in &entries {
         let (revision, time) = (state.revision(), state.time_milliseconds());
         for until in [Until::Revision(revision), Until::UnixMilliseconds(time)] {
-            let found = restored(&mut store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+            let found = restored(&store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
             assert_eq!(found.state.hash(), state.hash(), "{until:?}");
         }
     }
@@ -308,7 +343,7 @@ fn entries_wait_while_nothing_can_be_put_there() {
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("there is room");
-    writer.put_state(&mut store, &first).expect("there is room");
+    put_state(&mut writer, &mut store, &first).expect("there is room");
     folder.set_capacity(Some(0));
     for number in 2..=20 {
         take(&mut writer, &entries, number..=number);
@@ -319,8 +354,10 @@ fn entries_wait_while_nothing_can_be_put_there() {
     }
     folder.set_capacity(None);
     writer.put_entries(&mut store, &view(&entries[19].1, 20)).expect("there is room again");
+    let content = |name: String| (name.clone(), folder.content(&name).expect("it is listed"));
+    let store = Memory(folder.names().into_iter().map(content).collect());
     for (_, state) in &entries {
-        let found = restored(&mut store, Until::Revision(state.revision())).expect("it is there");
+        let found = restored(&store, Until::Revision(state.revision())).expect("it is there");
         assert_eq!(found.state.hash(), state.hash());
     }
 }
@@ -348,6 +385,7 @@ fn what_was_told_to_be_in_the_archive_can_be_restored_whatever_happens_to_its_di
         "losses of power",
         "moments restored",
         "holes named",
+        "entries without their state",
     ] {
         assert!(met.get(what).is_some_and(|count| *count > 100), "{what}: {met:?}");
     }

@@ -1,6 +1,7 @@
 //! Tests of point-in-time restores, for every moment of a history with all kinds of entries.
 
 mod faults;
+mod members;
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -36,12 +37,32 @@ impl Protocol for Notes {
 }
 
 /// Objects in memory.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Memory(BTreeMap<String, Vec<u8>>);
 
+impl Memory {
+    /// A place with these objects, as they are now.
+    fn place(&self) -> Place {
+        let objects = self.clone();
+        Place::new("memory", move |folder| {
+            let own = objects.0.iter().filter_map(|(name, bytes)| {
+                let name = if folder.is_empty() { name } else { name.strip_prefix(folder)?.strip_prefix('/')? };
+                Some((name.to_owned(), bytes.clone()))
+            });
+            Box::new(Memory(own.collect()))
+        })
+    }
+}
+
 impl ObjectStore for Memory {
+    fn folders(&mut self) -> io::Result<Vec<String>> {
+        let mut folders: Vec<String> = self.0.keys().filter_map(|name| Some(name.split_once('/')?.0.into())).collect();
+        folders.dedup();
+        Ok(folders)
+    }
+
     fn list(&mut self) -> io::Result<Vec<String>> {
-        Ok(self.0.keys().cloned().collect())
+        Ok(self.0.keys().filter(|name| !name.contains('/')).cloned().collect())
     }
 
     fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
@@ -97,8 +118,8 @@ fn put_state(store: &mut Memory, index: u64, state: &State) {
     store.put(&name, &mut snapshot_pieces(&meta, state)).expect("memory takes it");
 }
 
-fn restored(store: &mut dyn ObjectStore, until: Until) -> Result<Restored, RestoreError> {
-    restore(store, &[Arc::new(Notes) as Arc<dyn Protocol>], None, until)
+fn restored(store: &Memory, until: Until) -> Result<Restored, RestoreError> {
+    restore(&store.place(), &[Arc::new(Notes) as Arc<dyn Protocol>], None, until)
 }
 
 /// What a member publishes behind this entry.
@@ -109,37 +130,37 @@ fn view(state: &State, index: u64) -> View {
 
 #[test]
 fn every_revision_and_every_moment_comes_back() {
-    let (mut store, states) = history();
+    let (store, states) = history();
     for (at, state) in states.iter().enumerate() {
         let revision = state.revision();
-        let by_revision = restored(&mut store, Until::Revision(revision)).expect("it is reached");
+        let by_revision = restored(&store, Until::Revision(revision)).expect("it is reached");
         assert_eq!(by_revision.state.hash(), state.hash(), "revision {revision}");
         for milliseconds in [0, if at < 60 { 999 } else { 0 }] {
             let moment = Until::UnixMilliseconds(1_000 * at as u64 + milliseconds);
-            let by_time = restored(&mut store, moment).expect("it is reached");
+            let by_time = restored(&store, moment).expect("it is reached");
             assert_eq!(by_time.state.hash(), state.hash(), "{moment:?}");
         }
     }
-    let newest = restored(&mut store, Until::Newest).expect("it is there");
+    let newest = restored(&store, Until::Newest).expect("it is there");
     assert_eq!((newest.state.hash(), newest.last), (states[60].hash(), (1, 20)));
     assert_eq!(newest.ensemble_id, ENSEMBLE);
 }
 
 #[test]
 fn what_is_not_there_is_said() {
-    let (mut store, states) = history();
+    let (store, states) = history();
     let beyond = states[60].revision() + 1;
-    let refused = restored(&mut store, Until::Revision(beyond)).err().expect("it is not reached").to_string();
+    let refused = restored(&store, Until::Revision(beyond)).err().expect("it is not reached").to_string();
     assert!(refused.contains("ends at revision 61 (entry 20)"), "{refused}");
-    let refused = restored(&mut store, Until::Revision(0)).err().expect("there is none").to_string();
+    let refused = restored(&store, Until::Revision(0)).err().expect("there is none").to_string();
     assert!(refused.contains("begins later"), "{refused}");
-    assert!(restored(&mut Memory::default(), Until::Newest).is_err());
+    assert!(restored(&Memory::default(), Until::Newest).is_err());
 }
 
 #[test]
 fn a_time_behind_the_last_change_is_refused() {
-    let (mut store, _) = history();
-    let refused = restored(&mut store, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
+    let (store, _) = history();
+    let refused = restored(&store, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
     assert!(matches!(refused, RestoreError::Ended { end } if (end.index, end.revision) == (20, 61)), "{refused}");
 }
 
@@ -154,7 +175,7 @@ fn a_tail_that_is_cut_packed_or_replaced_is_refused() {
         (name(19, 20), store.0[&name(16, 18)].clone(), "it holds the entries 16 to 18"),
     ] {
         store.0.insert(file.clone(), bytes);
-        let refused = restored(&mut store, Until::Newest).err().expect(words).to_string();
+        let refused = restored(&store, Until::Newest).err().expect(words).to_string();
         assert!(refused.starts_with(&file) && refused.contains(words), "{refused}");
         store.0.remove(&file);
     }
@@ -174,7 +195,7 @@ fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
     let body = Body::Command(Batch::seal(&[transaction.finish().expect("a row was put")]));
     let entries = encode_entries(1, &[Entry { term: Term(2), body }, Entry { term: Term(3), body: Body::Noop }]);
     store.0.insert(Object::Entries { ensemble: RESTORED, first: 2, last: 3 }.name(), entries.to_vec());
-    let newest = restored(&mut store, Until::Newest).expect("it is there");
+    let newest = restored(&store, Until::Newest).expect("it is there");
     assert_eq!((newest.ensemble_id, newest.state.hash()), (RESTORED, state.hash()));
 }
 
@@ -186,8 +207,9 @@ fn a_moment_in_a_hole_is_refused_with_those_around_it() {
     for until in
         [Until::Revision(29), Until::Revision(48), Until::UnixMilliseconds(27_000), Until::UnixMilliseconds(47_999)]
     {
-        match restored(&mut store, until) {
-            Err(RestoreError::Hole { before, behind: Some(behind) }) => {
+        match restored(&store, until) {
+            Err(RestoreError::Hole { before, behind: Some(behind), missing }) => {
+                assert_eq!(missing, lost);
                 assert_eq!((before.index, before.revision, before.unix_milliseconds), (9, 28, 27_000), "{until:?}");
                 assert_eq!((behind.index, behind.revision, behind.unix_milliseconds), (16, 49, 48_000), "{until:?}");
             }
@@ -201,13 +223,13 @@ fn a_moment_in_a_hole_is_refused_with_those_around_it() {
         (Until::UnixMilliseconds(48_000), 48),
         (Until::Newest, 60),
     ] {
-        let found = restored(&mut store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+        let found = restored(&store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
         assert_eq!(found.state.hash(), states[at].hash(), "{until:?}");
     }
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 16, last: 18 }.name();
     store.remove(&lost).expect("it was there");
-    let refused = restored(&mut store, Until::Newest).err().expect("the way to the newest is lost");
-    assert!(matches!(refused, RestoreError::Hole { before, behind: None } if before.index == 16), "{refused}");
+    let refused = restored(&store, Until::Newest).err().expect("the way to the newest is lost");
+    assert!(matches!(refused, RestoreError::Hole { before, behind: None, .. } if before.index == 16), "{refused}");
 }
 
 #[test]
@@ -218,7 +240,7 @@ fn damage_is_named_and_never_restored() {
         let length = store.0[&name].len();
         for at in (0..length).step_by(7).chain([length - 1]) {
             store.0.get_mut(&name).expect("it is there")[at] ^= 0x40;
-            match restored(&mut store, Until::Newest) {
+            match restored(&store, Until::Newest) {
                 Ok(whole) => assert_eq!(whole.state.hash(), states[60].hash(), "{name} byte {at}"),
                 Err(refused) => assert!(refused.to_string().contains(&name), "{name} byte {at}: {refused}"),
             }
@@ -241,25 +263,29 @@ fn only_names_of_objects_are_understood() {
     }
 }
 
+fn spans_of(store: &Memory, limit: usize) -> ArchiveSpans {
+    spans(&crate::BackupOptions { place: store.place(), ..Default::default() }, limit).expect("memory lists")
+}
+
 /// The revision and the time of the start and of the end of each span.
-fn ends(store: &mut Memory, limit: usize) -> Vec<[(u64, u64); 2]> {
-    let found = spans(store, limit).expect("memory lists").0;
+fn ends(store: &Memory, limit: usize) -> Vec<[(u64, u64); 2]> {
+    let found = spans_of(store, limit).spans;
     found.iter().map(|span| [span.start, span.end].map(|point| (point.revision, point.unix_milliseconds))).collect()
 }
 
 #[test]
 fn the_spans_hold_exactly_the_revisions_that_come_back() {
     let (mut store, _) = history();
-    assert_eq!(ends(&mut store, 9), [[(1, 1_000), (61, 60_000)]]);
+    assert_eq!(ends(&store, 9), [[(1, 1_000), (61, 60_000)]]);
     store.remove(&Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name()).expect("it was there");
-    let found = ends(&mut store, 9);
+    let found = ends(&store, 9);
     assert_eq!(found, [[(1, 1_000), (28, 27_000)], [(49, 48_000), (61, 60_000)]]);
     for revision in 0..=62 {
         let is_listed = found.iter().any(|[start, end]| (start.0..=end.0).contains(&revision));
-        assert_eq!(restored(&mut store, Until::Revision(revision)).is_ok(), is_listed, "{revision}");
+        assert_eq!(restored(&store, Until::Revision(revision)).is_ok(), is_listed, "{revision}");
     }
-    assert_eq!((ends(&mut store, 1), spans(&mut store, 1).expect("memory lists").1), (vec![found[1]], 1));
-    assert!(ends(&mut Memory::default(), 9).is_empty());
+    assert_eq!((ends(&store, 1), spans_of(&store, 1).left_out), (vec![found[1]], 1));
+    assert!(ends(&Memory::default(), 9).is_empty());
 }
 
 #[test]
@@ -267,7 +293,7 @@ fn a_span_ends_before_a_damaged_last_object_and_names_it() {
     let (mut store, _) = history();
     let name = Object::Entries { ensemble: ENSEMBLE, first: 19, last: 20 }.name();
     store.0.get_mut(&name).expect("it is there").pop();
-    let span = spans(&mut store, 9).expect("memory lists").0.remove(0);
+    let span = spans_of(&store, 9).spans.remove(0);
     assert_eq!(span.end.revision, 55);
     assert!(span.problem.is_some_and(|problem| problem.starts_with(&name)));
 }

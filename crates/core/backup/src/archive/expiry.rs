@@ -1,0 +1,78 @@
+//! Deletion of the objects that no moment within `backup.keep` needs, and the object that names the keys of the newest full
+//! copy. It may not know threads or clocks.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use super::{Object, ObjectStore, named};
+use crate::BackupOptions;
+
+/// The empty object `keys-CHECKSUM` tells a member, which cannot decrypt, for which keys the newest full copy is encrypted.
+const KEYS: &str = "keys-";
+/// Deletes that may fail in a row. A bucket with object lock refuses thousands.
+const REFUSALS_MAX: usize = 16;
+
+fn keys_name(options: &BackupOptions) -> Option<String> {
+    options.place.keys().map(|keys| format!("{KEYS}{keys:08x}"))
+}
+
+/// Whether the newest full copy may be encrypted in another way than new objects are. One restore could not read both.
+pub(super) fn has_other_keys(names: &[String], options: &BackupOptions) -> bool {
+    !names.iter().filter(|name| name.starts_with(KEYS)).eq(&keys_name(options))
+}
+
+/// Records the keys of a full copy that was just put. `names` are those of all objects.
+pub(super) fn note_keys(store: &mut dyn ObjectStore, names: &[String], options: &BackupOptions) -> io::Result<()> {
+    let own = keys_name(options);
+    if let Some(own) = own.as_ref().filter(|own| !names.contains(own)) {
+        store.put(own, &mut std::iter::empty()).map_err(|problem| named(own, &problem))?;
+    }
+    remove(store, names.iter().filter(|name| name.starts_with(KEYS) && Some(*name) != own.as_ref()).cloned())
+}
+
+/// Deletes these objects, and goes on after a refusal. Returns the first error.
+pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = String>) -> io::Result<()> {
+    let (mut result, mut refusals) = (Ok(()), 0);
+    for name in names {
+        match store.remove(&name) {
+            Err(problem) if problem.kind() != io::ErrorKind::NotFound => {
+                (result, refusals) = (result.and(Err(named(&name, &problem))), refusals + 1);
+            }
+            _ => refusals = 0,
+        }
+        if refusals == REFUSALS_MAX {
+            break;
+        }
+    }
+    result
+}
+
+/// The objects to delete, in this order. `now_milliseconds` is the time of the last change of the ensemble `own`.
+///
+/// Snapshots come first, so that no snapshot is left with only a part of its entries.
+pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: Duration) -> Vec<Object> {
+    let keep = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
+    let Some(oldest) = now_milliseconds.checked_sub(keep).filter(|_| keep > 0) else { return Vec::new() };
+    let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+    objects.sort_unstable();
+    let (mut begin, mut old_times, mut recent) = (None, BTreeSet::new(), BTreeSet::new());
+    for object in &objects {
+        let Object::Snapshot { ensemble, index, time_milliseconds, .. } = *object else { break };
+        if time_milliseconds > oldest {
+            recent.insert(ensemble);
+        } else if ensemble == own {
+            begin = Some(index);
+            old_times.insert(time_milliseconds);
+        }
+    }
+    let Some(begin) = begin else { return Vec::new() };
+    // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for `keep`.
+    let outlived_others = old_times.len() > 1;
+    objects.retain(|object| match *object {
+        _ if object.ensemble() != own => outlived_others && !recent.contains(&object.ensemble()),
+        Object::Snapshot { index, .. } => index < begin,
+        Object::Entries { last, .. } => last <= begin,
+    });
+    objects
+}

@@ -1,0 +1,53 @@
+//! Check before a bootstrap: members that lost their disks must not start an empty ensemble while a backup has their data. It
+//! may not know how the member is held back.
+
+use std::io;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use member::Archived;
+use node::Handle;
+
+use super::newest::NEWEST;
+use super::{Object, Place};
+
+/// The pause before the store is asked again, after a failure and after it has shown a backup.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
+const PAUSE_AFTER_BACKUP: Duration = Duration::from_secs(60);
+
+/// Asks the store until it holds no backup, the member belongs to an ensemble, or the sender of `stopped` is gone.
+pub(super) fn run(place: &Place, member: &Handle, stopped: &Receiver<()>) {
+    while member.view().members.ensemble_id == 0 {
+        let found = holds_backup(place);
+        let pause = if found.is_ok() { PAUSE_AFTER_BACKUP } else { PAUSE_AFTER_FAILURE };
+        let obstacle = obstacle(place, found);
+        let is_free = obstacle.is_none();
+        member.archived(Archived::Checked { obstacle });
+        if is_free || stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    }
+}
+
+fn obstacle(place: &Place, holds_backup: io::Result<bool>) -> Option<String> {
+    match holds_backup {
+        Ok(false) => None,
+        Ok(true) => Some(format!(
+            "no new cluster is bootstrapped: {place} holds a backup, and this member has no data. If all data are lost, stop the \
+             members and run `conclave restore --from {place}`. For an empty cluster, set bootstrap.ignore_backup = true"
+        )),
+        Err(error) => Some(format!(
+            "no new cluster is bootstrapped: cannot check {place} for a backup: {error}. Repair the access, or set \
+             bootstrap.ignore_backup = true"
+        )),
+    }
+}
+
+fn holds_backup(place: &Place) -> io::Result<bool> {
+    for place in place.with_folders()? {
+        if place.read()?.list()?.iter().any(|name| name == NEWEST || Object::parse(name).is_some()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,75 @@
+//! Listing of one member's archive for a restore: the objects that it has, and those that it should have. It may not know what
+//! they hold.
+
+use std::io;
+
+use super::newest::Newest;
+use super::restore::reach;
+use super::{Object, Place};
+
+pub(super) struct Listing {
+    pub(super) place: Place,
+    names: Vec<String>,
+    /// In the order of their names.
+    pub(super) objects: Vec<Object>,
+    /// Those that `newest` names, and that are gone.
+    pub(super) lost: Vec<Object>,
+    pub(super) newest: io::Result<Newest>,
+}
+
+impl Listing {
+    pub(super) fn read(place: Place) -> io::Result<Listing> {
+        let mut store = place.read()?;
+        // First: a running member puts it after its objects.
+        let newest = Newest::read(&mut *store);
+        let names = store.list()?;
+        let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+        let lost = newest.iter().flat_map(Newest::objects).filter(|object| !objects.contains(object)).collect();
+        Ok(Listing { place, names, objects, lost, newest })
+    }
+
+    /// The last entry of this ensemble that can be restored from here.
+    pub(super) fn reach(&self, of: u64) -> Option<u64> {
+        let is_own_state = |object: &&Object| matches!(object, Object::Snapshot { ensemble, .. } if *ensemble == of);
+        self.objects.iter().rfind(is_own_state).map(|state| reach(&self.objects, of, state.last()))
+    }
+
+    /// The names of the missing objects, if the ensemble goes on here behind `entry`.
+    pub(super) fn missing_behind(&self, of: u64, entry: u64) -> Option<String> {
+        let known = self.objects.iter().chain(&self.lost);
+        let later: Vec<&Object> = known.filter(|object| object.goes_on_behind(of, entry)).collect();
+        later.first()?;
+        let reached = reach(&self.objects, of, entry);
+        // Several objects may have held these entries.
+        let end_before = |object: &&Object| match **object {
+            Object::Entries { first, .. } => first.saturating_sub(1),
+            Object::Snapshot { index, .. } => index,
+        };
+        let end = later.iter().filter(|object| object.last() > reached).map(end_before).min();
+        let between = end.filter(|last| *last > reached);
+        let between = between.map(|last| Object::Entries { ensemble: of, first: reached + 1, last });
+        let lost = self.lost.iter().copied().filter(|object| object.goes_on_behind(of, entry));
+        let names: Vec<String> = between.into_iter().chain(lost).map(|one| self.place.within(one.name())).collect();
+        Some(if names.is_empty() { self.place.within(format!("{of:016x}-*.snapshot")) } else { names.join(", ") })
+    }
+
+    /// Refuses to end at `entry` if a later object is there under another name, as after `gzip`.
+    pub(super) fn refuse_renamed(&self, of: u64, entry: u64) -> io::Result<()> {
+        for name in &self.names {
+            let Some((end, _)) = name.match_indices('.').nth(1) else { continue };
+            let original = &name[..end];
+            let is_later = Object::parse(original).is_some_and(|object| object.goes_on_behind(of, entry));
+            if is_later && !self.names.iter().any(|other| other == original) {
+                return Err(
+                    self.failure(format!("{name}: it holds later changes. Unpack it, or rename it to {original}"))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for a text that begins with the name of an object.
+    pub(super) fn failure(&self, text: impl std::fmt::Display) -> io::Error {
+        io::Error::other(self.place.within(text))
+    }
+}

@@ -1,0 +1,123 @@
+//! Place of an archive: opens its store, once for each thread that works there. It may not know what kind of store that is,
+//! unless it is a folder.
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+
+use super::{FolderStore, ObjectStore, UNPOISONED};
+
+type Store = Box<dyn ObjectStore>;
+/// Takes the folder below the root, and whether the store is to write.
+type Open = dyn Fn(&str, bool) -> io::Result<Store> + Send + Sync;
+
+/// The place of a continuous backup, or of those of several members. Only opening it touches a disk.
+#[derive(Clone)]
+pub struct Place {
+    root: String,
+    path: Option<PathBuf>,
+    /// The folder below the root; empty for the root.
+    folder: String,
+    /// A checksum of the keys for which objects are encrypted.
+    keys: Option<u32>,
+    open: Arc<Open>,
+}
+
+impl Place {
+    /// A folder of the file system. Its writers share its lock.
+    #[must_use]
+    pub fn folder(path: &Path) -> Place {
+        let (root, held) = (path.to_owned(), Mutex::new(Weak::new()));
+        let open = move |folder: &str, writes: bool| {
+            let path = if folder.is_empty() { root.clone() } else { root.join(folder) };
+            let store = match writes {
+                true => FolderStore::shared(&path, &mut held.lock().expect(UNPOISONED))?,
+                false => FolderStore::look(&path)?,
+            };
+            Ok(Box::new(store) as Store)
+        };
+        let (root, path) = (path.display().to_string(), Some(path.to_owned()));
+        Place { root, path, folder: String::new(), keys: None, open: Arc::new(open) }
+    }
+
+    /// The place with this URL. `open` takes the name of a folder directly below it, or an empty one for the place itself.
+    pub fn new(url: &str, open: impl Fn(&str) -> Store + Send + Sync + 'static) -> Place {
+        let open = Arc::new(move |folder: &str, _: bool| Ok(open(folder)));
+        Place { root: url.trim_end_matches('/').to_owned(), path: None, folder: String::new(), keys: None, open }
+    }
+
+    /// The folder of this name, directly below the root.
+    #[must_use]
+    pub fn below(&self, folder: &str) -> Place {
+        Place { folder: folder.to_owned(), ..self.clone() }
+    }
+
+    /// The same place, with each store wrapped.
+    #[must_use]
+    pub fn wrapped(self, wrap: impl Fn(Store) -> Store + Send + Sync + 'static) -> Place {
+        let inner = Arc::clone(&self.open);
+        Place { open: Arc::new(move |folder: &str, writes: bool| inner(folder, writes).map(&wrap)), ..self }
+    }
+
+    /// The same place, where objects are encrypted for these public keys. The member then opens no object.
+    #[must_use]
+    pub fn encrypted_for(self, recipients: &[String]) -> Place {
+        let mut recipients = recipients.to_vec();
+        recipients.sort_unstable();
+        Place { keys: Some(crc32c::crc32c(recipients.join(",").as_bytes())), ..self }
+    }
+
+    /// Its path, if it is in the file system.
+    #[must_use]
+    pub fn path(&self) -> Option<&Path> {
+        self.path.as_deref().filter(|_| self.folder.is_empty())
+    }
+
+    /// The place itself and the folders directly below it. Each may hold the backup of a member.
+    ///
+    /// # Errors
+    /// The store's own.
+    pub fn with_folders(&self) -> io::Result<Vec<Place>> {
+        let mut folders = if self.folder.is_empty() { self.read()?.folders()? } else { Vec::new() };
+        // File systems have folders of their own.
+        folders.retain(|folder| folder != "lost+found" && !folder.starts_with('.'));
+        Ok(std::iter::once(self.clone()).chain(folders.iter().map(|folder| self.below(folder))).collect())
+    }
+
+    /// Opens it to read, while another process may write there.
+    ///
+    /// # Errors
+    /// The store's own.
+    pub fn read(&self) -> io::Result<Store> {
+        (self.open)(&self.folder, false)
+    }
+
+    pub(super) fn write(&self) -> io::Result<Store> {
+        (self.open)(&self.folder, true)
+    }
+
+    pub(super) fn keys(&self) -> Option<u32> {
+        self.keys
+    }
+
+    /// Puts the folder before a text that begins with the name of an object.
+    pub(super) fn within(&self, text: impl fmt::Display) -> String {
+        if self.folder.is_empty() { text.to_string() } else { format!("{}/{text}", self.folder) }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.folder.as_str() {
+            "" => formatter.write_str(&self.root),
+            folder => write!(formatter, "{}/{folder}", self.root.trim_end_matches('/')),
+        }
+    }
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, formatter)
+    }
+}

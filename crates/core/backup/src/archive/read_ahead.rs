@@ -1,0 +1,34 @@
+//! Reads objects of entries ahead of a restore. A day has 17,280 of them, and each request to a store takes its time. It may not
+//! know what becomes of the entries.
+
+use std::io;
+use std::sync::mpsc::sync_channel;
+
+use node::Batch;
+use raft::Entry;
+
+use super::restore::read_entries;
+use super::{Object, Place};
+
+/// Threads that read. Each holds one object at a time.
+pub(super) const READERS: usize = 8;
+
+type Read = io::Result<Vec<Entry<Batch>>>;
+
+/// The entries of each object, in order. An error shows only at the turn of its object. The threads end after the iterator.
+pub(super) fn read_ahead(place: &Place, objects: Vec<Object>) -> io::Result<Box<dyn Iterator<Item = Read>>> {
+    if objects.len() <= READERS {
+        let mut store = place.read()?;
+        return Ok(Box::new(objects.into_iter().map(move |object| read_entries(&mut *store, object))));
+    }
+    let mut readers = Vec::new();
+    for reader in 0..READERS {
+        let (mut store, (sender, receiver)) = (place.read()?, sync_channel(0));
+        let own: Vec<Object> = objects.iter().copied().skip(reader).step_by(READERS).collect();
+        let read = move || own.into_iter().all(|object| sender.send(read_entries(&mut *store, object)).is_ok());
+        std::thread::Builder::new().name("backup-read".into()).spawn(read)?;
+        readers.push(receiver);
+    }
+    let next = move |at: usize| readers[at % READERS].recv().unwrap_or_else(|gone| Err(io::Error::other(gone)));
+    Ok(Box::new((0..objects.len()).map(next)))
+}
