@@ -12,29 +12,37 @@ const AUTHORITY_DAYS: i64 = 3650;
 const CERTIFICATE_DAYS: i64 = 825;
 
 /// A certificate and its private key, in PEM.
-pub(super) struct Pair {
-    pub(super) certificate: String,
-    pub(super) key: String,
+pub(crate) struct Pair {
+    pub(crate) certificate: String,
+    pub(crate) key: String,
 }
 
-pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    pub(super) fn new(name: &str) -> anyhow::Result<Authority> {
-        let mut parameters = parameters(name, Vec::new(), AUTHORITY_DAYS)?;
+    pub(crate) fn new(name: &str) -> anyhow::Result<Authority> {
+        Authority::lasting(name, AUTHORITY_DAYS)
+    }
+
+    pub(crate) fn lasting(name: &str, days: i64) -> anyhow::Result<Authority> {
+        let mut parameters = parameters(name, Vec::new(), days)?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         Ok(Authority(CertifiedIssuer::self_signed(parameters, KeyPair::generate()?)?))
     }
 
-    pub(super) fn own(&self) -> Pair {
+    pub(crate) fn own(&self) -> Pair {
         Pair { certificate: self.0.pem(), key: self.0.key().serialize_pem() }
     }
 
     /// A certificate for a client. With `hosts`, it is also one for a server.
-    pub(super) fn issue(&self, name: &str, hosts: Vec<String>) -> anyhow::Result<Pair> {
+    pub(crate) fn issue(&self, name: &str, hosts: Vec<String>) -> anyhow::Result<Pair> {
+        self.issue_lasting(name, hosts, CERTIFICATE_DAYS)
+    }
+
+    pub(crate) fn issue_lasting(&self, name: &str, hosts: Vec<String>, days: i64) -> anyhow::Result<Pair> {
         let server = (!hosts.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
-        let (mut parameters, key) = (parameters(name, hosts, CERTIFICATE_DAYS)?, KeyPair::generate()?);
+        let (mut parameters, key) = (parameters(name, hosts, days)?, KeyPair::generate()?);
         parameters.extended_key_usages = server.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Python's strict check demands it.
