@@ -15,6 +15,9 @@ RUN cargo xtask package static
 FROM debian:bookworm-slim
 RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
 COPY --from=build /conclave/target/package/conclave /usr/local/bin/
+# The CAs of S3 servers.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+ENV CONCLAVE_CONFIG=/etc/conclave/conclave.toml
 USER 10001
 VOLUME /var/lib/conclave
 # etcd, ZooKeeper, Kafka, RocketMQ, Nacos (HTTP and gRPC), Eureka, Sentinel, Redis locks, the other members, the admin address.

@@ -320,6 +320,17 @@ pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
     conda(&folder(root).join("kubernetes"), &KUBERNETES)
 }
 
+/// The program of SeaweedFS, a server of S3.
+pub(crate) fn seaweedfs(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join("seaweedfs"), &["seaweedfs=4.18"])?.join("weed"))
+}
+
+/// The folder with Helm 3, or else with Helm 4.
+pub(crate) fn helm(root: &Path, version: u8) -> anyhow::Result<PathBuf> {
+    let package = if version == 3 { "kubernetes-helm=3.19.0" } else { "kubernetes-helm=4.2.0" };
+    conda(&folder(root).join(format!("helm{version}")), &[package])
+}
+
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };

@@ -22,7 +22,7 @@ protocols: [etcd]
 memory: 2Gi
 # Only a request: a CPU limit would delay heartbeats.
 cpu: 500m
-# Size and class of each claim. Kubernetes refuses a later change of both.
+# Size and class of each claim: at least 3Gi and 1.3 times the memory. Kubernetes refuses a later change of both values, so enlarge the claims themselves.
 storage: 10Gi
 storageClass: ""
 

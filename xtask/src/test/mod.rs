@@ -104,6 +104,11 @@ impl Run<'_> {
             if self.selection == Selection::Slow {
                 install::packages_named(&lint::PACKAGES).await?;
                 install::kerberos(self.root).await?;
+                let root = self.root.to_owned();
+                tokio::task::spawn_blocking(move || pinned::helm(&root, 3).and_then(|_| pinned::helm(&root, 4)))
+                    .await??;
+                let root = self.root.to_owned();
+                tokio::task::spawn_blocking(move || pinned::seaweedfs(&root)).await??;
                 let (root, programs) = (self.root.to_owned(), go.clone());
                 tokio::task::spawn_blocking(move || pinned::placement::build_go_workers(&root, &programs)).await??;
             }

@@ -15,6 +15,7 @@
 //! | [`kafka`] | real Kafka brokers with an ensemble as their controllers |
 //! | [`nacos`] | lean clients of Nacos, and kills of members under the official ones |
 //! | [`redis`] | real servers and Sentinels of Redis, and a small client |
+//! | [`s3`] | a real S3 server with one bucket |
 //! | [`zookeeper`] | real ZooKeeper servers, and a lean client |
 //! | [`proxy`] | a proxy between members that breaks once |
 //! | [`relay`] | a proxy between members whose answers can be held back |
@@ -48,6 +49,7 @@ pub mod proxy;
 pub mod redis;
 pub mod relay;
 pub mod rocketmq;
+pub mod s3;
 pub mod small_disk;
 pub mod statistics;
 pub mod storm;
@@ -95,6 +97,17 @@ pub fn rocketmq_jars() -> String {
     let jars = chosen("CONCLAVE_ROCKETMQ", "target/clients/rocketmq/jars");
     assert!(jars.exists(), "{} is missing: cargo xtask test makes it", jars.display());
     format!("{}/*", jars.display())
+}
+
+/// Helm 3 or 4: `CONCLAVE_HELM3` or `CONCLAVE_HELM4`, or the one that `cargo xtask test --slow` installs.
+///
+/// # Panics
+/// If it is not there.
+#[must_use]
+pub fn helm(version: u8) -> PathBuf {
+    let helm = chosen(&format!("CONCLAVE_HELM{version}"), format!("target/clients/helm{version}/bin/helm"));
+    assert!(helm.exists(), "{} is missing: cargo xtask test --slow installs it", helm.display());
+    helm
 }
 
 /// The folder of our programs in other languages.

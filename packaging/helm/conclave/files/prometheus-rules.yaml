@@ -130,6 +130,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write the continuous backup"
           action: Read the reason under `backup` in /status.
+      # The member opens the problem, because the limit depends on its backup.flush_interval.
+      - alert: ConclaveBackupLag
+        expr: conclave_backup_lag_seconds and on (job, instance) conclave_problems{kind="backup_lag"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup of {{ $labels.instance }} lacks the changes of {{ $value }} seconds"
+          action: Check the store of the backup, and the network to it.
   - name: conclave-protocols
     interval: 10s
     rules:

@@ -29,6 +29,11 @@ terminationMessagePolicy: FallbackToLogsOnError
 resources: { requests: { cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }} }, limits: { memory: {{ .Values.memory }} } }
 {{- end -}}
 
+{{/* A quantity in Mi. It takes G for Gi, which is exact enough for a warning. */}}
+{{- define "conclave.mebibytes" -}}
+{{- mul (regexFind "[0-9]+" .) (get (dict "M" 1 "G" 1024 "T" 1048576) (regexFind "[MGT]" .)) -}}
+{{- end -}}
+
 {{/* A user's text in `args` or `env`, where Kubernetes expands $(NAME). */}}
 {{- define "conclave.literal" -}}
 {{- replace "$" "$$" . | quote -}}

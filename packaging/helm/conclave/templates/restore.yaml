@@ -10,8 +10,9 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- $restore := .Values.restore -}}
 {{- $number := int $restore.pod -}}
 {{- if ge $number (int .Values.replicas) }}{{ fail (printf "restore.pod is %d: the last pod is %d" $number (sub .Values.replicas 1)) }}{{ end -}}
+{{- /* Also the claims above `replicas`: their members would continue the old cluster after the next growth. */ -}}
 {{- $others := list -}}
-{{- range without (until (int .Values.replicas)) $number }}{{ $others = append $others (printf "data-%s-%d" $name .) }}{{ end -}}
+{{- range without (until 9) $number }}{{ $others = append $others (printf "data-%s-%d" $name .) }}{{ end -}}
 
 {{- $commands := dict "recover" (list "member" "recover-majority" "--yes") -}}
 {{- with default .Values.backup.url $restore.from -}}
@@ -42,7 +43,7 @@ spec:
           restartPolicy: Never
           # That of the members, for their web identity.
           serviceAccountName: {{ $name }}
-          automountServiceAccountToken: {{ not (empty $others) }}
+          automountServiceAccountToken: true
           {{- include "conclave.pod" $ | nindent 10 }}
           containers:
             - {{ include "conclave.container" $ | indent 14 | trim }}
@@ -72,14 +73,12 @@ spec:
             - { name: identity, secret: { secretName: {{ quote . }} } }
             {{- end }}
 {{- end }}
-{{- /* An empty list of names would allow all claims. */}}
-{{- if $others }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   {{- include "conclave.metadata" (list . "-restore") | nindent 2 }}
-rules: [{ apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: {{ toJson $others }}, verbs: [get] }]
+rules: [{ apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: {{ toJson $others }} }]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -87,5 +86,4 @@ metadata:
   {{- include "conclave.metadata" (list . "-restore") | nindent 2 }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-restore }
 subjects: [{ kind: ServiceAccount, name: {{ $name }} }]
-{{- end }}
 {{- end }}

@@ -115,7 +115,8 @@ fn the_kubernetes_manifest_has_room_for_its_configuration() {
     let text = manifest.split_once("conclave.toml: |\n").unwrap().1.split_once("\n---").unwrap().0;
     let loaded = parse("conclave.toml".as_ref(), &format!("member = \"conclave-0\"\n{text}")).unwrap();
     let quantities = |name: &str| -> Vec<u64> {
-        let words = manifest.split(name).skip(1).map(|rest| rest.split(' ').next().unwrap());
+        let members = manifest.split("\n---").find(|object| object.contains("kind: StatefulSet")).unwrap();
+        let words = members.split(name).skip(1).map(|rest| rest.split(' ').next().unwrap());
         words.map(|word| read_bytes(&format!("{word}B")).unwrap()).collect()
     };
     let (need, memory) = (loaded.configuration.need(), loaded.configuration.limits.memory_bytes.unwrap());

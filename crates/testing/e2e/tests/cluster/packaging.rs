@@ -13,6 +13,7 @@ use serde_json::Value;
 const RULES: &str = include_str!("../../../../../packaging/prometheus-rules.yaml");
 const DASHBOARD: &str = include_str!("../../../../../packaging/grafana-dashboard.json");
 const KUBERNETES: &str = include_str!("../../../../../packaging/kubernetes.yaml");
+const CHART: &str = include_str!("../../../../../packaging/helm/conclave/Chart.yaml");
 const EXAMPLE: &str = include_str!("../../../../../packaging/conclave.toml");
 const MANUAL: &str = include_str!("../../../../../docs/operations.md");
 const DOCKERFILE: &str = include_str!("../../../../../packaging/Dockerfile");
@@ -109,8 +110,42 @@ fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
 #[test]
 fn the_pods_have_their_own_image_their_own_nodes_and_time_to_start() {
     assert_eq!(value(KUBERNETES, "image: "), concat!("registry.invalid/conclave:", env!("CARGO_PKG_VERSION")));
+    assert_eq!(value(CHART, "appVersion: "), env!("CARGO_PKG_VERSION"));
     assert!(KUBERNETES.contains("podAntiAffinity:") && value(KUBERNETES, "resources: ").contains("memory"));
     assert!(value(KUBERNETES, "startupProbe: ").contains("/health/alive"));
+}
+
+/// Clusters of earlier manifests have these values. With others, Kubernetes refuses the file, or the pods do not find their data.
+#[test]
+fn the_manifest_fits_the_volumes_of_running_clusters() {
+    for line in [
+        "ensemble = \"example\"",
+        "data = \"/data/conclave\"",
+        "- { name: data, mountPath: /data }",
+        "serviceName: conclave",
+        "podManagementPolicy: Parallel",
+        "selector: { matchLabels: { app: conclave } }",
+        "- metadata: { name: data }",
+        "resources: { requests: { storage: 20Gi } }",
+    ] {
+        assert!(KUBERNETES.lines().any(|present| present.trim() == line), "the manifest lacks {line}");
+    }
+}
+
+#[test]
+fn the_manifest_guards_against_empty_clusters_and_strangers() {
+    for key in ["require_all = true", "auto_join = true", "tls_authorities = ", "kind: NetworkPolicy"] {
+        assert!(KUBERNETES.contains(key), "the manifest lacks {key}");
+    }
+    assert!(!KUBERNETES.contains("tls_optional") && !KUBERNETES.contains("anonymous_role"));
+    assert_eq!(value(DOCKERFILE, "ENV CONCLAVE_CONFIG="), "/etc/conclave/conclave.toml");
+}
+
+/// A chart cannot read files outside its folder.
+#[test]
+fn the_chart_has_the_same_alerts() {
+    let copy = include_str!("../../../../../packaging/helm/conclave/files/prometheus-rules.yaml");
+    assert!(copy == RULES, "copy packaging/prometheus-rules.yaml to packaging/helm/conclave/files");
 }
 
 #[test]
