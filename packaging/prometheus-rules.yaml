@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: "A quota of {{ $labels.job }} is full, and refuses writes"
           action: Run `conclave status` for its key. Delete data, or raise the quota.
+      - alert: ConclaveSplitBrain
+        expr: max by (job) (conclave_problems{protocol="", kind="split_brain"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster that {{ $labels.job }} replaced has a quorum again"
+          action: Run `conclave status`, and stop the old members that it names.
       - alert: ConclaveFollowerBehind
         expr: conclave_peer_entries_behind > 10000
         for: 5m
@@ -123,6 +130,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write the continuous backup"
           action: Read the reason under `backup` in /status.
+      # The member opens the problem, because the limit depends on its backup.flush_interval.
+      - alert: ConclaveBackupLag
+        expr: conclave_backup_lag_seconds and on (job, instance) conclave_problems{kind="backup_lag"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup of {{ $labels.instance }} lacks the changes of {{ $value }} seconds"
+          action: Check the store of the backup, and the network to it.
   - name: conclave-protocols
     interval: 10s
     rules:

@@ -78,7 +78,9 @@ pub(crate) struct Configuration {
     pub(crate) clients: ClientLimits,
     /// Where this member keeps a continuous backup.
     pub(crate) backup_folder: Option<String>,
-    /// How it keeps it; the folder is the one above.
+    /// Its bucket and its encryption.
+    pub(crate) backup_keys: crate::backup_place::Keys,
+    /// How it keeps it; the place follows from the fields above.
     pub(crate) backup: backup::BackupOptions,
     /// The web console.
     pub(crate) console: console::Settings,
@@ -103,6 +105,8 @@ pub(crate) struct Member {
     pub(crate) addresses: Addresses,
     /// How much it is wished for as leader.
     pub(crate) priority: u8,
+    /// Its zone or site.
+    pub(crate) zone: Option<String>,
 }
 
 /// The settings of each protocol and service, by its name.
@@ -145,6 +149,13 @@ impl Configuration {
     pub(crate) fn own(&self) -> &Member {
         let own = self.members.iter().find(|member| member.name == self.member);
         own.expect("a configuration is only handed out after its own member was found in the list")
+    }
+
+    /// The zones of the listed members, by name. A file that all members share may leave the own one to the environment.
+    pub(crate) fn zones(&self) -> BTreeMap<String, String> {
+        let own = std::env::var("CONCLAVE_ZONE").ok().map(|zone| (self.member.clone(), zone));
+        let listed = self.members.iter().filter_map(|member| Some((member.name.clone(), member.zone.clone()?)));
+        own.into_iter().chain(listed).filter(|(_, zone)| !zone.trim().is_empty()).collect()
     }
 
     /// The data folder, relative to the folder of the configuration file.
@@ -195,8 +206,7 @@ impl Configuration {
 
     /// Where and how this member keeps a continuous backup, if it does.
     pub(crate) fn backup_options(&self) -> Option<backup::BackupOptions> {
-        let folder = self.backup_folder.as_ref()?;
-        Some(backup::BackupOptions { folder: self.base.join(folder), ..self.backup.clone() })
+        crate::backup_place::options(self).expect("a configuration with invalid keys of [backup] is refused")
     }
 }
 

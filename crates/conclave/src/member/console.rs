@@ -26,7 +26,7 @@ impl Template for Configuration {
             Some((key, _)) if key.ends_with(HASH) => format!("# FILL IN: {key}, as in the file of {}\n", self.member),
             _ => format!("{line}\n"),
         };
-        show::configuration(members, member, Some(self)).lines().map(without_hash).collect()
+        show::configuration(members, member, Some(self), None).lines().map(without_hash).collect()
     }
 }
 

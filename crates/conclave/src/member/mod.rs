@@ -4,18 +4,23 @@
 //! |---|---|
 //! | [`console`] | the same checks and the same file for a member that the console adds |
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
+//! | [`join`] | an empty member's own request to be added |
+//! | [`resize`] | the removal of all members above an ID |
 //! | [`show`] | the members as text, and the configuration of one that is new |
 //! | [`template`] | what a new member takes over from the file of another one |
 //!
 //! What may be changed, the leader decides; this only asks.
 
 mod console;
+pub(crate) mod join;
 mod recover;
+mod resize;
 mod show;
 mod template;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use admin::client::{get_json, order};
 use admin::source::Source;
@@ -48,7 +53,7 @@ enum Task {
         /// Name of the member
         name: String,
         #[arg(long = "set", value_name = "KEY=VALUE", help = format!(
-            "Key under [[members]]: peer and admin are required, {}, id and priority are optional", protocols()
+            "Key under [[members]]: peer and admin are required, {}, id, priority and zone are optional", protocols()
         ))]
         settings: Vec<String>,
         /// Keep the member a learner, without a vote, until `conclave member promote`
@@ -65,6 +70,15 @@ enum Task {
         /// Name or ID of the member
         member: String,
     },
+    /// Remove the members with an ID above N, one at a time. Learners that were added with --learner stay
+    Resize {
+        /// Highest ID that stays
+        #[arg(value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+        size: u64,
+        /// Time for all removals. Refused ones are repeated until then
+        #[arg(long, value_name = "TIME", default_value = "2m", value_parser = resize::parse_timeout)]
+        timeout: Duration,
+    },
     /// Change a member's name, addresses or priority
     Update {
         /// Name or ID of the member
@@ -80,6 +94,12 @@ enum Task {
         /// Data folder of another stopped survivor, or a copy, to compare with (repeatable)
         #[arg(long, value_name = "DIR")]
         survivor: Vec<PathBuf>,
+        /// Stop the members of the old cluster for good, as soon as they reach this member's admin address
+        #[arg(long)]
+        fence: bool,
+        /// Go on even if the old cluster still has a quorum
+        #[arg(long)]
+        force: bool,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
@@ -98,13 +118,22 @@ fn protocols() -> String {
 
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    if let Task::RecoverMajority { survivor, yes } = &arguments.task {
-        return recover::run(arguments.cluster.config.as_deref(), survivor, *yes);
+    if let Task::RecoverMajority { survivor, fence, force, yes } = &arguments.task {
+        let choices = recover::Choices { fence: *fence, force: *force, yes: *yes };
+        return recover::run(arguments.cluster.config(), survivor, choices).await;
     }
     let found = arguments.cluster.find_own_first().await?;
-    let like = arguments.cluster.config.as_deref().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+    let like = arguments.cluster.config().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+    if let Task::Resize { size, timeout } = arguments.task {
+        let credentials = arguments.cluster.credentials()?;
+        match (resize::run(found, credentials.as_ref(), size, timeout, arguments.json).await?, arguments.json) {
+            (Some(report), false) => terminal::print(&show::text(&arguments.task, &report, None, Style::for_output())),
+            (None, false) => terminal::print_line(&format!("No member has a quorum, and none lists an ID above {size}.")),
+            (report, true) => terminal::print_line(&serde_json::to_string(&report)?),
+        }
+        return Ok(());
+    }
     let source = reachable_member(&found).await?;
-    let added = matches!(arguments.task, Task::Add { .. });
     let report: MembersReport = match order_of(&arguments.task)? {
         Some(what) => {
             check_offsets(&source.admin, &what).await?;
@@ -114,7 +143,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         None => get_json(&source.admin, "/members").await?,
     };
     if arguments.json {
-        terminal::print_line(&show::json(&report, like.as_ref(), added));
+        terminal::print_line(&show::json(&arguments.task, &report, like.as_ref()));
     } else {
         terminal::print(&show::text(&arguments.task, &report, like.as_ref(), Style::for_output()));
     }
@@ -148,7 +177,7 @@ async fn reachable_member(sources: &[Source]) -> anyhow::Result<&Source> {
 
 fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
     Ok(Some(match task {
-        Task::List | Task::RecoverMajority { .. } => return Ok(None),
+        Task::List | Task::Resize { .. } | Task::RecoverMajority { .. } => return Ok(None),
         Task::Add { name, settings, learner } => {
             let mut settings = Settings::read(settings)?;
             let peer = settings.take(PEER).with_context(|| missing(name, PEER))?;
@@ -157,6 +186,8 @@ fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
                 bail!(missing(name, ADMIN));
             }
             let (id, priority) = (settings.number("id")?.unwrap_or(0), settings.number("priority")?.unwrap_or(0));
+            // Only the new member's file holds it.
+            settings.take(ZONE);
             settings.end()?;
             Order::Add { name: name.clone(), peer, client, id, priority, learner: *learner }
         }
@@ -166,11 +197,24 @@ fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
             let mut settings = Settings::read(settings)?;
             let (name, peer, client) = (settings.take("name"), settings.take(PEER), settings.clients());
             let priority = settings.number("priority")?;
+            if settings.take(ZONE).is_some() {
+                bail!("cannot change the zone here: set members.zone in the file of {member}, and restart it");
+            }
             settings.end()?;
             Order::Update { member: member.clone(), name, peer, client, priority }
         }
         Task::Lead { member } => Order::Lead { member: member.clone() },
     }))
+}
+
+const ZONE: &str = "zone";
+
+impl Task {
+    /// The zone of the member that is added.
+    fn zone(&self) -> Option<String> {
+        let Task::Add { settings, .. } = self else { return None };
+        Settings::read(settings).ok()?.take(ZONE)
+    }
 }
 
 fn missing(name: &str, port: &str) -> String {

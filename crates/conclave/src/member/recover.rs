@@ -5,14 +5,24 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use admin::time_format;
+use admin::take_over::{self, Cluster, Replaced};
+use admin::{ADMIN, time_format};
 use anyhow::{Context as _, bail};
 use backup::Survivor;
+use settings::translation::Address;
 
 use crate::{config, file_owner, protocols, terminal};
 
+/// The flags of the command.
+#[derive(Clone, Copy)]
+pub(super) struct Choices {
+    pub(super) fence: bool,
+    pub(super) force: bool,
+    pub(super) yes: bool,
+}
+
 /// Shows the survivors, asks, and makes the one whose configuration is given a new ensemble.
-pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyhow::Result<()> {
+pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choices) -> anyhow::Result<()> {
     let config =
         config.context("missing --config FILE: the configuration of the survivor that becomes the new cluster")?;
     let configuration = config::load(config)?.configuration;
@@ -45,13 +55,35 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
         terminal::print(&describe(survivor));
     }
     compare(&chosen, &others)?;
+    let mut old = Cluster::of(&chosen.members, &chosen.identity.name);
+    if old.is_none() && choices.fence {
+        // The command is repeated, and the new cluster has never started.
+        let last = take_over::replaced(&options.data)?.pop();
+        old = Some(last.context("cannot fence: the data folder has no cluster ID. Leave out --fence")?.cluster);
+    }
+    if let Some(old) = old.as_ref().filter(|_| !choices.force) {
+        crate::take_over::check_lost(old).await?;
+    }
     terminal::print(&what_may_be_lost(&chosen, &others));
-    if !yes {
+    terminal::print(if choices.fence { FENCED } else { NOT_FENCED });
+    let is_local = |address: &String| Address::read(address).is_some_and(|address| address.is_loopback());
+    if choices.fence && configuration.listen.get(ADMIN).is_some_and(is_local) {
+        terminal::print_line(
+            "warning: listen.admin is a loopback address, so members on other machines are not fenced",
+        );
+    }
+    if !choices.yes {
         ask(&options.ensemble)?;
+    }
+    if let Some(cluster) = old {
+        take_over::note_replaced(&options.data, Replaced { cluster, fence: choices.fence })?;
     }
     let now = time_format::now();
     let (name, revision) = (chosen.identity.name.clone(), chosen.new_revision());
-    let found = || Ok(backup::force_new_ensemble(&options, &protocols::all(), chosen, now)?);
+    let found = || {
+        let aside = backup::force_new_ensemble(&options, &protocols::all(), chosen, now)?;
+        take_over::lift_fence(&options.data).map(|()| aside)
+    };
     let aside = file_owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
     terminal::print_line(&format!(
@@ -63,6 +95,10 @@ pub(super) fn run(config: Option<&Path>, others: &[PathBuf], yes: bool) -> anyho
     ));
     Ok(())
 }
+
+const FENCED: &str =
+    "With --fence, they stop for good once they reach this member's admin address, unless their version is older.\n";
+const NOT_FENCED: &str = "With --fence, they would stop once they reach this member's admin address.\n";
 
 fn describe(survivor: &Survivor) -> String {
     let Survivor { identity, term, last, surely_committed, missing, problems, state, .. } = survivor;

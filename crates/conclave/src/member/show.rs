@@ -13,8 +13,8 @@ pub(super) fn text(task: &Task, report: &MembersReport, like: Option<&Configurat
     let about = || report.members.iter().find(|member| Some(member.id) == report.about);
     let name = || about().map_or_else(|| "it".to_owned(), |member| member.name.clone());
     match task {
-        Task::List | Task::RecoverMajority { .. } => list(report, style),
-        Task::Add { .. } => about().map_or_else(String::new, |member| new_member(report, member, like)),
+        Task::List | Task::Resize { .. } | Task::RecoverMajority { .. } => list(report, style),
+        Task::Add { .. } => about().map_or_else(String::new, |member| new_member(report, member, like, task.zone())),
         Task::Promote { .. } => format!("{} is a voter now.\n", name()),
         Task::Remove { member } => {
             format!("{member} removed from {}; its process stops.\n", report.ensemble)
@@ -25,11 +25,11 @@ pub(super) fn text(task: &Task, report: &MembersReport, like: Option<&Configurat
 }
 
 /// What the ensemble answered, for scripts.
-pub(super) fn json(report: &MembersReport, like: Option<&Configuration>, added: bool) -> String {
+pub(super) fn json(task: &Task, report: &MembersReport, like: Option<&Configuration>) -> String {
     let mut value = serde_json::to_value(report).expect("a report has only texts and numbers");
     let about = report.members.iter().find(|member| Some(member.id) == report.about);
-    if let (Some(member), true) = (about, added) {
-        value["configuration"] = configuration(report, member, like).into();
+    if let (Some(member), Task::Add { .. }) = (about, task) {
+        value["configuration"] = configuration(report, member, like, task.zone()).into();
     }
     value.to_string()
 }
@@ -59,7 +59,12 @@ fn line(report: &MembersReport, member: &MemberLine) -> String {
     line
 }
 
-fn new_member(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>) -> String {
+fn new_member(
+    report: &MembersReport,
+    member: &MemberLine,
+    like: Option<&Configuration>,
+    zone: Option<String>,
+) -> String {
     let standing = match member.standing.as_str() {
         "learner" => "a learner: it has no vote until `conclave member promote`",
         _ => "a learner that becomes a voter when it has caught up",
@@ -69,7 +74,7 @@ fn new_member(report: &MembersReport, member: &MemberLine, like: Option<&Configu
          start it with `conclave serve --config FILE`.\n{}",
         member.name,
         member.id,
-        configuration(report, member, like)
+        configuration(report, member, like, zone)
     )
 }
 
@@ -80,7 +85,16 @@ const ALONE: &str = "
 ";
 
 /// The configuration file that a new member starts with.
-pub(super) fn configuration(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>) -> String {
+pub(super) fn configuration(
+    report: &MembersReport,
+    member: &MemberLine,
+    like: Option<&Configuration>,
+    zone: Option<String>,
+) -> String {
+    let (new, mut zones) = (&member.name, like.map(Configuration::zones).unwrap_or_default());
+    // A removed member of this name may have been elsewhere.
+    zones.remove(new);
+    zones.extend(zone.map(|zone| (new.clone(), zone)));
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
         "ensemble = {}\nmember = {}\n{}join = true\n",
@@ -96,6 +110,11 @@ pub(super) fn configuration(report: &MembersReport, member: &MemberLine, like: O
         }
         if member.priority > 0 {
             let _ = writeln!(text, "priority = {}", member.priority);
+        }
+        if let Some(zone) = zones.get(&member.name) {
+            let _ = writeln!(text, "zone = {}", quoted(zone));
+        } else if member.name == *new && !zones.is_empty() {
+            text += "# FILL IN: zone = \"NAME\"\n";
         }
     }
     let Some(like) = like else { return text + ALONE };
@@ -169,8 +188,9 @@ mod tests {
             member.client = ports.map(|(name, port)| (name.to_owned(), format!("{host}:{}", port + shift))).into();
         }
         let parse = |text: &str| crate::config::parse(Path::new("m.toml"), text).unwrap().configuration;
-        let like = configuration(&report, &report.members[0], None).replace("data = \"m1\"", "data = \"/srv/m1\"");
-        let text = configuration(&report, &report.members[1], Some(&parse(&(like + sections))));
+        let like =
+            configuration(&report, &report.members[0], None, None).replace("data = \"m1\"", "data = \"/srv/m1\"");
+        let text = configuration(&report, &report.members[1], Some(&parse(&(like + sections))), None);
         let new = parse(&text);
         (text, new)
     }

@@ -162,3 +162,17 @@ PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
 etcd      -            -     7 B ";
     assert!(shown.contains(expected), "{shown}");
 }
+
+#[test]
+fn a_member_tells_its_own_zone_and_the_others_tell_that_of_a_silent_one() {
+    let telling = |id, zones: &[(&str, &str)]| {
+        let zones = zones.iter().map(|(name, zone)| ((*name).to_owned(), (*zone).to_owned())).collect();
+        let host = Some(admin::HostReport { zones, ..admin::HostReport::default() });
+        Answer { report: Ok(Report { host, ..report(id, &[1, 2]) }), ..older(id, &[1, 2]) }
+    };
+    let leader = telling(2, &[("m1", "outdated"), ("m2", "b"), ("m3", "a\x1b")]);
+    let shown = screen(&[telling(1, &[("m1", "b")]), leader.clone(), silent(3)]);
+    assert!(shown.contains("zones whose loss takes the quorum: 1 (b: 2 of 3 voters)"), "{shown}");
+    assert!(shown.contains("MEMBER  ZONE") && shown.contains("m3      a") && !shown.contains('\x1b'), "{shown}");
+    assert!(!screen(&[older(1, &[1, 2]), leader, silent(3)]).contains("takes the quorum"));
+}

@@ -12,8 +12,7 @@ use crate::terminal::{Paint, Style, printable, table};
 pub(super) fn screen(overview: &Overview, style: Style) -> String {
     let paint = if overview.can_commit { Paint::Strong } else { Paint::Alarm };
     let mut text = format!("{}\n\n", style.paint(paint, &printable(&verdict(overview))));
-    text +=
-        &table(["MEMBER", "ROLE", "BEHIND", "DATA", "VERSION", "ADMIN"], overview.members.iter().map(member), style);
+    text += &members(&overview.members, style);
     for member in &overview.members {
         if let Some(error) = &member.error {
             let _ = writeln!(text, "{}", style.paint(Paint::Faint, &printable(&format!("{}: {error}", member.name))));
@@ -53,6 +52,18 @@ fn verdict(overview: &Overview) -> String {
         voters => format!("{voters} voters may fail"),
     };
     format!("{ensemble}: {leader} leads in term {term}, at revision {revision}. {margin}.")
+}
+
+/// The zones have a column only if a member has one.
+fn members(rows: &[MemberRow], style: Style) -> String {
+    if rows.iter().all(|row| row.zone.is_none()) {
+        return table(["MEMBER", "ROLE", "BEHIND", "DATA", "VERSION", "ADMIN"], rows.iter().map(member), style);
+    }
+    let with_zone = |row: &MemberRow| {
+        let [name, role, behind, data, version, admin] = member(row);
+        [name, cell(row.zone.as_ref()), role, behind, data, version, admin]
+    };
+    table(["MEMBER", "ZONE", "ROLE", "BEHIND", "DATA", "VERSION", "ADMIN"], rows.iter().map(with_zone), style)
 }
 
 fn member(row: &MemberRow) -> [String; 6] {

@@ -14,6 +14,7 @@ use tls::ValidityPeriod;
 use tokio::task::spawn_blocking;
 
 use crate::source::Source;
+use crate::take_over::{Cluster, TakeOverReport};
 use crate::{Admin, MemoryReport, Report, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -29,6 +30,8 @@ pub struct HostOptions {
     pub certificates: Vec<CertificateFile>,
     /// The members that the configuration lists.
     pub members: Vec<Source>,
+    /// The zones that the configuration names, by member.
+    pub zones: BTreeMap<String, String>,
     /// `limits.memory_bytes`, or the need of the other keys if that is more. `None` without the key.
     pub memory_bytes: Option<u64>,
     /// `limits.learners`.
@@ -69,12 +72,19 @@ pub struct HostReport {
     pub memory_shortage: Option<String>,
     /// The end of each certificate, by its configuration key.
     pub certificate_ends_unix_milliseconds: BTreeMap<String, u64>,
+    /// The zones that the member's configuration names, by member.
+    pub zones: BTreeMap<String, String>,
+    /// As in `/members`, once the member knows it.
+    pub ensemble_id: Option<String>,
+    /// The clusters that this member has replaced.
+    pub take_over: TakeOverReport,
 }
 
 pub(crate) struct Host {
     pub(crate) options: HostOptions,
     started_unix_milliseconds: u64,
     measured: Mutex<Measured>,
+    take_over: Mutex<TakeOverReport>,
 }
 
 #[derive(Default)]
@@ -103,7 +113,16 @@ impl Reading {
 
 impl Host {
     pub(crate) fn new(options: HostOptions) -> Host {
-        Host { options, started_unix_milliseconds: time_format::now(), measured: Mutex::default() }
+        Host {
+            options,
+            started_unix_milliseconds: time_format::now(),
+            measured: Mutex::default(),
+            take_over: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn take_over(&self) -> MutexGuard<'_, TakeOverReport> {
+        self.take_over.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn measured(&self) -> MutexGuard<'_, Measured> {
@@ -121,6 +140,8 @@ impl Host {
             started_unix_milliseconds: self.started_unix_milliseconds,
             log_sync_p99_microseconds: now.log_writes.since(&before.log_writes).percentile_microseconds(99),
             round_trip_microseconds: now.round_trips.iter().filter_map(median).collect(),
+            zones: self.options.zones.clone(),
+            take_over: self.take_over().clone(),
             ..measured.files.clone()
         }
     }
@@ -179,10 +200,15 @@ impl Admin {
     }
 
     pub(crate) fn report_of(&self, member: &Handle) -> Report {
+        let mut report = Report::of(&member.status());
+        if let Some((backup, options)) = report.backup.as_mut().zip(self.host.options.backup.as_ref()) {
+            backup.set_lag(options.progress.lags_since(), options.flush_interval);
+        }
+        let ensemble_id = Cluster::of(&member.view().members, &self.member).map(|own| own.ensemble_id);
         Report {
-            host: Some(self.host.report(&Reading::of(member))),
+            host: Some(HostReport { ensemble_id, ..self.host.report(&Reading::of(member)) }),
             memory: Some(MemoryReport::of(member)),
-            ..Report::of(&member.status())
+            ..report
         }
     }
 

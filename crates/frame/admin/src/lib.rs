@@ -19,6 +19,8 @@
 //! | `overview`, `why`, `time_format` | the answers of all members as one state and one timeline, for the commands and the console |
 //! | `preview`, `template` | the dry run of a change of members; the configuration file of a new one |
 //! | `archive` | `/backup` |
+//! | `join` | `/members/join`, and the requests of an empty member to it |
+//! | `zones`, `take_over` | zones that the quorum depends on; fencing of a replaced cluster |
 //! | `shell` | words of commands to paste |
 //! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
 //!
@@ -44,6 +46,7 @@ mod host;
 mod host_check;
 mod import;
 mod item_clients;
+mod join;
 mod load;
 mod local;
 mod members;
@@ -62,6 +65,7 @@ mod snapshot;
 pub mod source;
 mod status;
 mod summary;
+pub mod take_over;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -69,6 +73,7 @@ pub mod time_format;
 mod upgrade;
 mod view;
 pub mod why;
+mod zones;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -91,6 +96,7 @@ pub use host::{CertificateFile, HostOptions, HostReport};
 use host_check::Hosts;
 pub use import::ImportLine;
 pub use item_clients::ItemClientsReport;
+pub use join::ask_to_join;
 pub use load::LoadReport;
 pub use members::{Failed, MemberLine, MembersReport, Order};
 pub use mount::{Connection, Mount, OwnAddress, serve_mount};

@@ -64,6 +64,8 @@ pub struct MemberRow {
     pub admin: String,
     /// By its own status, or `unreachable`.
     pub role: String,
+    /// Its `members.zone`, if a member tells it.
+    pub zone: Option<String>,
     /// Committed entries that it lacks, if the leader or the member tells.
     pub entries_behind: Option<u64>,
     /// Bytes of all its data.
@@ -154,7 +156,7 @@ impl Overview {
         });
         let voters = || current.members.iter().filter(|member| member.voter);
         let quorum = voters().count() / 2 + 1;
-        let members = members(current, answers);
+        let members = members(current, answers, &ranked);
         let makes_progress = |voter: &&MemberReport| {
             let is_cut_off = ranked.iter().any(|(own, _)| own.id == voter.id && !own.can_read);
             voter.connected && !voter.disk_full && !is_cut_off && !current.is_stalled(&voter.name)
@@ -180,7 +182,8 @@ impl Overview {
     }
 }
 
-fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
+fn members(current: &Report, answers: &[Answer], ranked: &[(&Report, &Answer)]) -> Vec<MemberRow> {
+    let reports: Vec<&Report> = ranked.iter().map(|(report, _)| *report).collect();
     let row = |member: &MemberReport| {
         let named = answers.iter().filter(|answer| answer.source.name == member.name);
         let answer = named.max_by_key(|answer| answer.report.is_ok());
@@ -190,6 +193,7 @@ fn members(current: &Report, answers: &[Answer]) -> Vec<MemberRow> {
             name: member.name.clone(),
             admin: member.client.get(ADMIN).cloned().unwrap_or_default(),
             role: report.map_or_else(|| "unreachable".to_owned(), |report| report.role.clone()),
+            zone: crate::zones::zone_of(&member.name, &reports).cloned(),
             entries_behind: has.map(|has| current.commit.saturating_sub(has)),
             state_bytes: report.map(|report| report.state_bytes),
             memory: report.and_then(|report| report.memory),
@@ -274,6 +278,8 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], members: &[MemberRo
     // The findings of all members replace those of the most current one.
     let mut found = crate::findings::problems(ranked.iter().flat_map(|(report, _)| &report.findings));
     found.extend(broken_links(ranked));
+    let zones = members.iter().zip(&current.members).map(|(row, member)| (row.zone.as_deref(), member.voter));
+    found.extend(crate::zones::quorum_in_one_zone(&zones.collect::<Vec<_>>()));
     open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
     open.add(None, &current.name, &found, true);
     open.0.sort_by_key(|open| (open.problem.severity != Severity::Critical, open.protocol.is_some()));

@@ -49,6 +49,10 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             report.backup.as_ref().is_some_and(|backup| backup.failing.is_some()),
         ),
         own(
+            Problem::warning("backup_lag", "members whose backup lags", "Check the store, and the network to it."),
+            report.backup.as_ref().is_some_and(crate::BackupReport::lags),
+        ),
+        own(
             Problem::warning(
                 "memory_limit",
                 "members with too little memory",
@@ -62,8 +66,18 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.extend(report.obstacle.as_deref().map(cannot_join));
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
+    problems.push(split_brain(report));
     problems.retain(|problem| problem.count > 0);
     problems
+}
+
+fn split_brain(report: &Report) -> Problem {
+    let advice = "Their clients write to a second cluster. Stop these members, and disable their services.";
+    let mut problem = Problem::critical("split_brain", "members of a replaced cluster that have a quorum", advice);
+    for name in report.host.iter().flat_map(|host| &host.take_over.split_brain) {
+        problem.add(|| name.clone());
+    }
+    problem.local()
 }
 
 fn quotas(report: &Report) -> [Problem; 2] {

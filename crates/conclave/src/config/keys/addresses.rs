@@ -41,6 +41,12 @@ pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
             Presence::Default,
             "Leader preference; higher wins. A leader transfers leadership to a healthy member with a higher priority.",
         ),
+        key(
+            "members.zone",
+            Kind::OptionalText(|member| &mut member.zone),
+            Presence::Default,
+            "Zone or site of the member, for the warning `quorum_in_one_zone`. Without it, the environment variable `CONCLAVE_ZONE` counts.",
+        ),
     ]);
     keys
 });

@@ -74,6 +74,12 @@ super::words! {
         "Elections are frequent on {members}.",
         "{members} 上选举频繁。";
     FREQUENT_ELECTIONS_ADVICE: "Read the causes of the elections.", "请查看选举的原因。";
+    quorum_in_one_zone(zones): "The loss of one zone takes the quorum ({zones}).", "单个可用区故障即会失去多数派（{zones}）。";
+    ZONES_ADVICE:
+        "Spread the voters over three zones. With two zones, keep a learner in the second one for a take-over.",
+        "请将投票节点分布到三个可用区。如果只有两个可用区，请在第二个可用区保留一个学习者用于接管。";
+    split_brain(members): "Split brain: the replaced cluster has a quorum on {members}.", "脑裂：已被取代的集群在 {members} 上仍有多数派。";
+    SPLIT_BRAIN_ADVICE: "Stop these members, and disable their services.", "请停止这些节点并禁用其服务。";
     cannot_join(members): "{members} cannot join the cluster.", "{members} 无法加入集群。";
     backup_failing(members): "The backup fails on {members}.", "{members} 的备份失败。";
     backup_old(member):

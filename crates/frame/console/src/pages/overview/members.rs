@@ -42,8 +42,12 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 9] {
     let span =
         |microseconds: Option<u64>| microseconds.map(|span| text(duration(language, Duration::from_micros(span))));
     let started = host.filter(|_| member.silence.is_none()).map(|host| host.started_unix_milliseconds);
+    let zone = host.and_then(|host| host.zones.get(name));
     let cells = [
-        Some(html! { span class=(member_class(place)) { (text(name)) } }),
+        Some(html! {
+            span class=(member_class(place)) { (text(name)) }
+            @if let Some(zone) = zone { " " span.quiet { (text(zone)) } }
+        }),
         Some(role(language, member, snapshot.now)),
         snapshot.entries_behind(name).map(|entries| html! { (count(entries)) }),
         span(round_trip.copied()),

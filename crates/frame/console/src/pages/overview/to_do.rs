@@ -95,10 +95,13 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("frequent_elections", None) => {
             task(words::frequent_elections(language, subjects), words::FREQUENT_ELECTIONS_ADVICE).at("why")
         }
+        ("quorum_in_one_zone", None) => task(words::quorum_in_one_zone(language, subjects), words::ZONES_ADVICE),
+        ("split_brain", None) => task(words::split_brain(language, subjects), words::SPLIT_BRAIN_ADVICE),
         ("cannot_join", None) => {
             Task::new(Tone::Failure, words::cannot_join(language, members), problem.advice.as_str())
         }
         ("backup_failing", None) => task(words::backup_failing(language, members), words::BACKUP_ADVICE).at("backups"),
+        ("backup_lag", None) => task(words::backup_old(language, members), words::BACKUP_ADVICE).at("backups"),
         ("quota_full", None) => task(words::quota_full(language, subjects), words::QUOTA_ADVICE),
         ("soft_quota_exceeded", None) => task(words::soft_quota(language, subjects), words::QUOTA_ADVICE),
         (MIXED_VERSIONS, None) => task(words::mixed_versions(language, problem.count), words::VERSIONS_ADVICE),
@@ -178,7 +181,9 @@ fn old_backup(input: &Input<'_>, report: &Report) -> Option<Task> {
     let then =
         snapshot.samples.iter().rfind(|sample| snapshot.now.saturating_sub(sample.unix_milliseconds) >= PATIENCE)?;
     let task = Task::new(Tone::Warning, words::backup_old(language, &report.name), language.of(words::BACKUP_ADVICE));
-    (backup.reached < then.applied).then(|| task.at("backups"))
+    // Above its limit, the problem `backup_lag` tells it.
+    let is_told = backup.lag_limit_milliseconds.is_some_and(|limit| backup.lag_milliseconds > limit);
+    (backup.reached < then.applied && !is_told).then(|| task.at("backups"))
 }
 
 fn certificates(input: &Input<'_>, report: &Report) -> Vec<Task> {
