@@ -5,17 +5,18 @@ use std::path::{Path, PathBuf};
 
 use admin::time_format;
 use anyhow::{Context as _, anyhow, bail};
-use backup::{ArchiveState, Backup, FolderStore, RestoreError, Until};
+use backup::{ArchiveState, Backup, Place, RestoreError, Restored, Until};
 
 use crate::config::{self, Configuration};
-use crate::{file_owner, protocols, snapshot, terminal};
+use crate::{backup_place, file_owner, protocols, snapshot, terminal};
 
 /// Restores a member's folder from a continuous backup.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Folder of the continuous backup (`backup.folder`)
-    #[arg(long, value_name = "DIR")]
-    from: PathBuf,
+    /// Folder or s3:// URL of the continuous backup. Of several members below it, the one that reaches furthest is used
+    /// [default: `backup.url` or `backup.folder`]
+    #[arg(long, value_name = "DIR|URL")]
+    from: Option<PathBuf>,
     /// Revision, or time as in 2026-03-01T12:30:00Z [default: the newest]
     #[arg(long, value_name = "REVISION|TIME")]
     at: Option<String>,
@@ -23,26 +24,45 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "HEX", value_parser = parse_ensemble)]
     ensemble: Option<u64>,
     /// Configuration file of the new member. Its data folder must be empty. Run it for each member, with the same
-    /// revision or time
-    #[arg(long, value_name = "FILE", required_unless_present = "list")]
+    /// revision or time. For a URL it also gives the keys `backup.s3_*`
+    #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Name of the member; overrides the key `member`
+    #[arg(long, value_name = "NAME")]
+    member: Option<String>,
+    /// File with the secret key of an encrypted backup, in the format of age. Plain objects are then refused
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+    #[command(flatten)]
+    target: Target,
+    /// Only list the content of the backup
+    #[arg(long)]
+    list: bool,
+    /// Only replay the backup in memory, and write nothing
+    #[arg(long, conflicts_with = "list")]
+    check: bool,
+}
+
+// A description here would replace that of the command.
+#[derive(clap::Args)]
+pub(crate) struct Target {
     /// Folder to restore to [default: the key `data`]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Make a cluster of only this member. The others start empty and join it
+    #[arg(long)]
+    alone: bool,
     #[command(flatten)]
     bump: Bump,
-    /// Only list the content of the folder
-    #[arg(long)]
-    list: bool,
 }
 
-/// The jump of the revision in a restore.
+// The jump of the revision in a restore.
 #[derive(Clone, Copy, clap::Args)]
-pub(crate) struct Bump {
+struct Bump {
     /// Start at least so many revisions above the backup. Use the same number for each member
     #[arg(long = "bump-revision", value_name = "NUMBER", default_value_t = backup::REVISIONS_AHEAD)]
     #[arg(value_parser = clap::value_parser!(u64).range(BUMPS))]
-    pub(crate) revisions: u64,
+    revisions: u64,
 }
 
 /// Protocols tell a restore by a jump of at least the lower bound.
@@ -54,33 +74,47 @@ fn parse_ensemble(text: &str) -> Result<u64, String> {
 
 /// Does what was asked for.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let shown = arguments.from.display();
-    if arguments.from.is_file() {
-        bail!("{shown} is a file: use the folder of backup.folder, or `conclave snapshot restore` for a single backup");
+    let is_reading = arguments.list || arguments.check;
+    let is_folder = arguments.from.as_ref().is_some_and(|from| !from.to_string_lossy().contains("://"));
+    let config = arguments.config.as_deref().filter(|_| !(is_reading && is_folder));
+    let configuration = config.map(|file| config::load_as(file, arguments.member.as_deref())).transpose()?;
+    let configuration = configuration.map(|loaded| loaded.configuration);
+    let mut place = backup_place::source(arguments.from.as_deref(), configuration.as_ref())?;
+    if arguments.list {
+        return list(&place).with_context(|| format!("cannot read {place}"));
     }
-    let mut vault = FolderStore::look(&arguments.from).with_context(|| format!("cannot read {shown}"))?;
-    let Some(config) = arguments.config.as_deref().filter(|_| !arguments.list) else {
-        return list(&mut vault, &arguments.from);
-    };
+    if let Some(identity) = &arguments.identity {
+        place = backup_place::decrypting(place, identity)?;
+    }
     let until = arguments.at.as_deref().map_or(Ok(Until::Newest), moment_wanted)?;
-    let configuration = config::load(config)?.configuration;
-    let restored = backup::restore_archive(&mut vault, &protocols::all(), arguments.ensemble, until)
-        .map_err(explain)
-        .with_context(|| format!("cannot restore this moment from {shown}"))?;
-    let (revision, time) = (restored.state.revision(), restored.state.time_milliseconds());
-    let backup = Backup { taken_at: (restored.last.1, restored.last.0), state: restored.state };
-    let warnings = snapshot::warnings(&arguments.from, &backup);
-    let (folder, advice) = found(&configuration, arguments.data.as_deref(), backup, arguments.bump)?;
-    terminal::print(&format!(
-        "restored revision {revision} to {} (last change at {}, entry {} of cluster {:016x}); the new cluster starts at \
-         revision {} or above. Restore the same moment for every member of {} before you start any\n{advice}{warnings}",
-        folder.display(),
-        time_format::date_and_time(time),
-        restored.last.1,
-        restored.ensemble_id,
-        revision.saturating_add(arguments.bump.revisions),
-        configuration.ensemble
-    ));
+    let configuration = match arguments.check {
+        true => None,
+        false => {
+            Some(configuration.context("missing --config: give the file of the new member, or --check or --list")?)
+        }
+    };
+    if let Some(configuration) = &configuration {
+        // Before the download, which may take long.
+        let options = arguments.target.options(configuration);
+        backup::check_target(&options, &protocols::all())
+            .with_context(|| format!("cannot restore to {}", options.data.display()))?;
+    }
+    let Restored { state, last: (term, index), ensemble_id, from } =
+        backup::restore_archive(&place, &protocols::all(), arguments.ensemble, until)
+            .map_err(explain)
+            .with_context(|| format!("cannot restore this moment from {place}"))?;
+    let (revision, time) = (state.revision(), state.time_milliseconds());
+    let backup = Backup { taken_at: (index, term), state };
+    let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup);
+    let origin =
+        format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_format::date_and_time(time));
+    terminal::print(&match &configuration {
+        None => format!("{from}: OK, revision {revision} ({origin}), hash {:032x}\n{warnings}", backup.state.hash()),
+        Some(configuration) => {
+            let (folder, advice) = found(configuration, &arguments.target, backup, "moment")?;
+            format!("restored revision {revision} to {} ({origin}, from {from}); {advice}{warnings}", folder.display())
+        }
+    });
     if until == Until::Newest {
         terminal::print_line(&format!(
             "warning: the backup ends at {}. If the cluster acknowledged later writes, they are missing",
@@ -90,20 +124,30 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes `data`, or else the member's data folder, the beginning of a new cluster. Returns the folder, and a line with what is
-/// left to do for it.
+impl Target {
+    fn options(&self, configuration: &Configuration) -> node::Options {
+        let mut options = configuration.node_options();
+        options.data = self.data.clone().unwrap_or(options.data);
+        options.members.retain(|member| !self.alone || member.id == options.id);
+        options
+    }
+}
+
+/// Makes the target the beginning of a new cluster. Returns its folder, and lines with what is left to do. All members need the same
+/// `source`: a file, or a moment.
 pub(crate) fn found(
     configuration: &Configuration,
-    data: Option<&Path>,
+    target: &Target,
     backup: Backup,
-    bump: Bump,
+    source: &str,
 ) -> anyhow::Result<(PathBuf, String)> {
+    let bump = target.bump;
     let (revision, limit) = (backup.state.revision().saturating_add(bump.revisions), 4 * BUMPS.end());
     if revision > limit && bump.revisions > backup::REVISIONS_AHEAD {
         bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
     }
     let own = configuration.data_folder();
-    let options = node::Options { data: data.unwrap_or(&own).to_owned(), ..configuration.node_options() };
+    let options = target.options(configuration);
     file_owner::write_as_owner(&options.data, || {
         Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state, bump.revisions)?)
     })
@@ -114,7 +158,13 @@ pub(crate) fn found(
     } else {
         format!("Before the start, set data = \"{}\", or move the folder to {}\n", folder.display(), own.display())
     };
-    Ok((options.data, advice))
+    let others = match target.alone {
+        true => "It has only this member. Start the others with empty data folders, and let them join".to_owned(),
+        false => {
+            format!("Restore the same {source} for every member of {} before you start any", configuration.ensemble)
+        }
+    };
+    Ok((options.data, format!("the new cluster starts at revision {revision} or above. {others}\n{advice}")))
 }
 
 /// A gap or the end in times of day, with the nearest moments that can be had.
@@ -127,19 +177,19 @@ fn explain(error: RestoreError) -> anyhow::Error {
             end.revision
         );
     }
-    let RestoreError::Hole { before, behind } = error else { return error.into() };
+    let RestoreError::Hole { before, behind, missing } = error else { return error.into() };
     let begins = time_format::date_and_time(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);
     match behind {
         Some(behind) => anyhow!(
-            "gap in the backup from {begins} (revision {}) to {} (revision {}). {instead}, or --at {} for the first one after it",
+            "gap in the backup from {begins} (revision {}) to {} (revision {}): missing {missing}. {instead}, or --at {} for the first one after it",
             before.revision,
             time_format::date_and_time(behind.unix_milliseconds),
             behind.revision,
             behind.revision
         ),
         None => anyhow!(
-            "gap in the backup after {begins} (revision {}): nothing later can be restored. {instead}",
+            "gap in the backup after {begins} (revision {}): nothing later can be restored, missing {missing}. {instead}",
             before.revision
         ),
     }
@@ -160,14 +210,21 @@ fn moment_wanted(text: &str) -> anyhow::Result<Until> {
     }
 }
 
-fn list(vault: &mut FolderStore, folder: &Path) -> anyhow::Result<()> {
-    let states = backup::archive_states(vault).with_context(|| format!("cannot read {}", folder.display()))?;
-    if states.is_empty() {
-        bail!("no continuous backup in {}", folder.display());
+fn list(place: &Place) -> anyhow::Result<()> {
+    let mut is_empty = true;
+    for (number, folder) in place.with_folders()?.iter().enumerate() {
+        let states = backup::archive_states(&mut *folder.read()?)?;
+        if number > 0 && !states.is_empty() {
+            terminal::print_line(&format!("{folder}:"));
+        }
+        for (at, state) in states.iter().enumerate() {
+            let next = states.get(at + 1).filter(|next| next.ensemble_id == state.ensemble_id);
+            terminal::print_line(&describe(state, next));
+        }
+        is_empty &= states.is_empty();
     }
-    for (at, state) in states.iter().enumerate() {
-        let next = states.get(at + 1).filter(|next| next.ensemble_id == state.ensemble_id);
-        terminal::print_line(&describe(state, next));
+    if is_empty {
+        bail!("no continuous backup in {place}");
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use frontend::live::load::finish_in_backup;
 use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};
 use crate::cluster::Cluster;
-use crate::{config, protocols, restore, terminal};
+use crate::{backup_place, config, protocols, restore, terminal};
 
 /// Saves, checks, restores and loads backups.
 #[derive(clap::Args)]
@@ -43,6 +43,8 @@ enum Task {
     Verify {
         /// The file
         file: PathBuf,
+        #[command(flatten)]
+        key: SecretKey,
     },
     /// Restore a backup to the empty data folder of a member of a new cluster. Run it for each member, with the same
     /// file
@@ -52,26 +54,41 @@ enum Task {
         /// Configuration file of the new member
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Folder to restore to [default: the key `data`]
-        #[arg(long, value_name = "DIR")]
-        data: Option<PathBuf>,
         #[command(flatten)]
-        bump: restore::Bump,
+        key: SecretKey,
+        #[command(flatten)]
+        target: restore::Target,
     },
     /// Load the data of one protocol from a backup into a running cluster. The other protocols go on
     Load(load::Arguments),
+}
+
+// A description here would replace that of the command.
+#[derive(clap::Args)]
+struct SecretKey {
+    /// File with the secret key of an encrypted backup, in the format of age. A plain backup is then refused
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+}
+
+impl SecretKey {
+    /// Reads and checks a backup, with the key if there is one.
+    fn read(&self, file: &Path) -> anyhow::Result<Backup> {
+        let Some(identity) = &self.identity else { return read(file) };
+        backup_place::read_encrypted(file, identity).with_context(|| format!("invalid backup {}", file.display()))
+    }
 }
 
 /// Does what was asked for.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
         Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
-        Task::Verify { file } => {
-            let backup = read(&file)?;
+        Task::Verify { file, key } => {
+            let backup = key.read(&file)?;
             terminal::print(&format!("{}\n{}", describe(&file, &backup), warnings(&file, &backup)));
             Ok(())
         }
-        Task::Restore { file, config, data, bump } => restore(&file, &config, data.as_deref(), bump),
+        Task::Restore { file, config, key, target } => restore(&file, &config, &key, &target),
         Task::Load(arguments) => load::run(&arguments).await,
     }
 }
@@ -143,18 +160,12 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
-fn restore(file: &Path, config: &Path, data: Option<&Path>, bump: restore::Bump) -> anyhow::Result<()> {
+fn restore(file: &Path, config: &Path, key: &SecretKey, target: &restore::Target) -> anyhow::Result<()> {
     let configuration = config::load(config)?.configuration;
-    let backup = read(file)?;
+    let backup = key.read(file)?;
     let (before, warnings) = (backup.state.revision(), warnings(file, &backup));
-    let (folder, advice) = restore::found(&configuration, data, backup, bump)?;
-    terminal::print(&format!(
-        "restored revision {before} to {}; the new cluster starts at revision {} or above. Restore the same file for every \
-         member of {} before you start any\n{advice}{warnings}",
-        folder.display(),
-        before.saturating_add(bump.revisions),
-        configuration.ensemble
-    ));
+    let (folder, advice) = restore::found(&configuration, target, backup, "file")?;
+    terminal::print(&format!("restored revision {before} to {}; {advice}{warnings}", folder.display()));
     Ok(())
 }
 

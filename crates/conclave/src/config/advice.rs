@@ -71,6 +71,7 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
         found.push("audit.file is missing: audit.level = \"writes\" requires it, because its lines would flood the member's log".to_owned());
     }
     found.extend(configuration.console.check());
+    found.extend(crate::backup_place::options(configuration).err().map(|problem| format!("{problem:#}")));
     for &front_end in FRONT_ENDS {
         found.extend(configuration.protocols.of(front_end).check());
     }
@@ -125,6 +126,9 @@ const LEARNERS_MOST: usize = 64;
 /// Advice: the member starts, and says so.
 pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     let mut found = Vec::new();
+    if configuration.limits.auto_join && configuration.first_revision > 1 && !configuration.join {
+        found.push("first_revision keeps an empty member from joining by membership.auto_join: remove it after the first start".into());
+    }
     let timing = &configuration.timing;
     if timing.election_min < 4 * timing.heartbeat {
         found.push(format!(
@@ -155,6 +159,9 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
             "limits.request_timeout = {:?} is below timing.election_max = {:?}: requests time out during elections",
             configuration.limits.request_timeout, timing.election_max
         ));
+    }
+    if configuration.backup_keys.ignored_at_bootstrap {
+        found.push("bootstrap.ignore_backup = true: members that lose their data start an empty cluster. Remove it after the first start".to_owned());
     }
     found.extend(configuration.excess());
     found.extend(refused_all_the_same(configuration));

@@ -115,6 +115,12 @@ const START: &[SettingKey<Configuration>] = settings::keys! {
     "bootstrap.wait": limits.bootstrap_wait => Time(seconds(0), seconds(86_400));
     /// A new cluster is bootstrapped only after all listed members have answered. Emptied members then wait for those with data.
     "bootstrap.require_all": limits.bootstrap_requires_all => Flag;
+    /// Members without data bootstrap a new cluster although `backup.url` holds a backup, or cannot be reached.
+    "bootstrap.ignore_backup": backup_keys.ignored_at_bootstrap => Flag;
+    /// A member with an empty data folder asks the leader to add it, and to remove a lost member with its ID. Implies `bootstrap.require_all`.
+    "membership.auto_join": limits.auto_join => Flag;
+    /// Time without an answer from a member, after which the leader replaces it by an empty member with its ID.
+    "membership.replace_after": limits.replace_after => Time(seconds(1), seconds(86_400));
     /// Further host names of the admin address, separated by commas. Under any other name it serves only health and metrics.
     "admin.hosts": admin_hosts => OptionalText;
 };

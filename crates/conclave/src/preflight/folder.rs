@@ -25,7 +25,7 @@ struct Owner {
 }
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
-    let backup = configuration.backup_options().and_then(|backup| unwritable(&backup.folder, "backup.folder"));
+    let backup = configuration.backup_options().and_then(|backup| unwritable(backup.place.path()?, "backup.folder"));
     // The check `certificates` reads the others.
     let files = unreadable_files(configuration).into_iter().filter(|(key, _)| !key.contains(".tls_"));
     let files = files.map(|(_, problem)| Finding::error(Check::Folder, problem));

@@ -35,6 +35,8 @@ pub(super) struct Arguments {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
+    key: super::SecretKey,
+    #[command(flatten)]
     cluster: Cluster,
 }
 
@@ -53,7 +55,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         Ok(front_end) if !arguments.skip_shared => frontend::datasets(&[front_end]),
         _ => vec![protocols::dataset(protocol)?],
     };
-    let mut backup = super::read(&arguments.file)?;
+    let mut backup = arguments.key.read(&arguments.file)?;
     datasets.iter().try_for_each(|data| super::complete(&arguments.file, &mut backup, data.name))?;
     let (warnings, revision) = (super::warnings(&arguments.file, &backup), backup.state.revision());
     let has_data = datasets.iter().any(|data| usage(&backup, data).rows > 0);

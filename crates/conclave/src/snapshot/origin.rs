@@ -31,6 +31,9 @@ pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
     if head.is_empty() {
         bail!("the file is empty. Copy or save it again");
     }
+    if head.starts_with(backup::AGE_HEADER) {
+        bail!("it is encrypted. Give the secret key by --identity FILE, or decrypt it with `age -d`");
+    }
     if let Some(advice) = archive::advice(&head) {
         bail!("{advice}, and use the result");
     }

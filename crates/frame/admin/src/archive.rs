@@ -1,15 +1,14 @@
-//! `/backup`: the folder of the member's continuous backup, and the spans that can be restored from it.
+//! `/backup`: the place of the member's continuous backup, and the spans that can be restored from it.
 //!
 //! The folder may be large, or on a machine that is down. So one thread lists it, and an answer has the last listing.
 
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::extract::State;
 use axum::response::Json;
-use backup::{ArchiveSpan, BackupOptions, FolderStore, RestorePoint};
+use backup::{ArchiveSpan, ArchiveSpans, BackupOptions, RestorePoint};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -32,14 +31,14 @@ const SPANS_MAX: usize = 32;
 pub struct ArchiveReport {
     /// The member's name.
     pub member: String,
-    /// `None` without `backup.folder`.
+    /// `None` without `backup.folder` and `backup.url`.
     pub archive: Option<Archive>,
 }
 
 /// The continuous backup of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
-    /// The absolute path of `backup.folder`.
+    /// The absolute path of `backup.folder`, or the URL below `backup.url`.
     pub folder: String,
     /// `backup.flush_interval`.
     pub flush_interval_milliseconds: u64,
@@ -97,12 +96,14 @@ impl From<ArchiveSpan> for Span {
 }
 
 impl Content {
-    /// Waits for the disk.
-    fn read(folder: &Path) -> io::Result<Content> {
-        let (spans, spans_left_out) = backup::archive_spans(&mut FolderStore::look(folder)?, SPANS_MAX)?;
+    /// Waits for the store.
+    fn read(options: &BackupOptions) -> io::Result<Content> {
+        let ArchiveSpans { spans, left_out: spans_left_out, listed_bytes } = backup::archive_spans(options, SPANS_MAX)?;
+        let files = options.place.path().map(std::fs::read_dir).transpose()?.into_iter().flatten();
         // The member deletes expired files meanwhile.
-        let sizes = std::fs::read_dir(folder)?.filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
-        let (bytes, spans) = (sizes.fold(0, u64::saturating_add), spans.into_iter().map(Span::from).collect());
+        let sizes = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
+        let (bytes, spans) =
+            (sizes.fold(listed_bytes, u64::saturating_add), spans.into_iter().map(Span::from).collect());
         Ok(Content { bytes, spans, spans_left_out, ..Content::default() })
     }
 }
@@ -165,16 +166,16 @@ impl Admin {
     /// The answer of `/backup`. It needs no leader, and waits at most 50 ms for the folder.
     pub async fn archive(&self) -> ArchiveReport {
         let member = self.member.clone();
-        let Some(BackupOptions { folder, flush_interval, keep, .. }) = self.host.options.backup.clone() else {
+        let Some(options) = self.host.options.backup.clone() else {
             return ArchiveReport { member, archive: None };
         };
         let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        let folder = std::path::absolute(&folder).unwrap_or(folder);
+        let folder = options.place.path().and_then(|folder| std::path::absolute(folder).ok());
         let archive = Archive {
-            folder: folder.display().to_string(),
-            flush_interval_milliseconds: milliseconds(flush_interval),
-            keep_milliseconds: milliseconds(keep),
-            content: self.archive.get(WAIT, move || Content::read(&folder)).await,
+            folder: folder.map_or_else(|| options.place.to_string(), |folder| folder.display().to_string()),
+            flush_interval_milliseconds: milliseconds(options.flush_interval),
+            keep_milliseconds: milliseconds(options.keep),
+            content: self.archive.get(WAIT, move || Content::read(&options)).await,
         };
         ArchiveReport { member, archive: Some(archive) }
     }
@@ -204,7 +205,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_folder_is_an_error_of_the_listing() {
-        let content = Listing::default().get(LONG, || Content::read(Path::new("no/such/folder"))).await.unwrap();
+        let options =
+            BackupOptions { place: backup::Place::folder("no/such/folder".as_ref()), ..BackupOptions::default() };
+        let content = Listing::default().get(LONG, move || Content::read(&options)).await.unwrap();
         assert!(content.error.is_some() && content.spans.is_empty() && content.listed_unix_milliseconds > 0);
     }
 }

@@ -22,7 +22,8 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = admin.handle.get() else { return starting(admin) };
     let view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
     let (clients, memory) = (ClientsReport::of(admin, handle), MemoryReport::of(handle));
-    let text = text(&handle.status(), (admin.open_files)(), &clients, &memory, &view);
+    let lag_seconds = admin.report_of(handle).backup.map_or(0, |backup| backup.lag_milliseconds / 1000);
+    let text = text(&handle.status(), (admin.open_files)(), lag_seconds, &clients, &memory, &view);
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }
 
@@ -30,6 +31,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
 pub(crate) fn text(
     status: &Status,
     (open, limit): (u64, u64),
+    backup_lag_seconds: u64,
     clients: &ClientsReport,
     memory: &MemoryReport,
     view: &ViewReport,
@@ -41,6 +43,8 @@ pub(crate) fn text(
     ];
     page.singles(MetricType::Gauge, gauges(status).into_iter().chain(files));
     page.singles(MetricType::Counter, counters(status));
+    let help = "Age of the oldest change that the continuous backup lacks";
+    page.singles(MetricType::Gauge, [("backup_lag_seconds", help, backup_lag_seconds)]);
     usage(&mut page, status);
     footprint(&mut page, status, memory);
     peers(&mut page, status);

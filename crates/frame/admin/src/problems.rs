@@ -62,8 +62,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         ),
         disconnected,
     ];
-    let cannot_join = |why: &str| own(Problem::critical("cannot_join", "members that cannot join", why), true);
-    problems.extend(report.obstacle.as_deref().map(cannot_join));
+    problems.extend(cannot_join(report));
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.push(split_brain(report));
@@ -78,6 +77,11 @@ fn split_brain(report: &Report) -> Problem {
         problem.add(|| name.clone());
     }
     problem.local()
+}
+
+pub(crate) fn cannot_join(report: &Report) -> Option<Problem> {
+    let why = report.obstacle.as_deref()?;
+    Some(Problem::critical("cannot_join", "members that cannot join", why).with_count(1).local())
 }
 
 fn quotas(report: &Report) -> [Problem; 2] {

@@ -168,7 +168,7 @@ pub struct ScrubReport {
 }
 
 /// How a continuous backup gets on, since the start.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupReport {
     /// It reaches up to this entry, since this moment.
     pub reached: u64,
@@ -182,6 +182,26 @@ pub struct BackupReport {
     pub failures: u64,
     /// Why the last attempt failed, if it did.
     pub failing: Option<String>,
+    /// The age of the oldest applied entry that it lacks; 0 if it lacks none.
+    #[serde(default)]
+    pub lag_milliseconds: u64,
+    /// A longer lag is a problem. `None`: the lag is unknown, as in the reports of older versions and in the stream of changes.
+    #[serde(default)]
+    pub lag_limit_milliseconds: Option<u64>,
+}
+
+impl BackupReport {
+    /// A backup that works lags by at most two intervals.
+    pub(crate) fn set_lag(&mut self, since_unix_milliseconds: Option<u64>, flush_interval: std::time::Duration) {
+        const PATIENCE: std::time::Duration = std::time::Duration::from_secs(300);
+        self.lag_milliseconds =
+            since_unix_milliseconds.map_or(0, |since| crate::time_format::now().saturating_sub(since));
+        self.lag_limit_milliseconds = u64::try_from((PATIENCE + flush_interval * 3).as_millis()).ok();
+    }
+
+    pub(crate) fn lags(&self) -> bool {
+        self.lag_limit_milliseconds.is_some_and(|limit| self.lag_milliseconds > limit)
+    }
 }
 
 /// A change of role, term or leader, with its cause.
@@ -287,7 +307,7 @@ fn scrub(status: &node::ScrubStatus) -> ScrubReport {
 
 fn backup(status: &node::BackupStatus) -> BackupReport {
     let node::BackupStatus { reached, unix_milliseconds, snapshots, bytes, failures, failing } = status.clone();
-    BackupReport { reached, unix_milliseconds, snapshots, bytes, failures, failing }
+    BackupReport { reached, unix_milliseconds, snapshots, bytes, failures, failing, ..BackupReport::default() }
 }
 
 fn shortage(status: &node::ShortageStatus) -> ShortageReport {

@@ -135,7 +135,7 @@ fn metrics_are_open_metrics_text() {
         protocols: Vec::new(),
     };
     let memory = crate::MemoryReport { resident_bytes: Some(900), log_bytes: 6, ..crate::MemoryReport::default() };
-    let text = metrics::text(&leading(), (12, 1024), &ClientsReport::default(), &memory, &view);
+    let text = metrics::text(&leading(), (12, 1024), 0, &ClientsReport::default(), &memory, &view);
     for line in [
         "conclave_open_files 12",
         "conclave_open_files_limit 1024",
@@ -215,4 +215,19 @@ fn a_container_with_too_little_memory_is_a_problem() {
         member_problems(&Report { host, ..Report::of(&leading()) }).iter().any(|problem| problem.kind == "memory_limit")
     };
     assert_eq!([Some(host), Some(crate::HostReport::default()), None].map(has_problem), [true, false, false]);
+}
+
+#[test]
+fn a_backup_lags_by_the_age_of_its_oldest_missing_change_and_not_by_that_of_its_last_write() {
+    let lags = |age_seconds: Option<u64>, flush_seconds| {
+        let since = age_seconds.map(|age| crate::time_format::now() - 1000 * age);
+        let backup = node::BackupStatus { unix_milliseconds: 1, ..Default::default() };
+        let mut report = Report::of(&Status { backup: Some(backup), ..leading() });
+        report.backup.as_mut().unwrap().set_lag(since, std::time::Duration::from_secs(flush_seconds));
+        member_problems(&report).iter().any(|problem| problem.kind == "backup_lag")
+    };
+    assert_eq!(
+        [lags(None, 5), lags(Some(10), 5), lags(Some(400), 5), lags(Some(4000), 3600)],
+        [false, false, true, false]
+    );
 }

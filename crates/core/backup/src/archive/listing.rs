@@ -18,7 +18,20 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) fn read(place: Place) -> io::Result<Listing> {
+    /// The place itself, and then its folders. Those of other users below a member's own folder are left out.
+    pub(super) fn read_all(place: &Place) -> io::Result<Vec<Listing>> {
+        let mut listings: Vec<Listing> = Vec::new();
+        for folder in place.with_folders()? {
+            let is_member = place.path().is_some() && listings.first().is_some_and(|own| !own.objects.is_empty());
+            match Listing::read(folder) {
+                Err(error) if is_member && error.kind() == io::ErrorKind::PermissionDenied => {}
+                listing => listings.push(listing?),
+            }
+        }
+        Ok(listings)
+    }
+
+    fn read(place: Place) -> io::Result<Listing> {
         let mut store = place.read()?;
         // First: a running member puts it after its objects.
         let newest = Newest::read(&mut *store);

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
-use log::{Folder, Storage, crash_site};
+use log::{Folder, FolderError, Storage, crash_site};
 
 use super::UNPOISONED;
 
@@ -80,7 +80,11 @@ impl FolderStore {
     /// # Errors
     /// There is none, or the system refuses.
     pub fn look(path: &Path) -> io::Result<FolderStore> {
-        Ok(FolderStore(Arc::new(Mutex::new(Folder::inspect(path).map_err(io::Error::other)?))))
+        let folder = Folder::inspect(path).map_err(|error| match &error {
+            FolderError::NotOpened { source, .. } => io::Error::new(source.kind(), error),
+            FolderError::Locked { .. } => io::Error::other(error),
+        })?;
+        Ok(FolderStore(Arc::new(Mutex::new(folder))))
     }
 }
 

@@ -149,8 +149,8 @@ pub fn restore(
     ensemble: Option<u64>,
     until: Until,
 ) -> Result<Restored, RestoreError> {
-    let mut listings = place.with_folders()?.into_iter().map(Listing::read).collect::<io::Result<Vec<_>>>()?;
-    let ensemble = ensemble.map_or_else(|| changed_last(&listings), Ok)?;
+    let mut listings = Listing::read_all(place)?;
+    let ensemble = ensemble.map_or_else(|| wanted(&listings), Ok)?;
     listings.sort_by_cached_key(|listing| Reverse(listing.reach(ensemble)));
     let mut first_hole = None;
     for listing in &listings {
@@ -254,6 +254,20 @@ pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::R
         return Err(named(&name, &format!("it holds the entries {} to {}", held.0, held.1)));
     }
     Ok(entries)
+}
+
+/// The ensemble that is meant if none is named. The folders below a member's own may be those of an unrelated one.
+fn wanted(listings: &[Listing]) -> io::Result<u64> {
+    let newest = changed_last(listings)?;
+    if listings.len() == 1 || listings[0].objects.is_empty() {
+        return Ok(newest);
+    }
+    match changed_last(&listings[..1])? {
+        own if own == newest => Ok(own),
+        own => Err(io::Error::other(format!(
+            "it holds the cluster {own:016x}, and a folder below it the newer cluster {newest:016x}. Select one by --ensemble"
+        ))),
+    }
 }
 
 /// The ensemble with the newest change. The times of snapshots do not tell it: a restored ensemble begins with an old one.

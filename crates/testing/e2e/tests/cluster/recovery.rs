@@ -132,6 +132,39 @@ fn any_moment_comes_back_from_the_continuous_backup() {
 }
 
 #[test]
+fn members_with_one_file_back_up_side_by_side_and_one_of_them_is_restored_alone() {
+    let mut ensemble = Ensemble::start(3).unwrap();
+    let members = ensemble.members().to_vec();
+    for member in &members {
+        ensemble.kill(&member.name).unwrap();
+        let mut config = OpenOptions::new().append(true).open(&member.config).unwrap();
+        config.write_all(b"\n[backup]\nfolder = \"copies/{member}\"\nflush_interval = \"100ms\"\n").unwrap();
+    }
+    ensemble.restart_together(&["m1", "m2", "m3"]).unwrap();
+    ensemble.leader_known_by("m3").unwrap();
+    ensemble.make_leader("m3").unwrap();
+    admin::ask_until(&members[0].admin, "a backup", |report| report["backup"]["snapshots"].as_u64() > Some(0)).unwrap();
+    ensemble.kill("m1").unwrap();
+    etcdctl(&members[2].etcd, &["put", "key", "value"], "").unwrap();
+    let goal = admin::status(&members[2].admin).unwrap()["applied"].as_u64();
+    for member in &members[1..] {
+        let there =
+            |report: &Value| report["backup"]["reached"].as_u64() >= goal && report["backup"]["lag_milliseconds"] == 0;
+        admin::ask_until(&member.admin, "the backup", there).unwrap();
+    }
+    ["m2", "m3"].iter().for_each(|name| ensemble.kill(name).unwrap());
+    let (first, config) = (&members[0], text(&members[0].config));
+    std::fs::remove_dir_all(&first.data).unwrap();
+    assert_eq!(well(&["restore", "--config", config, "--list"]).matches("copies/m").count(), 3);
+    let checked = well(&["restore", "--config", config, "--check"]);
+    assert!(checked.contains(": OK, revision 2 ") && !first.data.exists(), "{checked}");
+    well(&["restore", "--config", config, "--alone"]);
+    ensemble.restart("m1").unwrap();
+    ensemble.leader_known_by("m1").unwrap();
+    assert_eq!(etcdctl(&first.etcd, &["get", "key", "--print-value-only"], "").unwrap().trim(), "value");
+}
+
+#[test]
 fn a_backup_folder_that_hangs_keeps_no_member_from_starting_or_ending() {
     // Longer than a member waits for its threads, and shorter than the system lets the file be held.
     const ENDS_WITHIN: Duration = Duration::from_secs(30);

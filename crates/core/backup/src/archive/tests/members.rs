@@ -84,6 +84,14 @@ fn an_earlier_cluster_does_not_stand_in_for_one_whose_objects_are_gone() {
 }
 
 #[test]
+fn another_cluster_below_the_folder_of_a_member_is_not_taken_for_its_own() {
+    let mut store = member(&entries(3), 1..=3);
+    let other = Object::Snapshot { ensemble: 7, index: 1, revision: 1, time_milliseconds: 9000 };
+    store.0.insert(format!("other/{}", other.name()), Vec::new());
+    assert!(refusal(&store).ends_with("Select one by --ensemble"), "{}", refusal(&store));
+}
+
+#[test]
 fn a_replaced_member_goes_on_in_the_folder_of_its_name() {
     let log = entries(20);
     // It gets the log from its start, from a snapshot before the end of the archive, or from one behind it.

@@ -43,26 +43,47 @@ struct Memory(BTreeMap<String, Vec<u8>>);
 impl Memory {
     /// A place with these objects, as they are now.
     fn place(&self) -> Place {
-        let objects = self.clone();
+        let objects = Arc::new(self.0.clone());
         Place::new("memory", move |folder| {
-            let own = objects.0.iter().filter_map(|(name, bytes)| {
-                let name = if folder.is_empty() { name } else { name.strip_prefix(folder)?.strip_prefix('/')? };
-                Some((name.to_owned(), bytes.clone()))
-            });
-            Box::new(Memory(own.collect()))
+            Box::new(Reading(
+                Arc::clone(&objects),
+                if folder.is_empty() { String::new() } else { format!("{folder}/") },
+            ))
         })
     }
 }
 
-impl ObjectStore for Memory {
+/// The objects with one prefix.
+struct Reading(Arc<BTreeMap<String, Vec<u8>>>, String);
+
+impl ObjectStore for Reading {
+    fn list(&mut self) -> io::Result<Vec<String>> {
+        let names = self.0.keys().filter_map(|name| name.strip_prefix(&self.1));
+        Ok(names.filter(|name| !name.contains('/')).map(str::to_owned).collect())
+    }
+
     fn folders(&mut self) -> io::Result<Vec<String>> {
         let mut folders: Vec<String> = self.0.keys().filter_map(|name| Some(name.split_once('/')?.0.into())).collect();
         folders.dedup();
         Ok(folders)
     }
 
+    fn open(&mut self, name: &str) -> io::Result<Box<dyn Read + '_>> {
+        Ok(Box::new(&self.0.get(&format!("{}{name}", self.1)).ok_or(io::ErrorKind::NotFound)?[..]))
+    }
+
+    fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+        unreachable!("a reader puts nothing")
+    }
+
+    fn remove(&mut self, _: &str) -> io::Result<()> {
+        unreachable!("a reader removes nothing")
+    }
+}
+
+impl ObjectStore for Memory {
     fn list(&mut self) -> io::Result<Vec<String>> {
-        Ok(self.0.keys().filter(|name| !name.contains('/')).cloned().collect())
+        Ok(self.0.keys().cloned().collect())
     }
 
     fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {

@@ -32,6 +32,7 @@ fn page(answers: &[MemberAnswer<ArchiveReport>], backup: Option<(u64, Option<&st
         bytes: 1,
         failures: 0,
         failing: failing.map(str::to_owned),
+        ..BackupReport::default()
     });
     let leader = admin::Report { backup, ..report(2, &[1, 2, 3]) };
     continuous(Language::English, answers, &snapshot(vec![answering(leader)], Vec::new())).into_string()

@@ -86,8 +86,7 @@ fn the_most_urgent_problem_comes_first() {
             unix_milliseconds: NOON,
             snapshots: 1,
             bytes: 1,
-            failures: 0,
-            failing: None,
+            ..BackupReport::default()
         });
         let ends = [("a", NOW + 9 * DAY), ("b", NOW + 31 * DAY), ("c", NOW - DAY)];
         leader.host.as_mut().unwrap().certificate_ends_unix_milliseconds =
