@@ -1,0 +1,150 @@
+//! Client of a bucket: its address, authorities, proxies and retries. It knows no object.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::client::{HttpClient, HttpConnector};
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+use reqwest::{Certificate, ClientBuilder, NoProxy, Proxy};
+
+use super::credentials::Role;
+use super::failure;
+use super::options::{BUCKET_PLACEHOLDER, Checked, is_name};
+use crate::read_text;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Amazon closes idle connections after 20 s.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// One for each reader of a restore.
+const IDLE_CONNECTIONS_MAX: usize = 8;
+
+/// Environment variables.
+pub(crate) struct Environment(pub(crate) BTreeMap<String, String>);
+
+impl Environment {
+    pub(super) fn of_process() -> Environment {
+        let texts =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Environment(texts.collect())
+    }
+
+    /// An empty variable counts as none.
+    pub(super) fn get(&self, name: &str) -> Option<String> {
+        self.0.get(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+    }
+
+    /// The variables of proxies are common in both cases.
+    fn in_any_case(&self, name: &str) -> Option<String> {
+        self.get(name).or_else(|| self.get(&name.to_ascii_lowercase()))
+    }
+}
+
+/// Gives `object_store` an HTTP client of ours. Its own one would send requests for credentials through a proxy.
+#[derive(Debug)]
+pub(super) struct Connector(reqwest::Client);
+
+impl HttpConnector for Connector {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.0.clone()))
+    }
+}
+
+/// Few and quick retries: the backup tries again by itself. They also resume a broken download, however long it has run.
+pub(super) fn retries() -> RetryConfig {
+    let backoff = BackoffConfig { max_backoff: Duration::from_secs(1), ..BackoffConfig::default() };
+    RetryConfig { backoff, max_retries: 3, retry_timeout: Duration::MAX }
+}
+
+/// Builds the client. It reads certificates, and contacts nobody.
+pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<AmazonS3> {
+    let Checked { bucket, source, options, .. } = checked;
+    // This fails if a provider is installed already, which is as good.
+    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let region = options.region.clone().or_else(|| environment.get("AWS_REGION"));
+    let region = region.or_else(|| environment.get("AWS_DEFAULT_REGION")).unwrap_or_else(|| "us-east-1".to_owned());
+    if !is_name(&region) {
+        return Err(io::Error::other("AWS_REGION or AWS_DEFAULT_REGION is no region. Set backup.s3_region"));
+    }
+    let credentials = source.provider(environment, &region, |role| {
+        let builder = ClientBuilder::new().no_proxy().timeout(CONNECT_TIMEOUT);
+        match role {
+            Role::WebIdentity => {
+                connector(proxied(builder, environment)?, checked, environment.get("AWS_ENDPOINT_URL_STS").as_deref())
+            }
+            // These servers are on the member's machine, and have no public certificate.
+            Role::Container | Role::Instance => finished(builder.tls_certs_only(authorities(checked)?)),
+        }
+    })?;
+    let http = proxied(ClientBuilder::new().no_proxy(), environment)?;
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(region)
+        .with_credentials(credentials)
+        .with_retry(retries())
+        .with_disable_bulk_delete(true)
+        .with_http_connector(connector(http, checked, options.endpoint.as_deref())?);
+    builder = match &options.endpoint {
+        Some(endpoint) => builder
+            .with_endpoint(endpoint.trim_end_matches('/').replace(BUCKET_PLACEHOLDER, bucket))
+            .with_virtual_hosted_style_request(endpoint.contains(BUCKET_PLACEHOLDER)),
+        // Amazon's certificate covers no bucket with a dot in its name.
+        None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
+    };
+    // Amazon needs a checksum in buckets with object lock. Some other servers refuse its header.
+    if options.endpoint.as_ref().is_none_or(|endpoint| endpoint.contains(".amazonaws.com")) {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(key) = &options.kms_key {
+        builder = builder.with_sse_kms_encryption(key);
+    }
+    builder.build().map_err(|error| failure::from_store(&error))
+}
+
+/// Adds the proxies of the environment. An error does not show a URL, which may hold a password.
+fn proxied(mut builder: ClientBuilder, environment: &Environment) -> io::Result<ClientBuilder> {
+    let direct = format!("localhost,127.0.0.1,::1,{}", environment.in_any_case("NO_PROXY").unwrap_or_default());
+    if direct.split(',').any(|host| host.trim() == "*") {
+        return Ok(builder);
+    }
+    type Kind = fn(String) -> reqwest::Result<Proxy>;
+    let kinds: [(&str, Kind); 3] =
+        [("HTTPS_PROXY", Proxy::https), ("HTTP_PROXY", Proxy::http), ("ALL_PROXY", Proxy::all)];
+    for (name, kind) in kinds {
+        if let Some(url) = environment.in_any_case(name) {
+            let proxy = kind(url).map_err(|_| io::Error::other(format!("the variable {name} is no URL of a proxy")))?;
+            builder = builder.proxy(proxy.no_proxy(NoProxy::from_string(direct.trim_end_matches(','))));
+        }
+    }
+    Ok(builder)
+}
+
+/// A client for this endpoint, or for Amazon's. Plain HTTP also works on a system without authorities.
+fn connector(builder: ClientBuilder, checked: &Checked, endpoint: Option<&str>) -> io::Result<Connector> {
+    let (own, is_plain) = (authorities(checked)?, endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")));
+    finished(if is_plain { builder.tls_certs_only(own) } else { builder.tls_certs_merge(own) })
+}
+
+fn finished(builder: ClientBuilder) -> io::Result<Connector> {
+    let client = builder
+        .user_agent(concat!("conclave/", env!("CARGO_PKG_VERSION")))
+        .redirect(reqwest::redirect::Policy::none())
+        .http1_only()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
+        .build();
+    client.map(Connector).map_err(|error| {
+        let advice = "Install ca-certificates, or check backup.s3_authorities";
+        io::Error::other(format!("cannot set up TLS for S3: {}. {advice}", failure::reason(&error)))
+    })
+}
+
+fn authorities(checked: &Checked) -> io::Result<Vec<Certificate>> {
+    let Some(path) = &checked.options.authorities else { return Ok(Vec::new()) };
+    let text = read_text(path).map_err(|error| io::Error::other(format!("backup.s3_authorities: {error}")))?;
+    let certificates = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
+    certificates
+        .ok_or_else(|| io::Error::other(format!("backup.s3_authorities: {} has no PEM certificate", path.display())))
+}

@@ -1,0 +1,101 @@
+//! Backups in S3, by the crate `object_store`. The stores block their callers, and have a runtime of their own: a server that hangs
+//! holds no thread that serves clients.
+
+mod client;
+mod credentials;
+mod failure;
+pub(crate) mod key_file;
+mod options;
+pub(crate) mod store;
+
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use backup::ObjectStore;
+use object_store::aws::AmazonS3;
+use tokio::runtime::Runtime;
+
+pub(crate) use self::client::Environment;
+use self::options::Checked;
+pub use self::options::S3Options;
+use self::store::S3Store;
+use crate::InvalidOption;
+
+/// The longest silence of the server.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Threads that resolve names and read files of keys.
+const BLOCKING_THREADS_MAX: usize = 4;
+
+/// A prefix in a bucket. Its clones and stores share one client, which is built at the first request.
+#[derive(Clone)]
+pub struct S3(Arc<Shared>);
+
+struct Shared {
+    checked: Checked,
+    environment: Environment,
+    timeout: Duration,
+    client: Mutex<Option<AmazonS3>>,
+}
+
+impl S3 {
+    /// Checks the options. It reads no file and contacts no server.
+    ///
+    /// # Errors
+    /// An option is invalid.
+    pub fn new(options: S3Options) -> Result<S3, InvalidOption> {
+        S3::with(options, Environment::of_process(), TIMEOUT)
+    }
+
+    pub(crate) fn with(options: S3Options, environment: Environment, timeout: Duration) -> Result<S3, InvalidOption> {
+        Ok(S3(Arc::new(Shared { checked: options.checked()?, environment, timeout, client: Mutex::new(None) })))
+    }
+
+    /// The objects in a folder below the prefix, or in the prefix itself for `""`. The store must not be used inside a runtime.
+    #[must_use]
+    pub fn store(&self, folder: &str) -> Box<dyn ObjectStore> {
+        let slash = if folder.is_empty() { "" } else { "/" };
+        let prefix = format!("{}{folder}{slash}", self.0.checked.prefix);
+        Box::new(S3Store { shared: Arc::clone(&self.0), prefix, listed_bytes: 0 })
+    }
+}
+
+impl Shared {
+    fn slot(&self) -> MutexGuard<'_, Option<AmazonS3>> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn client(&self) -> io::Result<AmazonS3> {
+        let mut slot = self.slot();
+        match &*slot {
+            Some(client) => Ok(client.clone()),
+            None => Ok(slot.insert(client::build(&self.checked, &self.environment)?).clone()),
+        }
+    }
+
+    /// Waits for a request, which is cancelled at the timeout.
+    fn wait<T>(&self, timeout: Duration, request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
+        let error = match runtime()?.block_on(async { tokio::time::timeout(timeout, request).await }) {
+            Ok(Ok(value)) => return Ok(value),
+            Ok(Err(error)) => failure::from_store(&error),
+            Err(_) => io::Error::new(ErrorKind::TimedOut, "S3: the request timed out"),
+        };
+        if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) {
+            // The next client has new connections, and reads the authorities again.
+            *self.slot() = None;
+        }
+        Err(error)
+    }
+}
+
+/// The runtime of all stores. It is never dropped, because that would wait for a lookup of a name.
+fn runtime() -> io::Result<&'static Runtime> {
+    static RUNTIME: OnceLock<Runtime> = OnceLock::new();
+    if let Some(runtime) = RUNTIME.get() {
+        return Ok(runtime);
+    }
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(1).max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("backup-s3").enable_all();
+    let built = builder.build()?;
+    Ok(RUNTIME.get_or_init(|| built))
+}
