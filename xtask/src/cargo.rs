@@ -7,6 +7,9 @@ use std::process::Command;
 use anyhow::Context as _;
 use serde_json::Value;
 
+/// The arguments that give the server backups in S3. The tests have them by `--all-features`.
+pub(crate) const WITH_S3: [&str; 2] = ["--features", "s3"];
+
 /// Cargo, as a shell would start it.
 pub(crate) fn command() -> Command {
     let mut cargo = Command::new("cargo");
