@@ -49,7 +49,7 @@ impl Drop for Logging {
 
 /// Starts logging to standard error.
 pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
-    let filter = without_tls_warnings(filter(&std::env::var(FILTER).unwrap_or_default())?);
+    let filter = without_s3_retries(without_tls_warnings(filter(&std::env::var(FILTER).unwrap_or_default())?));
     let queue = Arc::new(Queue::default());
     // A line that cannot be written, on a full disk for example, is lost. Telling of that in the same place panics.
     let lines = tracing_subscriber::fmt::layer().with_writer(queue.clone()).log_internal_errors(false);
@@ -97,6 +97,14 @@ fn without_tls_warnings(filter: Targets) -> Targets {
     } else {
         filter
     }
+}
+
+/// The S3 client logs each retry and each refused certificate, while the backup logs a fault once. The level `debug` keeps those lines.
+fn without_s3_retries(filter: Targets) -> Targets {
+    ["object_store", "rustls_platform_verifier"].into_iter().fold(filter, |filter, target| {
+        let is_wanted = filter.would_enable(target, &tracing::Level::DEBUG);
+        if is_wanted { filter } else { filter.with_target(target, LevelFilter::OFF) }
+    })
 }
 
 const BLOCKED: &str = "standard error was blocked";
