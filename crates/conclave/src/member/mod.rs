@@ -128,7 +128,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         let credentials = arguments.cluster.credentials()?;
         match (resize::run(found, credentials.as_ref(), size, timeout, arguments.json).await?, arguments.json) {
             (Some(report), false) => terminal::print(&show::text(&arguments.task, &report, None, Style::for_output())),
-            (None, false) => terminal::print_line(&format!("No member has a quorum, and none lists an ID above {size}.")),
+            (None, false) => {
+                terminal::print_line(&format!("No member has a quorum, and none lists an ID above {size}."));
+            }
             (report, true) => terminal::print_line(&serde_json::to_string(&report)?),
         }
         return Ok(());

@@ -22,6 +22,7 @@ mod diary;
 mod failure;
 mod histogram;
 pub mod initial_revision;
+pub mod join;
 mod member;
 mod message;
 mod number_map;

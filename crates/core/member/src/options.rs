@@ -157,6 +157,12 @@ pub struct Limits {
     pub bootstrap_wait: Duration,
     /// No ensemble is bootstrapped before all listed members have answered.
     pub bootstrap_requires_all: bool,
+    /// No ensemble is bootstrapped before [`Archived::Checked`](crate::Archived::Checked) allows it.
+    pub bootstrap_checks_backup: bool,
+    /// A member with an empty data folder asks the leader to add it: see [`crate::join`]. It implies `bootstrap_requires_all`.
+    pub auto_join: bool,
+    /// How long a member must leave this leader without an answer, before an empty member with its ID replaces it.
+    pub replace_after: Duration,
     /// Bytes of one segment of the log.
     pub segment_bytes: u64,
     /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written then.
@@ -176,6 +182,12 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Whether no ensemble is bootstrapped before all listed members have answered.
+    #[must_use]
+    pub fn bootstrap_waits_for_all(&self) -> bool {
+        self.bootstrap_requires_all || self.auto_join
+    }
+
     /// The cost from which on a decision runs in the background.
     pub(crate) fn background_cost(&self) -> u64 {
         (self.step_rows as u64).saturating_mul(4)
@@ -227,6 +239,9 @@ impl Default for Limits {
             upgrade_settle: Duration::from_secs(86_400),
             bootstrap_wait: Duration::from_secs(5),
             bootstrap_requires_all: false,
+            bootstrap_checks_backup: false,
+            auto_join: false,
+            replace_after: Duration::from_secs(10),
             segment_bytes: 64 * 1024 * 1024,
             reserve_segments: 1,
             snapshot_log_bytes: 256 * 1024 * 1024,

@@ -28,6 +28,7 @@ use crate::traffic::Traffic;
 use crate::{
     Diary, Failure, Limits, Members, MembershipChange, NodeId, PeerTraffic, ProtocolId, Reason, Refused, Status,
 };
+use member::join::{JoinAnswer, JoinRequest};
 use member::{Answer, Archived, Event, Histogram, Remaining, RequestTag, StreamId};
 
 /// The committed state at one moment, shared by all readers. Reading it takes no lock and delays nobody.
@@ -312,6 +313,29 @@ impl Handle {
                 other => unreachable!("a change of the membership is not answered with {other:?}"),
             },
         )
+    }
+
+    /// Takes one step towards the addition of an empty member, if this member leads. It does not wait for the commit.
+    pub fn answer_join(&self, request: JoinRequest) -> Pending<JoinAnswer> {
+        let event = |tag| Event::Join { tag, request: Box::new(request) };
+        self.post(0, event, |answer, _| match answer {
+            Answer::Join(answer) => *answer,
+            other => unreachable!("a request to join is not answered with {other:?}"),
+        })
+    }
+
+    /// This member's own request to join. `None` once it has data, or without `membership.auto_join`.
+    pub fn join_request(&self) -> Pending<Option<JoinRequest>> {
+        let event = |tag| Event::NextJoinRequest { tag };
+        self.post(0, event, |answer, _| match answer {
+            Answer::JoinRequest(request) => request.map(|request| *request),
+            other => unreachable!("the question for the request to join is not answered with {other:?}"),
+        })
+    }
+
+    /// Reports the outcome of that request, for the log and the status.
+    pub fn join_answered(&self, reason: String) {
+        self.shared.inbox.post(Event::JoinAnswered { reason });
     }
 
     /// Ends an upgrade: the members use what all of them understand by now, and none can go back to an older version.

@@ -34,6 +34,7 @@ pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::EntryTrace;
+pub use member::join;
 pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,

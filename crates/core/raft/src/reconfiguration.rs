@@ -40,7 +40,9 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    fn refusal_of_change(&self, target: &Membership) -> Option<RaftRefusal> {
+    /// The reason why a change to this membership would be refused at present.
+    #[must_use]
+    pub fn refusal_of_change(&self, target: &Membership) -> Option<RaftRefusal> {
         let RoleState::Leader(leader) = &self.role_state else {
             return Some(RaftRefusal::NotLeader { hint: self.leader() });
         };

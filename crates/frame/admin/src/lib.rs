@@ -269,8 +269,13 @@ pub async fn serve(
     mount: Option<Arc<dyn Mount>>,
     shutdown: watch::Receiver<bool>,
 ) {
-    let shared =
-        Shared { admin: Arc::clone(&admin), shutdown: shutdown.clone(), probe: Probe::default(), mount: mount.clone() };
+    let shared = Shared {
+        admin: Arc::clone(&admin),
+        shutdown: shutdown.clone(),
+        probe: Probe::default(),
+        vote: status::Vote::default(),
+        mount: mount.clone(),
+    };
     let router = routes::router(&Arc::new(shared));
     let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
     let sliding = activity::slide_window(Arc::clone(&admin));
@@ -287,6 +292,7 @@ struct Shared {
     admin: Arc<Admin>,
     shutdown: watch::Receiver<bool>,
     probe: Probe,
+    vote: status::Vote,
     mount: Option<Arc<dyn Mount>>,
 }
 

@@ -151,9 +151,9 @@ impl Overview {
         let mut ranked = ranked(answers);
         let current = ranked.first()?.0;
         // A configuration file may still list a member that was removed.
-        ranked.retain(|(report, _)| {
-            report.id == current.id || current.members.iter().any(|member| member.id == report.id)
-        });
+        let is_listed = |id| id == current.id || current.members.iter().any(|member| member.id == id);
+        let outsiders: Vec<&Report> =
+            ranked.extract_if(.., |(report, _)| !is_listed(report.id)).map(|(report, _)| report).collect();
         let voters = || current.members.iter().filter(|member| member.voter);
         let quorum = voters().count() / 2 + 1;
         let members = members(current, answers, &ranked);
@@ -176,7 +176,7 @@ impl Overview {
                     Some(answer.view.as_ref().ok()?.ports.clone()).filter(|ports| !ports.is_empty())
                 })
                 .unwrap_or_default(),
-            problems: problems(current, &ranked, &members),
+            problems: problems(current, &ranked, &outsiders, &members),
             members,
         })
     }
@@ -240,8 +240,17 @@ fn has_summary(report: &ProtocolReport) -> bool {
     report.summary.figures.iter().next().is_some()
 }
 
-fn problems(current: &Report, ranked: &[(&Report, &Answer)], members: &[MemberRow]) -> Vec<OpenProblem> {
+/// `outsiders` answer, and are not in the cluster's list. An empty one waits to be added.
+fn problems(
+    current: &Report,
+    ranked: &[(&Report, &Answer)],
+    outsiders: &[&Report],
+    members: &[MemberRow],
+) -> Vec<OpenProblem> {
     let mut open = OpenProblems::default();
+    for report in outsiders.iter().filter(|report| report.applied == 0) {
+        open.add(None, &report.name, crate::problems::cannot_join(report).as_slice(), false);
+    }
     let mut summarised = Vec::new();
     for (report, answer) in ranked {
         let is_current = report.id == current.id;

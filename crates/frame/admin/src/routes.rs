@@ -22,6 +22,7 @@ conclave admin address
   /health/read     200 if the member serves reads, else 503
   /health/commit   200 if the member serves writes, else 503
   /members         members as JSON; POST changes them, like `conclave member`
+  /members/join    POST: the request of an empty member with membership.auto_join
   /metrics         metrics (OpenMetrics)
   /clients         load of the last minute as JSON: by protocol, top talkers, connections.
                    ?by=address|user, ?order=requests|bytes|refusals|watches, ?protocol=NAME, ?talker=ADDRESS_OR_USER
@@ -64,6 +65,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/upgrade", post(upgrade::order))
         .route_layer(from_fn(audit))
         .route("/import", post(import::order))
+        .route("/members/join", post(crate::join::answer))
         .route("/members", post(members::order));
     #[cfg(debug_assertions)]
     let operator = operator

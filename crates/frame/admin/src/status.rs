@@ -2,12 +2,13 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Json, Response};
-use node::Status;
+use node::{Members, NodeId, Status};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -31,9 +32,32 @@ fn answer(health: Health, holds: bool) -> Response {
 }
 
 pub(crate) async fn health(State(shared): State<Arc<Shared>>) -> Response {
-    let health = shared.health().await;
-    let all = health.alive && health.can_read && health.can_commit;
-    answer(health, all)
+    let mut health = shared.health().await;
+    let serves = health.alive && health.can_read && health.can_commit;
+    // A rolling restart goes on when this member is ready, and needs its vote then.
+    let awaits_vote = serves
+        && shared
+            .admin
+            .handle
+            .get()
+            .is_some_and(|handle| shared.vote.is_awaited(&handle.view().members, handle.status().id));
+    if awaits_vote {
+        health.reason.push_str(", but this member is not a voter yet");
+    }
+    answer(health, serves && !awaits_vote)
+}
+
+/// Whether the member was seen with its final standing.
+#[derive(Default)]
+pub(crate) struct Vote(AtomicBool);
+
+impl Vote {
+    /// Whether the member becomes a voter by itself, and that change is not complete. Half way, the old voters are still needed.
+    fn is_awaited(&self, members: &Members, own: NodeId) -> bool {
+        let Some(own) = members.get(own).filter(|own| own.added_unix_milliseconds != 0) else { return false };
+        let is_final = !(own.promoting || (own.voter && members.changing));
+        !self.0.fetch_or(is_final, Ordering::Relaxed) && !is_final
+    }
 }
 
 pub(crate) async fn alive(State(shared): State<Arc<Shared>>) -> Response {
@@ -105,5 +129,29 @@ async fn send_changes(
             _ = shutdown.wait_for(|stop| *stop) => return,
             () = lines.closed() => return,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::{MemberAddress, MemberEntry};
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_is_to_vote_is_ready_once_its_promotion_is_complete() {
+        let id = NodeId(4);
+        let members = |voter, promoting, changing| {
+            let address =
+                MemberAddress { id, name: String::new(), peer: String::new(), client: [].into(), priority: 0 };
+            let own = MemberEntry { address, voter, promoting, added_unix_milliseconds: 1, release: String::new() };
+            Members { changing, list: vec![own], ..Members::default() }
+        };
+        let vote = Vote::default();
+        let steps = [(false, true, false), (true, false, true), (true, false, false), (true, false, true)];
+        let awaited =
+            steps.map(|(voter, promoting, changing)| vote.is_awaited(&members(voter, promoting, changing), id));
+        assert_eq!(awaited, [true, true, false, false], "the last change is that of another member");
+        assert!(!Vote::default().is_awaited(&members(false, false, true), id), "a learner that stays one is ready");
     }
 }

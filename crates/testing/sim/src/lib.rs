@@ -20,6 +20,7 @@ pub mod drill;
 pub mod ensemble;
 pub mod fault;
 pub mod invariants;
+pub mod joining;
 pub mod neighbours;
 pub mod network;
 pub mod plan;

@@ -21,6 +21,7 @@ Simulates a whole ensemble, deterministically, under faults, and checks it after
   --simulate S       let the faults of each seed last S simulated seconds, close together (default: drawn from the
                      seed, from half a minute of bustle to an hour and a half of everyday life)
   --neighbours K     run K seeds of a greedy protocol beside a quiet one instead (with --from and --minutes)
+  --joins K          run K seeds of members that join and replace themselves instead (with --from and --minutes)
   --partitions K     run K seeds of Kafka partitions instead: brokers with records, under crashes and reassignments, by
                      the decisions of the controller (with --from and --minutes)
   --list             print every kind of fault and every invariant, and end
@@ -40,6 +41,7 @@ const SAY_EVERY: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Ensemble,
+    Joins,
     Neighbours,
     Partitions,
 }
@@ -68,6 +70,7 @@ fn main() -> ExitCode {
     } else {
         parse(&arguments).map_err(io::Error::other).and_then(|flags| match flags.world {
             Kind::Ensemble => run(flags),
+            Kind::Joins => joins(flags),
             Kind::Neighbours => neighbours(flags),
             Kind::Partitions => partitions(flags),
         })
@@ -81,6 +84,25 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+/// Runs seeds of members that join by themselves. False if a rule was broken.
+fn joins(flags: Flags) -> io::Result<bool> {
+    let begun = Instant::now();
+    let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
+    let (mut next, mut all) = (flags.from, conclave_sim::joining::Counts::new());
+    while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
+        match conclave_sim::joining::run(next) {
+            Ok(counts) => counts.into_iter().for_each(|(event, count)| *all.entry(event).or_default() += count),
+            Err(broken) => {
+                say(&format!("seed {next}, {broken}repeat it with: cargo xtask sim --joins 1 --from {next}\n"))?;
+                return Ok(false);
+            }
+        }
+        next += 1;
+    }
+    say(&format!("{all:#?}\nsummary from={} next={next}\n", flags.from))?;
+    Ok(true)
 }
 
 /// Runs seeds of a greedy protocol beside a quiet one. False if a rule was broken.
@@ -174,6 +196,7 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
         let number = value.parse::<u64>().map_err(|_| format!("{name} {value}: not a number"))?;
         match name.as_str() {
             "--seeds" => flags.count = number,
+            "--joins" => (flags.world, flags.count) = (Kind::Joins, number),
             "--neighbours" => (flags.world, flags.count) = (Kind::Neighbours, number),
             "--partitions" => (flags.world, flags.count) = (Kind::Partitions, number),
             "--from" => flags.from = number,

@@ -29,31 +29,35 @@ pub enum Archived {
         /// Why.
         why: String,
     },
+    /// The store was asked for the backup of an earlier ensemble: see [`Limits::bootstrap_checks_backup`](crate::Limits).
+    Checked {
+        /// Why no new ensemble may be bootstrapped. `None`: the store holds no backup.
+        obstacle: Option<String>,
+    },
 }
 
 impl Member {
     pub(super) fn archived(&mut self, now: Now, archived: Archived) {
         let Some(status) = &mut self.reports.backup else { return };
         self.schedule.status_due = true;
-        let failing = status.failing.take();
         let line = match archived {
+            Archived::Checked { obstacle } => return self.backup_checked(obstacle),
             Archived::State { index, revision, reached, bytes } => {
                 (status.reached, status.bytes) = (reached, status.bytes + bytes);
-                status.unix_milliseconds = now.unix_milliseconds;
+                (status.unix_milliseconds, status.failing) = (now.unix_milliseconds, None);
                 status.snapshots += 1;
                 Some(format!("full copy at entry {index}, revision {revision}, written to the backup"))
             }
             Archived::Entries { last, bytes } => {
                 (status.reached, status.bytes) = (last, status.bytes + bytes);
-                status.unix_milliseconds = now.unix_milliseconds;
+                (status.unix_milliseconds, status.failing) = (now.unix_milliseconds, None);
                 None
             }
             Archived::Failed { why } => {
                 status.failures += 1;
                 let line = format!("backup failed: {why}");
-                status.failing = Some(why);
                 // Once, and not at every attempt.
-                failing.is_none().then_some(line)
+                status.failing.replace(why).is_none().then_some(line)
             }
         };
         if let Some(line) = line {

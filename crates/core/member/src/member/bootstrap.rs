@@ -24,17 +24,20 @@ pub(super) struct Bootstrap {
     have_data: BTreeSet<NodeId>,
     /// Why members that are not connected refuse this member.
     refusals: BTreeMap<NodeId, String>,
+    /// Why the store of the continuous backup forbids a new ensemble.
+    backup: Option<String>,
 }
 
 impl Bootstrap {
     pub(super) fn new(now: Now, limits: &crate::Limits) -> Bootstrap {
         let wait = u64::try_from(limits.bootstrap_wait.as_nanos()).unwrap_or(u64::MAX);
-        let until = if limits.bootstrap_requires_all { u64::MAX } else { now.nanoseconds.saturating_add(wait) };
+        let until = if limits.bootstrap_waits_for_all() { u64::MAX } else { now.nanoseconds.saturating_add(wait) };
         Bootstrap {
             waits_until: Some(until),
             answered: BTreeSet::new(),
             have_data: BTreeSet::new(),
             refusals: BTreeMap::new(),
+            backup: limits.bootstrap_checks_backup.then(|| "the bootstrap waits for an answer from backup.url".into()),
         }
     }
 
@@ -67,6 +70,21 @@ impl Member {
         self.ensemble.bootstrap.refusals.extend(refusal.map(|why| (peer, why)));
     }
 
+    /// The store of the continuous backup has answered, or has failed to.
+    pub(super) fn backup_checked(&mut self, obstacle: Option<String>) {
+        let before = std::mem::replace(&mut self.ensemble.bootstrap.backup, obstacle);
+        let is_new = |why: &String| before.as_ref() != Some(why) && self.ensemble.bootstrap.have_data.is_empty();
+        if let Some(line) = self.backup_obstacle().filter(is_new) {
+            self.diary.note(DiaryKind::Membership, line);
+        }
+    }
+
+    /// A member that was restored goes on from the backup, also if that had no data.
+    fn backup_obstacle(&self) -> Option<String> {
+        let is_restored = || crate::restored::is_marked(&crate::roster::Roster::of(self.raft.membership()));
+        self.ensemble.bootstrap.backup.as_ref().filter(|_| self.is_founder() && !is_restored()).cloned()
+    }
+
     /// Ends the wait for silent members when it is due.
     pub(super) fn check_bootstrap(&mut self, now: Now) {
         if self.ensemble.bootstrap.waits_until.take_if(|until| *until <= now.nanoseconds).is_none()
@@ -84,6 +102,9 @@ impl Member {
 
     /// Whether this member must not help to bootstrap an ensemble at present.
     pub(super) fn delays_bootstrap(&self) -> bool {
+        if self.backup_obstacle().is_some() {
+            return true;
+        }
         let waits = || self.ensemble.bootstrap.waits_until.is_some() && self.silent_members().next().is_some();
         self.is_founder() && (!self.ensemble.bootstrap.have_data.is_empty() || waits())
     }
@@ -96,6 +117,16 @@ impl Member {
 
     /// What keeps this member from taking part, for people.
     pub(super) fn obstacle(&self) -> Option<String> {
+        match (self.join_obstacle(), self.bootstrap_obstacle()) {
+            (Some(joining), Some(bootstrap)) if self.backup_obstacle().is_some() => {
+                Some(format!("{bootstrap}. {joining}"))
+            }
+            (Some(joining), Some(bootstrap)) => Some(format!("{joining}. Also, {bootstrap}")),
+            (joining, bootstrap) => joining.or(bootstrap),
+        }
+    }
+
+    fn bootstrap_obstacle(&self) -> Option<String> {
         let is_wanted = |peer: &NodeId| !self.ensemble.connected.contains(peer) && self.is_known(*peer);
         if let Some((peer, why)) = self.ensemble.bootstrap.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
             return Some(format!("{} refuses this member: {why}", self.diary.name(*peer)));
@@ -107,15 +138,29 @@ impl Member {
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
         }
-        let key = if self.options.limits.bootstrap_requires_all { "bootstrap.require_all" } else { "bootstrap.wait" };
+        if let Some(why) = self.backup_obstacle() {
+            return Some(why);
+        }
+        let key =
+            if self.options.limits.bootstrap_waits_for_all() { "bootstrap.require_all" } else { "bootstrap.wait" };
         Some(format!("the bootstrap of a new ensemble waits for {} ({key})", self.names(self.silent_members())))
     }
 
     /// Whether this member would begin an empty ensemble. A restored one has no log entry either, but it has data.
-    fn is_founder(&self) -> bool {
+    pub(super) fn is_founder(&self) -> bool {
+        self.is_empty() && self.raft.membership().contains(self.options.id) && !self.membership.waits()
+    }
+
+    /// Whether this member has no entry and no data. It may have voted.
+    pub(super) fn is_empty(&self) -> bool {
         let marks = self.raft.positions();
-        let is_empty = marks.last == marks.base && self.membership.ensemble_id() == 0 && self.committed.bytes() == 0;
-        is_empty && self.raft.membership().contains(self.options.id) && !self.membership.waits()
+        marks.last == marks.base && self.membership.ensemble_id() == 0 && self.committed.bytes() == 0
+    }
+
+    /// Whether each other member of the configuration was connected since the start, under any number.
+    pub(super) fn has_met_all_listed(&self) -> bool {
+        let was_met = |id: NodeId| self.ensemble.bootstrap.answered.iter().any(|peer| id_of(*peer) == id_of(id));
+        self.options.members.iter().all(|member| member.id == self.options.id || was_met(member.id))
     }
 
     fn is_known(&self, peer: NodeId) -> bool {

@@ -12,6 +12,7 @@ use super::leading::{Job, JobResult};
 use super::scrub::Corruption;
 use super::snapshot_transfer::SnapshotTransferStep;
 use crate::initial_revision::is_mark;
+use crate::join::{JoinAnswer, JoinRequest};
 use crate::message::PeerMessage;
 use crate::message::Remaining;
 use crate::release::{FeatureLevel, Release};
@@ -224,6 +225,25 @@ pub enum Event {
         /// The number.
         number: NodeId,
     },
+    /// A peer knows this member's number with another data folder.
+    FolderRefused,
+    /// A member with an empty data folder asks to be added. Answered at once with [`Answer::Join`].
+    Join {
+        /// The tag of the answer.
+        tag: RequestTag,
+        /// The request.
+        request: Box<JoinRequest>,
+    },
+    /// Asks for this member's own request to join. Answered at once with [`Answer::JoinRequest`].
+    NextJoinRequest {
+        /// The tag of the answer.
+        tag: RequestTag,
+    },
+    /// The outcome of that request.
+    JoinAnswered {
+        /// For people.
+        reason: String,
+    },
     /// A peer says that this member was removed from the ensemble.
     Removed {
         /// Who says so.
@@ -266,6 +286,10 @@ pub enum Answer {
     },
     /// A change of the membership or of leadership is refused: nothing was changed.
     Refused(Refused),
+    /// The answer for a member that asks to join.
+    Join(Box<JoinAnswer>),
+    /// This member's own request to join. `None`: it makes none, and will make none.
+    JoinRequest(Option<Box<JoinRequest>>),
 }
 
 /// Everything a member owes the world since it was last asked, to be carried out in this order.

@@ -138,6 +138,11 @@ impl Forwarder {
         }
     }
 
+    /// Answers a request that never goes to the leader.
+    pub(super) fn answer_here(&mut self, tag: RequestTag, answer: Answer) {
+        self.answers.push((tag, Ok(answer)));
+    }
+
     /// Asks something of this member's own, whose answer nobody waits for.
     pub(super) fn mention(&mut self, now: u64, question: LeaderRequest) {
         let (stream, deadline, trace) = (StreamId::NONE, now + self.timeout, RequestTrace::default());

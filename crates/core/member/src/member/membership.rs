@@ -9,10 +9,11 @@ use std::sync::Arc;
 use raft::{Ballot, Committed, Input, LogId, Membership, NodeId, Raft, RaftRefusal, Role, Tag};
 
 use super::forwarding::Requester;
+use super::joining::Joining;
 use super::{Member, Peers};
 use crate::change::{ChangeContext, founded, target};
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
-use crate::numbering::id_of;
+use crate::numbering::{ID_MAX, id_of};
 use crate::release::{FIRST_VERSION, FeatureLevel};
 use crate::roster::{MemberRecord, Roster};
 use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, Refused, initial_revision};
@@ -54,6 +55,7 @@ pub(super) struct MembershipState {
     retires_at: Option<u64>,
     /// It was told that its number is that of a removed member, and waits until it is added under another one.
     waits: bool,
+    pub(super) joining: Joining,
 }
 
 /// What somebody asked this leader for.
@@ -64,7 +66,7 @@ struct PendingChange {
 }
 
 impl MembershipState {
-    pub(super) fn restore(raft: &Raft<Batch>) -> MembershipState {
+    pub(super) fn restore(raft: &Raft<Batch>, joining: Joining) -> MembershipState {
         let newest = raft.membership().clone();
         let applied = raft.meta_at(raft.applied()).map_or_else(Membership::default, |meta| meta.membership);
         MembershipState {
@@ -82,6 +84,7 @@ impl MembershipState {
             introduce_at: Some(0),
             retires_at: None,
             waits: false,
+            joining,
         }
     }
 
@@ -112,6 +115,11 @@ impl MembershipState {
         self.waits
     }
 
+    /// This member's number is of no use to it.
+    pub(super) fn wait_for_number(&mut self) {
+        self.waits = true;
+    }
+
     /// When this member stops because it belongs no more, in nanoseconds.
     pub(super) fn retires_at(&self) -> u64 {
         self.retires_at.unwrap_or(u64::MAX)
@@ -121,6 +129,7 @@ impl MembershipState {
     pub(super) fn leadership_ended(&mut self) {
         self.asked.clear();
         self.waiting.clear();
+        self.joining.leadership_ended();
         self.settled = false;
     }
 }
@@ -132,11 +141,7 @@ impl Member {
             self.membership.waiting.push_back((asker, change));
             return;
         }
-        let learners_max = self.options.limits.learners;
-        let is_first = |id: &NodeId| self.release_of(*id).is_some_and(|(_, newest)| newest == FIRST_VERSION);
-        let reuses_ids = !self.raft.membership().members().iter().any(is_first);
-        let circumstances = ChangeContext { learners_max, unix_milliseconds: now.unix_milliseconds, reuses_ids };
-        match target(self.raft.membership(), &change, circumstances) {
+        match target(self.raft.membership(), &change, self.change_context(now)) {
             Ok((membership, about)) => {
                 let tag = self.new_tag();
                 self.membership.asked.insert(tag, PendingChange { asker, about: Some(about) });
@@ -144,6 +149,13 @@ impl Member {
             }
             Err(refused) => self.respond_from(now, vec![(asker, LeaderResponse::Refused(refused))]),
         }
+    }
+
+    pub(super) fn change_context(&self, now: Now) -> ChangeContext {
+        let learners_max = self.options.limits.learners;
+        let is_first = |id: &NodeId| self.release_of(*id).is_some_and(|(_, newest)| newest == FIRST_VERSION);
+        let reuses_ids = !self.raft.membership().members().iter().any(is_first);
+        ChangeContext { learners_max, unix_milliseconds: now.unix_milliseconds, reuses_ids }
     }
 
     /// Somebody asks this leader to end an upgrade.
@@ -290,7 +302,7 @@ impl Member {
     }
 
     /// Whether this member has promised nothing to anybody, and was told of nothing.
-    fn is_blank(&self) -> bool {
+    pub(super) fn is_blank(&self) -> bool {
         let core = self.raft.status();
         core.ballot == Ballot::default() && core.last == LogId::default() && core.missing.is_none()
     }
@@ -308,7 +320,7 @@ impl Member {
     pub(super) fn expelled(&mut self, now: Now, by: NodeId) {
         if self.is_blank() {
             // Its folder is new, and only its id is that of a removed member: it waits until it is added.
-            if !std::mem::replace(&mut self.membership.waits, true) {
+            if !std::mem::replace(&mut self.membership.waits, true) && !self.options.limits.auto_join {
                 let id = id_of(self.options.id);
                 let text = format!("waits for `conclave member add`: the previous member with ID {id} was removed");
                 self.diary.note(DiaryKind::Membership, text);
@@ -329,12 +341,14 @@ impl Member {
         }
         self.forwarder.stop(&crate::Reason::Stopping);
         let id = id_of(self.options.id);
-        let why = format!(
-            "member {id} was removed from ensemble {:?}. To reuse the machine, empty the data folder, set `join = true` and \
-             add a new member",
-            self.options.ensemble
-        );
-        self.effects.retired = Some(why);
+        let advice = match self.options.own().filter(|_| self.options.limits.auto_join) {
+            Some(MemberAddress { name, .. }) => format!(
+                "Its data folder is kept. To join again, empty the folder; on Kubernetes, delete the claim data-{name} and the pod"
+            ),
+            None => "To reuse the machine, empty the data folder, set `join = true` and add a new member".to_owned(),
+        };
+        self.effects.retired =
+            Some(format!("member {id} was removed from ensemble {:?}. {advice}", self.options.ensemble));
     }
 
     /// Lets the connections hear of it when the membership changed.
@@ -373,6 +387,8 @@ impl Member {
     fn known_members(&self) -> Vec<MemberAddress> {
         let MembershipState { newest, roster, applied, members, .. } = &self.membership;
         let mut ids = newest.members();
+        // The first greeting binds an empty folder to its number. If the addition were lost, the folder would hold data of no member.
+        ids.retain(|id| id.0 <= ID_MAX || newest.is_voter(*id));
         ids.extend(applied.members());
         if ids.is_empty() {
             return self.options.members.clone();

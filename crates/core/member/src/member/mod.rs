@@ -28,6 +28,7 @@ mod fair_queue;
 mod fitness;
 mod forwarding;
 mod gauges;
+mod joining;
 mod leading;
 mod lease_ages;
 mod leases;
@@ -65,6 +66,7 @@ pub use self::disk_space::DiskShortage;
 use self::durability_gate::DurabilityGate;
 pub use self::event::{Answer, Event, MemberEffects, PeerKind, Peers, Published, RequestTag, SnapshotRequest};
 use self::forwarding::Forwarder;
+use self::joining::Joining;
 use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
 use self::lease_ages::LeaseAges;
@@ -167,7 +169,7 @@ impl Member {
         let first_number = random.next() >> 1;
         let timeout = u64::try_from(options.limits.request_timeout.as_nanos()).unwrap_or(u64::MAX);
         let names = options.members.iter().map(|member| (member.id, member.name.clone())).collect();
-        let membership = MembershipState::restore(&raft);
+        let membership = MembershipState::restore(&raft, Joining::new(now, &options.limits));
         let releases = Releases::new(Release::own(&protocols, options.peer_version));
         let mut clock = AwakeClock::default();
         clock.advance(now);
@@ -296,6 +298,10 @@ impl Member {
             Event::GiveWay { to, why } => self.give_way(to, why),
             Event::Removed { by } => self.expelled(now, by),
             Event::Numbered { number } => self.numbered(number),
+            Event::FolderRefused => self.folder_refused(),
+            Event::Join { tag, request } => self.join(now, tag, &request),
+            Event::NextJoinRequest { tag } => self.next_join_request(tag),
+            Event::JoinAnswered { reason } => self.join_answered(&reason),
             Event::Resign => {
                 let tag = self.new_tag();
                 self.raft.step(Input::TransferLeader(tag, None));

@@ -27,8 +27,10 @@ impl Member {
         match message {
             PeerMessage::Raft(_) if self.membership.waits() => {}
             PeerMessage::Raft(envelope) if self.is_early_bootstrap(&envelope.message) => {}
+            PeerMessage::Raft(envelope) if self.holds_back(now, &envelope.message) => {}
             // Who speaks is known by the connection, and not by what is said.
             PeerMessage::Raft(envelope) => {
+                self.membership.joining.heard(from);
                 self.check_confirmation(now, from, &envelope);
                 self.raft.step(Input::Received(Envelope { from, ..envelope }));
             }

@@ -195,7 +195,7 @@ pub async fn start_with(
     let view = View { state, index, term, members };
     let (diary_store, diary_sender, orders) = diary::open(&options.data);
     let shared = Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store.clone());
-    let (identities, problem) = recovery::peers_folder(&options)?;
+    let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
     }

@@ -60,6 +60,11 @@ impl<S: Storage> PeerIdentities<S> {
         Ok((PeerIdentities { storage, known }, problem))
     }
 
+    /// Forgets all peers, from the next meeting on also in the file. Only for a member that has promised nothing.
+    pub(super) fn forget(&mut self) {
+        self.known.clear();
+    }
+
     /// A peer comes with this folder.
     ///
     /// # Errors

@@ -196,10 +196,18 @@ pub fn recover_from<S: Storage>(
 }
 
 /// Opens what is known of the peers' data folders, with what was wrong with it.
-pub(super) fn peers_folder(options: &Options) -> Result<(PeerIdentities<Folder>, Option<String>), RecoveryError> {
+pub(super) fn peers_folder(
+    options: &Options,
+    asks_to_join: bool,
+) -> Result<(PeerIdentities<Folder>, Option<String>), RecoveryError> {
     let folder = options.data.join(PEERS_FOLDER);
     let opened = PeerIdentities::open(Folder::open(&folder)?);
-    opened.map_err(|source| RecoveryError::Peers { folder, source })
+    let (mut identities, problem) = opened.map_err(|source| RecoveryError::Peers { folder, source })?;
+    if asks_to_join {
+        // A member that it met may have been restored since, under the same number with another folder.
+        identities.forget();
+    }
+    Ok((identities, problem))
 }
 
 type Found = Option<(SnapshotMeta, State)>;

@@ -428,6 +428,7 @@ impl Transport {
         };
         if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
             inbox.post(Event::PeerHasData { peer, has_data: true });
+            inbox.post(Event::FolderRefused);
         }
         inbox.post(Event::DialFailed { peer, refusal });
     }

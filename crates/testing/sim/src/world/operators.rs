@@ -103,8 +103,12 @@ impl World {
     }
 
     /// Members that no machine has the number of yet: a machine with an empty disk waited for it.
-    pub(super) fn number_machines(&mut self, peers: &Peers) {
-        for id in peers.list.iter().map(|member| member.id) {
+    pub(super) fn number_machines(&mut self, member: NodeId, peers: &Peers) {
+        // A new learner is in the log before it is a peer.
+        let process = self.hosts[&member].process.as_ref();
+        let mut all = process.map(|process| process.member.raft().membership().members()).unwrap_or_default();
+        all.extend(peers.list.iter().map(|member| member.id));
+        for &id in &all {
             if self.hosts.contains_key(&id) {
                 continue;
             }
@@ -113,7 +117,7 @@ impl World {
             self.observer.add(id);
             let mut host = Host::new(id, &self.plan, self.chance.branch());
             host.present = true;
-            host.options.members = peers.list.iter().map(|member| address(member.id)).collect();
+            host.options.members = all.iter().copied().map(address).collect();
             self.hosts.insert(id, host);
             self.coverage.count("ids given again");
             let wait = self.chance.below(2 * SECOND);

@@ -130,7 +130,7 @@ impl World {
         effects.fetch.into_iter().for_each(|fetch| self.begin_fetch(id, fetch));
         let early = self.replied_early(id, &effects.write);
         if let Some(peers) = &effects.peers {
-            self.number_machines(peers);
+            self.number_machines(id, peers);
         }
         for (to, message) in effects.send {
             self.count_message(&message);

@@ -3,6 +3,7 @@
 
 mod checkers;
 mod drill;
+mod joining;
 mod neighbours;
 mod placement;
 mod worlds;

@@ -40,6 +40,28 @@ fn a_majority_bootstraps_once_the_others_were_silent_for_long_enough() {
 }
 
 #[test]
+fn empty_members_bootstrap_nothing_until_the_store_is_known_to_hold_no_backup() {
+    for size in [1, 3] {
+        let limits = Limits { bootstrap_checks_backup: true, ..Limits::default() };
+        let (mut ensemble, all) =
+            (Ensemble::apart(size, limits, Timing::default()), &ALL[..if size == 1 { 1 } else { 3 }]);
+        ensemble.connect(all);
+        let tell = |ensemble: &mut Ensemble, obstacle: Option<&str>| {
+            for id in all {
+                ensemble.seats.get_mut(id).unwrap().member.backup_checked(obstacle.map(str::to_owned));
+            }
+            ensemble.pass(WAIT * 2);
+        };
+        ensemble.pass(WAIT * 2);
+        assert!(!has_leader(&ensemble) && obstacle(&ensemble, ALL[0]).contains("backup.url"));
+        tell(&mut ensemble, Some("it holds a backup"));
+        assert!(!has_leader(&ensemble) && obstacle(&ensemble, ALL[0]) == "it holds a backup");
+        tell(&mut ensemble, None);
+        assert!(has_leader(&ensemble));
+    }
+}
+
+#[test]
 fn a_bootstrap_that_requires_all_members_waits_for_the_last() {
     let mut ensemble = two_of_three(true);
     ensemble.pass(WAIT * 10);

@@ -1,0 +1,23 @@
+//! `membership.auto_join`: the addresses and the credentials with which an empty member asks to be added.
+
+use std::sync::Arc;
+
+use admin::client::Credentials;
+use tokio::sync::watch;
+
+use crate::cluster::account_of_environment;
+use crate::config::{ADMIN, Configuration};
+
+/// Asks until the member has data or stops. Without `membership.auto_join` it ends at once.
+pub(crate) async fn run(configuration: Arc<Configuration>, member: node::Handle, mut stop: watch::Receiver<bool>) {
+    let others = configuration.members.iter().filter(|listed| listed.name != configuration.member);
+    let addresses = others.map(|listed| listed.addresses[ADMIN].clone()).collect();
+    let credentials = || match configuration.encryption()? {
+        Some(encryption) => Ok(Some(Credentials::Member(encryption))),
+        None => account_of_environment(),
+    };
+    tokio::select! {
+        () = admin::ask_to_join(member, addresses, credentials) => {}
+        _ = stop.wait_for(|stop| *stop) => {}
+    }
+}

@@ -1,0 +1,86 @@
+//! Requests of members that join by themselves, the leader's answers, and the order of removals when an ensemble shrinks.
+//! It may not know how a request travels: none crosses a connection between members.
+
+use std::fmt::{self, Display, Formatter};
+
+use crate::MemberAddress;
+
+/// The request of a member with an empty data folder. The member repeats it until it has data. Each request takes at most one step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinRequest {
+    /// The ensemble's name.
+    pub ensemble: String,
+    /// The member, under its present number. The request never removes a member with a higher number.
+    pub member: MemberAddress,
+    /// A peer knows that number with another data folder.
+    pub is_refused: bool,
+}
+
+/// The answer to a [`JoinRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JoinAnswer {
+    /// The leader has begun to add the member.
+    Adding,
+    /// The leader has begun to remove the previous member with this ID.
+    Replacing,
+    /// The leader has changed nothing, for this reason.
+    Waiting(String),
+    /// The member that was asked does not lead. It may know the leader.
+    NotLeader(Option<MemberAddress>),
+}
+
+impl Display for JoinAnswer {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            JoinAnswer::Adding => out.write_str("the leader adds this member"),
+            JoinAnswer::Replacing => out.write_str("the leader removes the previous member with this ID"),
+            JoinAnswer::Waiting(why) => out.write_str(why),
+            JoinAnswer::NotLeader(Some(leader)) => write!(out, "the leader is {}", leader.name),
+            JoinAnswer::NotLeader(None) => out.write_str("no leader"),
+        }
+    }
+}
+
+/// A voter, or a learner that is to vote, as a shrinking ensemble sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seat {
+    /// The member's ID.
+    pub id: u64,
+    /// It has a vote already.
+    pub is_voter: bool,
+    /// It answers.
+    pub is_connected: bool,
+    /// It leads.
+    pub is_leader: bool,
+}
+
+/// The ID of the member to remove next, until no ID is above `size`. Dead members go first, which keeps the quorum. The leader
+/// goes last, which takes one election.
+///
+/// # Errors
+/// No voter would stay.
+pub fn next_removal(seats: &[Seat], size: u64) -> Result<Option<u64>, String> {
+    if !seats.iter().any(|seat| seat.is_voter && seat.id <= size) {
+        return Err(format!("no voter has an ID of at most {size}: the cluster would have no member left"));
+    }
+    let above = seats.iter().filter(|seat| seat.id > size);
+    Ok(above.max_by_key(|seat| (!seat.is_voter, !seat.is_connected, !seat.is_leader, seat.id)).map(|seat| seat.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shrinking_ensemble_removes_dead_members_first_and_its_leader_last() {
+        let seat = |id| Seat { id, is_voter: id != 1, is_connected: id != 4, is_leader: id == 6 };
+        let mut seats: Vec<Seat> = (1..=6).map(seat).collect();
+        assert!(next_removal(&seats, 1).is_err(), "only a learner would stay");
+        let mut removed = Vec::new();
+        while let Some(id) = next_removal(&seats, 2).expect("a voter stays") {
+            seats.retain(|seat| seat.id != id);
+            removed.push(id);
+        }
+        assert_eq!(removed, [4, 5, 3, 6]);
+    }
+}

@@ -1,0 +1,137 @@
+//! Members that join and replace themselves (`membership.auto_join`), and `conclave member resize`.
+
+use std::fmt::Write as _;
+use std::path::PathBuf;
+use std::process::Command;
+
+use conclave_e2e::{admin, binary, free_addresses};
+use test_kit::{Authority, MemberProcess};
+
+use crate::storage::{conclave, text, wait_for_words, well};
+
+/// Three members, of which each file lists the first ones. IDs count from 1.
+struct Pods {
+    authority: Authority,
+    /// For peers, etcd and admin.
+    addresses: [[String; 3]; 3],
+    sections: String,
+}
+
+impl Pods {
+    fn new(sections: impl FnOnce(&Authority) -> String) -> Pods {
+        let authority = Authority::default();
+        Pods { sections: sections(&authority), authority, addresses: [(); 3].map(|()| free_addresses()) }
+    }
+
+    fn config(&self, id: usize) -> PathBuf {
+        self.authority.folder().join(format!("m{id}.toml"))
+    }
+
+    fn start(&self, id: usize, listed: usize) -> MemberProcess {
+        self.start_by(&mut Command::new(binary()), id, listed)
+    }
+
+    fn start_by(&self, program: &mut Command, id: usize, listed: usize) -> MemberProcess {
+        let mut file = format!("ensemble = \"e\"\nmember = \"m{id}\"\ndata = \"m{id}\"\n{}", self.sections);
+        file += "[membership]\nauto_join = true\nreplace_after = \"1s\"\n[bootstrap]\nwait = \"200ms\"\n";
+        for ([peer, etcd, admin], id) in self.addresses.iter().zip(1..=listed) {
+            writeln!(
+                file,
+                "[[members]]\nid = {id}\nname = \"m{id}\"\npeer = {peer:?}\netcd = {etcd:?}\nadmin = {admin:?}"
+            )
+            .unwrap();
+        }
+        std::fs::write(self.config(id), file).unwrap();
+        MemberProcess::serve(program, &self.config(id))
+    }
+
+    fn lose_volume(&self, id: usize, process: MemberProcess) {
+        drop(process);
+        std::fs::remove_dir_all(self.authority.folder().join(format!("m{id}"))).unwrap();
+    }
+
+    fn wait_for_page(&self, id: usize, path: &str, words: &[&str]) {
+        let page = || admin::get(&self.addresses[id - 1][2], path).map(|(code, body)| format!("code {code}: {body}"));
+        wait_for_words(&format!("{path} of m{id}"), || page().unwrap_or_default(), words);
+    }
+
+    fn wait_for_etcd(&self, id: usize, path: &str, body: &str, word: &str) {
+        let answer = || admin::post(&self.addresses[id - 1][1], path, body).unwrap_or_default().1;
+        wait_for_words(&format!("{path} of m{id}"), answer, &[word]);
+    }
+
+    /// Waits until the member is ready. It votes then, and has the key.
+    fn wait_for_voter(&self, id: usize) {
+        self.wait_for_page(id, "/health", &["code 200"]);
+        let list = || admin::get(&self.addresses[id - 1][2], "/members").unwrap().1;
+        let list = wait_for_words("the members", list, &["standing"]);
+        assert!(list.contains(&format!(r#""name":"m{id}","standing":"voter""#)), "{list}");
+        self.wait_for_etcd(id, "/v3/kv/range", r#"{"key":"a2V5"}"#, "dmFsdWU=");
+    }
+
+    /// Starts a cluster of one member, with one key.
+    fn found(&self) -> MemberProcess {
+        let first = self.start(1, 1);
+        self.wait_for_etcd(1, "/v3/kv/put", r#"{"key":"a2V5","value":"dmFsdWU="}"#, "revision");
+        first
+    }
+}
+
+#[test]
+fn a_cluster_grows_heals_and_shrinks_without_an_operator() {
+    let pods = Pods::new(|authority| {
+        let ([certificate, key], authorities) =
+            (authority.sign("member", "127.0.0.1", None), authority.file("authority.pem"));
+        format!("[peers]\ntls_certificate = {certificate:?}\ntls_key = {key:?}\ntls_authorities = {authorities:?}\n")
+    });
+    let first = pods.found();
+    let (second, third) = (pods.start(2, 3), pods.start(3, 3));
+    [2, 3].into_iter().for_each(|id| pods.wait_for_voter(id));
+
+    pods.lose_volume(1, first);
+    let first = pods.start(1, 3);
+    pods.wait_for_voter(1);
+
+    pods.lose_volume(2, second);
+    pods.lose_volume(3, third);
+    let removed = [pods.start(2, 3), pods.start(3, 3)];
+    pods.wait_for_page(2, "/health", &["code 503", "membership.auto_join: no leader has taken the request"]);
+    drop(first);
+    let config = pods.config(1);
+    well(&["member", "recover-majority", "--yes", "--config", text(&config)]);
+    let _first = pods.start(1, 3);
+    [2, 3, 1].into_iter().for_each(|id| pods.wait_for_voter(id));
+
+    let lead = || conclave(&["member", "lead", "m3", "--config", text(&config)]).output;
+    wait_for_words("the transfer", lead, &["m3 is the leader"]);
+    for _ in 0..2 {
+        assert!(well(&["member", "resize", "1", "--config", text(&config)]).contains("(1 members)"));
+    }
+    for (mut member, id) in removed.into_iter().zip(2..) {
+        assert_eq!(member.wait_for_exit("its removal").code(), Some(4));
+        assert!(member.log().contains(&format!("delete the claim data-m{id}")), "{}", member.log());
+    }
+    pods.wait_for_voter(1);
+}
+
+#[test]
+fn a_member_without_tls_joins_with_an_account_and_else_says_why_not() {
+    let pods = Pods::new(|authority| {
+        std::fs::write(authority.file("operators"), "joiner:a-long-password-for-tests\n").unwrap();
+        format!("[admin]\noperators_file = {:?}\n", authority.file("operators"))
+    });
+    let _first = pods.found();
+    let refused = pods.start(2, 2);
+    let reason = "requires the role operator: set peers.tls_certificate, or CONCLAVE_CREDENTIALS";
+    pods.wait_for_page(2, "/health", &["code 503", reason]);
+    wait_for_words("its log", || refused.log(), &[reason]);
+    wait_for_words(
+        "the status",
+        || conclave(&["status", "--config", text(&pods.config(2))]).output,
+        &["CONCLAVE_CREDENTIALS"],
+    );
+    drop(refused);
+    let _second =
+        pods.start_by(Command::new(binary()).env("CONCLAVE_CREDENTIALS", pods.authority.file("operators")), 2, 2);
+    pods.wait_for_voter(2);
+}
