@@ -157,6 +157,7 @@ fn peers_of(program: &str) -> &'static [&'static str] {
             "etcd-client",
             "python3-venv",
         ],
+        "chart" => &["iproute2", "nftables", "util-linux", "curl", "openssl"],
         "clients" | "bench workers" => &["etcd-client"],
         "bench console" => &["chromium", "chromium-driver"],
         "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
@@ -184,6 +185,10 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
         "h2spec" => run_it.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?),
         "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
+        "chart" => {
+            run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?).env("CONCLAVE_HELM", pinned::helm(root, 4)?);
+            run_it.env("CONCLAVE_WEED", pinned::seaweedfs(root)?)
+        }
         "bench rocketmq" => run_it.env("CONCLAVE_ROCKETMQ", pinned::rocketmq_servers(root)?),
         "oracle kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?.join("*")),
         "storm kafka" | "bench kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
@@ -212,7 +217,8 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     } else {
         // Two builds, so that the clients add no features to the server's dependencies.
         if server.is_none() {
-            build(root, &profile, &["--package", "conclave"])?;
+            let features = if program == "chart" { &cargo::WITH_S3[..] } else { &[] };
+            build(root, &profile, &[&["--package", "conclave"], features].concat())?;
         }
         build(root, &profile, &["--package", PACKAGE])?;
     }

@@ -126,6 +126,12 @@ enum Command {
     },
     /// Test a real kube-apiserver with its controllers (conda-forge, 250 MB) on three members while leaders are killed
     Kubernetes,
+    /// Install the Helm chart on a real API server, then grow, upgrade, shrink and lose volumes under writes; needs root
+    Chart {
+        /// The phases to run; by default all (see `-- --help`)
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Test a real ClickHouse (PyPI, 180 MB) with three members as its Keeper while leaders are killed
     Clickhouse,
     /// Inject the same faults into Conclave and the originals, in network namespaces; needs root (see `-- --help`)
@@ -171,6 +177,7 @@ fn main() -> ExitCode {
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
         Command::Kubernetes => long::trial(&root(), "kubernetes", &[]),
+        Command::Chart { arguments } => long::trial(&root(), "chart", &arguments),
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),

@@ -35,7 +35,8 @@ const TOKEN: &str = "secret";
 pub(crate) fn main() -> anyhow::Result<()> {
     let programs = std::env::var_os("CONCLAVE_KUBERNETES").context("CONCLAVE_KUBERNETES names the programs' folder")?;
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
-    let cluster = Cluster::start(PathBuf::from(programs), &ensemble.etcd())?;
+    let [address] = free_addresses();
+    let cluster = Cluster::start(PathBuf::from(programs), &address, &ensemble.etcd(), "*")?;
     let begun = cluster.caches_begun()?;
     cluster.deploy()?;
     let mut watch = cluster.watch()?;
@@ -73,7 +74,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
 }
 
 /// The API server and the controllers. Stopped when dropped.
-struct Cluster {
+pub(crate) struct Cluster {
     /// Dropped before the folder that they write to.
     processes: Vec<Process>,
     programs: PathBuf,
@@ -82,20 +83,25 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start(programs: PathBuf, etcd: &[String]) -> anyhow::Result<Cluster> {
-        let [address] = free_addresses();
+    /// Starts the API server at `address`, and the controllers of this list (`*` is all).
+    pub(crate) fn start(
+        programs: PathBuf,
+        address: &str,
+        etcd: &[String],
+        controllers: &str,
+    ) -> anyhow::Result<Cluster> {
         let (folder, server) = (tempfile::tempdir()?, format!("https://{address}"));
         let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
         let path = |name: &str| cluster.folder.path().join(name).display().to_string();
         let (key, tokens, certificates) = (path("accounts.key"), path("tokens"), path("certificates"));
         output_of(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
         std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n"))?;
-        let port = address.rsplit(':').next().context("an address has a port")?;
+        let (host, port) = address.rsplit_once(':').context("an address has a port")?;
         let urls: Vec<String> = etcd.iter().map(|address| format!("http://{address}")).collect();
         let api = [
             ("etcd-servers", urls.join(",").as_str()),
-            ("bind-address", "127.0.0.1"),
-            ("advertise-address", "127.0.0.1"),
+            ("bind-address", host),
+            ("advertise-address", host),
             ("endpoint-reconciler-type", "none"),
             ("secure-port", port),
             ("cert-dir", &certificates),
@@ -114,6 +120,7 @@ impl Cluster {
             ("kubeconfig", kubeconfig.as_str()),
             ("bind-address", "127.0.0.1"),
             ("secure-port", "0"),
+            ("controllers", controllers),
             // There is one. With elections it ends when the storage is away for longer than its lease.
             ("leader-elect", "false"),
             ("service-account-private-key-file", &key),
@@ -135,12 +142,12 @@ impl Cluster {
     }
 
     /// Where the API server is, and as whom the controllers speak to it.
-    fn kubeconfig(&self) -> anyhow::Result<String> {
+    pub(crate) fn kubeconfig(&self) -> anyhow::Result<String> {
         let file = self.folder.path().join("kubeconfig").display().to_string();
         let cluster = format!("--certificate-authority={}", self.authority().display());
         let server = format!("--server={}", self.server);
         for arguments in [
-            &["set-cluster", "trial", &server, &cluster][..],
+            &["set-cluster", "trial", &server, &cluster, "--embed-certs"][..],
             &["set-credentials", "admin", "--token", TOKEN],
             &["set-context", "trial", "--cluster=trial", "--user=admin"],
             &["use-context", "trial"],
@@ -156,7 +163,7 @@ impl Cluster {
         self.folder.path().join("certificates/apiserver.crt")
     }
 
-    fn kubectl(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn kubectl(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.programs.join("kubectl"));
         command.args(["--kubeconfig", "/dev/null", "--server", &self.server, "--token", TOKEN]);
         command.arg("--certificate-authority").arg(self.authority());

@@ -47,23 +47,9 @@ struct Machine {
 }
 
 impl Lab {
-    /// The command that runs this program again, in namespaces of its own.
-    pub(super) fn isolated() -> anyhow::Result<Command> {
-        ensure!(rustix::process::geteuid().is_root(), "network namespaces need root: run this command as root");
-        let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "unshare", "--net", "--uts", "--pid", "--kill-child", "--mount-proc"]);
-        command.arg(std::env::current_exe()?);
-        Ok(command)
-    }
-
-    /// Whether [`Lab::isolated`] has started this process. Its parent is then outside its namespace, and it has no route.
-    fn is_isolated() -> anyhow::Result<bool> {
-        Ok(std::process::id() == 1 && fs::read_to_string("/proc/net/route")?.lines().count() <= 1)
-    }
-
     /// Makes the network with the hosts of the members. Logs stay in `folder`.
     pub(super) fn new(folder: &Path) -> anyhow::Result<Lab> {
-        ensure!(Lab::is_isolated()?, "the lab runs only in its own namespaces: use `cargo xtask faults`");
+        ensure!(network::is_isolated()?, "the lab runs only in its own namespaces: use `cargo xtask faults`");
         if folder.exists() {
             fs::remove_dir_all(folder)?;
         }

@@ -12,7 +12,7 @@
 mod lab;
 mod members;
 mod meter;
-mod network;
+pub(crate) mod network;
 mod results;
 mod scenario;
 pub(crate) mod soak;
@@ -26,7 +26,6 @@ use std::sync::Mutex;
 use anyhow::{Context as _, anyhow, ensure};
 use clap::Parser as _;
 
-use self::lab::Lab;
 use self::meter::locked;
 use self::results::Results;
 use self::scenario::Scenario;
@@ -131,7 +130,7 @@ fn run_labs(results: &Results, system: &System, side: Side, scenarios: &[Scenari
         if open.is_empty() {
             return Ok(());
         }
-        let mut lab = Lab::isolated()?;
+        let mut lab = network::isolated()?;
         lab.args(["faults", "--inside", side.name(), "--folder"]).arg(results.0).arg(system.name);
         has_failed = !lab.args(open.iter().map(|scenario| scenario.name)).status()?.success();
     }

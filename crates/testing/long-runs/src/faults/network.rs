@@ -9,7 +9,7 @@ pub(super) use conclave_e2e::process::output_of as run;
 
 /// A host, by the last byte of its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Host(pub(super) u8);
+pub(crate) struct Host(pub(crate) u8);
 
 /// The hosts of the coordinators: Conclave's members, or the original's servers.
 pub(crate) const MEMBERS: [Host; 3] = [Host(1), Host(2), Host(3)];
@@ -33,7 +33,7 @@ impl Host {
     }
 
     /// A command that runs on this host.
-    pub(super) fn command(self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+    pub(crate) fn command(self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         if self == CLIENTS {
             return Command::new(program);
         }
@@ -66,8 +66,22 @@ pub(crate) enum Cut {
 
 const TABLE: &str = "table inet lab { chain input { type filter hook input priority 0; }; }";
 
+/// The command that runs this program again, in namespaces of its own.
+pub(crate) fn isolated() -> anyhow::Result<Command> {
+    anyhow::ensure!(rustix::process::geteuid().is_root(), "network namespaces need root: run this command as root");
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare", "--net", "--uts", "--pid", "--kill-child", "--mount-proc"]);
+    command.arg(std::env::current_exe()?);
+    Ok(command)
+}
+
+/// Whether [`isolated`] has started this process. Its parent is then outside its namespace, and it has no route.
+pub(crate) fn is_isolated() -> anyhow::Result<bool> {
+    Ok(std::process::id() == 1 && std::fs::read_to_string("/proc/net/route")?.lines().count() <= 1)
+}
+
 /// Makes the bridge that joins all hosts.
-pub(super) fn create() -> anyhow::Result<()> {
+pub(crate) fn create() -> anyhow::Result<()> {
     std::fs::create_dir_all("/run/netns")?;
     run(Command::new("mount").args(["-t", "tmpfs", "lab", "/run/netns"]), "")?;
     // Without an address of its own, the bridge would change it with each new port.
@@ -76,12 +90,23 @@ pub(super) fn create() -> anyhow::Result<()> {
     nft(CLIENTS, TABLE)
 }
 
-pub(super) fn add(host: Host) -> anyhow::Result<()> {
+pub(crate) fn add(host: Host) -> anyhow::Result<()> {
     let link = format!("link add name {host} master lab up type veth peer name eth0 netns {host}");
     run(Command::new("ip").args(["-batch", "-"]), &format!("netns add {host}\n{link}\n"))?;
     let inside = format!("link set lo up\nlink set eth0 up\naddress add {}/24 dev eth0\n", host.ip());
     run(host.command("ip").args(["-batch", "-"]), &inside)?;
     nft(host, TABLE)
+}
+
+/// Unplugs a host. Packets to its address then get no answer.
+pub(crate) fn remove(host: Host) -> anyhow::Result<()> {
+    run(Command::new("ip").args(["-batch", "-"]), &format!("link delete {host}\nnetns delete {host}\n")).map(drop)
+}
+
+/// Replaces the rules of a host for the packets that it receives, in one step.
+pub(crate) fn set_rules(host: Host, rules: &[String]) -> anyhow::Result<()> {
+    let rules: String = rules.iter().map(|rule| format!("\nadd rule inet lab input {rule}")).collect();
+    nft(host, &format!("flush chain inet lab input{rules}"))
 }
 
 /// Stops packets at their receiver, so the sender's system reports no error.
@@ -98,7 +123,7 @@ pub(super) fn filter(receiver: Host, senders: &[Host], cut: Cut) -> anyhow::Resu
 }
 
 pub(super) fn heal(host: Host) -> anyhow::Result<()> {
-    nft(host, "flush chain inet lab input")
+    set_rules(host, &[])
 }
 
 fn nft(host: Host, script: &str) -> anyhow::Result<()> {

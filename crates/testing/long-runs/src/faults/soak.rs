@@ -11,7 +11,7 @@ use conclave_e2e::process;
 use test_kit::Random;
 
 use super::lab::Lab;
-use super::network::MEMBERS;
+use super::network::{self, MEMBERS};
 use super::results::{without_original, wrong_cause};
 use super::scenario::{OF_ENGINES, OF_MEMBERS, Scenario};
 use super::system::{Engines, Side};
@@ -47,7 +47,7 @@ struct Arguments {
 pub(crate) fn main() -> anyhow::Result<()> {
     let Arguments { minutes, seed, inside } = Arguments::parse_from(crate::arguments());
     if !inside {
-        let status = Lab::isolated()?.args(["soak", "--inside"]).args(crate::arguments()).status()?;
+        let status = network::isolated()?.args(["soak", "--inside"]).args(crate::arguments()).status()?;
         ensure!(status.success(), "the soak failed. Repeat it: cargo xtask soak -- --minutes {minutes} --seed {seed}");
         return Ok(());
     }
