@@ -9,13 +9,9 @@ use admin::client::{get_json, get_json_slow};
 use admin::source::Source;
 use admin::take_over::{self, Cluster};
 use admin::{Admin, MembersReport, Report};
-use anyhow::bail;
 use frontend::CommandError;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-/// A member of the old cluster that takes longer to answer counts as lost.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A restart does not help a fenced member, so it exits like a removed one.
 fn exit(message: String) -> anyhow::Error {
@@ -32,31 +28,28 @@ pub(crate) async fn until_fenced(admin: Option<Arc<Admin>>) -> anyhow::Error {
     exit(take_over::until_fenced(admin.expect("a started member has an admin address")).await)
 }
 
-/// Refuses to replace a cluster that has a quorum.
-pub(crate) async fn check_lost(old: &Cluster) -> anyhow::Result<()> {
+/// The name of a member that answers with a quorum of this cluster.
+pub(crate) async fn serving_member(old: &Cluster, limit: Duration) -> Option<String> {
     let ask = |(name, address): (String, String)| async move {
-        let answer = timeout(ANSWER_TIMEOUT, get_json_slow::<MembersReport>(&address, None, "/members")).await;
+        let answer = timeout(limit, get_json_slow::<MembersReport>(&address, None, "/members")).await;
         Some((name, answer.ok()?.ok()?.ensemble_id))
     };
     let mut answers: JoinSet<_> = old.members.clone().into_iter().map(ask).collect();
     while let Some(answer) = answers.join_next().await {
-        if let Some((name, _)) = answer?.filter(|(_, id)| *id == old.ensemble_id) {
-            bail!(
-                "the cluster still has a quorum: {name} serves its clients. Nothing was changed. Start this member again, or add \
-                 --force to make a second cluster"
-            );
+        if let Some((name, _)) = answer.ok().flatten().filter(|(_, id)| *id == old.ensemble_id) {
+            return Some(name);
         }
     }
-    Ok(())
+    None
 }
 
 /// Leaves out the members of the clusters that the member with this data folder replaces. Its configuration file still lists them.
 pub(crate) async fn without_replaced(data: &Path, sources: Vec<Source>) -> Vec<Source> {
     // The user of a command may have no access to the folder.
-    let list = take_over::replaced(data).unwrap_or_default();
+    let list = take_over::replaced_others(data).unwrap_or_default();
     let check = |source: Source| {
-        let listed = list.iter().filter(|old| old.cluster.members.contains_key(&source.name));
-        let old: Vec<String> = listed.map(|old| old.cluster.ensemble_id.clone()).collect();
+        let listed = list.iter().filter(|old| old.members.contains_key(&source.name));
+        let old: Vec<String> = listed.map(|old| old.ensemble_id.clone()).collect();
         tokio::spawn(async move { (old.is_empty() || is_of_another_cluster(&source, &old).await).then_some(source) })
     };
     let mut kept = Vec::new();

@@ -97,8 +97,8 @@ enum Task {
         /// Stop the members of the old cluster for good, as soon as they reach this member's admin address
         #[arg(long)]
         fence: bool,
-        /// Go on even if the old cluster still has a quorum
-        #[arg(long)]
+        /// Fence the old cluster even if it still has a quorum and serves clients
+        #[arg(long, requires = "fence")]
         force: bool,
         /// Do not ask for confirmation
         #[arg(long)]

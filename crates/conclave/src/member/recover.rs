@@ -4,14 +4,20 @@
 
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use admin::take_over::{self, Cluster, Replaced};
 use admin::{ADMIN, time_format};
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use backup::Survivor;
 use settings::translation::Address;
 
 use crate::{config, file_owner, protocols, terminal};
+
+/// A member of the old cluster that takes longer to answer counts as lost.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same without `--fence`, where the answer decides only about a warning.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The flags of the command.
 #[derive(Clone, Copy)]
@@ -29,6 +35,7 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
     let options = configuration.node_options().numbered();
     let finished = file_owner::write_as_owner(&options.data, || Ok(backup::finish_new_ensemble(&options)?));
     if finished.with_context(|| format!("cannot finish the recovery of {}", options.data.display()))? {
+        take_over::lift_fence(&options.data)?;
         terminal::print_line(&format!(
             "finished an interrupted recovery: {} is a cluster of its own now. Start it with `conclave serve --config {}`, then \
              add members with `conclave member add`",
@@ -55,25 +62,24 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
         terminal::print(&describe(survivor));
     }
     compare(&chosen, &others)?;
-    let mut old = Cluster::of(&chosen.members, &chosen.identity.name);
-    if old.is_none() && choices.fence {
-        // The command is repeated, and the new cluster has never started.
-        let last = take_over::replaced(&options.data)?.pop();
-        old = Some(last.context("cannot fence: the data folder has no cluster ID. Leave out --fence")?.cluster);
-    }
-    if let Some(old) = old.as_ref().filter(|_| !choices.force) {
-        crate::take_over::check_lost(old).await?;
-    }
+    let old = match Cluster::of(&chosen.members, &chosen.identity.name) {
+        // The command is repeated, and the new cluster has never started. The last choice of --fence counts.
+        None => take_over::replaced(&options.data)?.pop().map(|last| last.cluster),
+        old => old,
+    };
     terminal::print(&what_may_be_lost(&chosen, &others));
-    terminal::print(if choices.fence { FENCED } else { NOT_FENCED });
+    terminal::print_line(&fencing(old.as_ref(), choices)?);
     let is_local = |address: &String| Address::read(address).is_some_and(|address| address.is_loopback());
     if choices.fence && configuration.listen.get(ADMIN).is_some_and(is_local) {
         terminal::print_line(
             "warning: listen.admin is a loopback address, so members on other machines are not fenced",
         );
     }
+    check_lost(old.as_ref(), choices).await?;
     if !choices.yes {
         ask(&options.ensemble)?;
+        // The old cluster may have returned while the question was open.
+        check_lost(old.as_ref().filter(|_| choices.fence && !choices.force), choices).await?;
     }
     if let Some(cluster) = old {
         take_over::note_replaced(&options.data, Replaced { cluster, fence: choices.fence })?;
@@ -96,9 +102,38 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
     Ok(())
 }
 
-const FENCED: &str =
-    "With --fence, they stop for good once they reach this member's admin address, unless their version is older.\n";
-const NOT_FENCED: &str = "With --fence, they would stop once they reach this member's admin address.\n";
+/// Names the members that `--fence` stops.
+fn fencing(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<String> {
+    if !choices.fence {
+        return Ok("With --fence, they would stop once they reach this member's admin address.".to_owned());
+    }
+    let names: Vec<&str> = old.iter().flat_map(|old| old.members.keys()).map(String::as_str).collect();
+    ensure!(
+        !names.is_empty(),
+        "cannot fence: this cluster has no other members. Nothing was changed. Leave out --fence"
+    );
+    Ok(format!(
+        "These members stop for good once they reach this member's admin address, unless their version is older: {}",
+        names.join(", ")
+    ))
+}
+
+/// Warns if the old cluster has a quorum. Only `--fence` is refused then: drills make a second cluster on purpose.
+async fn check_lost(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<()> {
+    let Some(old) = old else { return Ok(()) };
+    let limit = if choices.fence { FENCE_TIMEOUT } else { WARNING_TIMEOUT };
+    let Some(name) = crate::take_over::serving_member(old, limit).await else { return Ok(()) };
+    let found = format!("the old cluster still has a quorum: {name} serves its clients");
+    ensure!(
+        !choices.fence || choices.force,
+        "{found}. Nothing was changed. Start this member again, or leave out --fence for a drill. With --force, the running cluster \
+         stops for good"
+    );
+    let result =
+        if choices.fence { "That cluster stops for good" } else { "This command makes a second cluster (split brain)" };
+    terminal::print_line(&format!("warning: {found}. {result}"));
+    Ok(())
+}
 
 fn describe(survivor: &Survivor) -> String {
     let Survivor { identity, term, last, surely_committed, missing, problems, state, .. } = survivor;

@@ -85,6 +85,19 @@ pub fn replaced(data: &Path) -> anyhow::Result<Vec<Replaced>> {
     Ok(read(&path).with_context(|| format!("cannot read {}: repair or delete it", path.display()))?.unwrap_or_default())
 }
 
+/// The same without the member's own cluster. The list has that after an interrupted recovery, or once the old data are put back.
+///
+/// # Errors
+/// As [`replaced`].
+pub fn replaced_others(data: &Path) -> anyhow::Result<Vec<Cluster>> {
+    let own = read::<Cluster>(&cluster_file(data)).ok().flatten().map(|own| own.ensemble_id);
+    Ok(replaced(data)?
+        .into_iter()
+        .map(|old| old.cluster)
+        .filter(|old| Some(&old.ensemble_id) != own.as_ref())
+        .collect())
+}
+
 /// Adds a cluster to that list, durably.
 ///
 /// # Errors
@@ -110,7 +123,8 @@ pub fn fenced(data: &Path) -> Option<String> {
 fn fenced_by(survivor: &str, data: &Path) -> String {
     format!(
         "this member is fenced: {survivor} took over its cluster. Move the data folder {} aside, and add the member to the new \
-         cluster with `conclave member add`. To run the old cluster again, stop the new one and delete the file `{FENCED_FILE}` there",
+         cluster with `conclave member add`. To run the old cluster again instead, stop the new one, move the data folder of \
+         {survivor} aside, and delete this member's file `{FENCED_FILE}`",
         data.display()
     )
 }
@@ -190,8 +204,11 @@ fn fences(list: &[Replaced], own: &Cluster) -> Vec<String> {
 async fn look_for_survivor(admin: &Arc<Admin>, member: &Handle, list: &[Replaced]) -> String {
     let mut known: Option<Cluster> = in_folder(admin, |data| read(&cluster_file(data)).ok().flatten()).await;
     loop {
-        // Before that, the list may be that of an old snapshot.
-        let current = member.has_caught_up().then(|| Cluster::of(&member.view().members, admin.member())).flatten();
+        // An old snapshot has older addresses than the file. But its ID is right, and the file may be left from other data.
+        let is_better = |current: &Cluster| {
+            member.has_caught_up() || known.as_ref().is_none_or(|known| known.ensemble_id != current.ensemble_id)
+        };
+        let current = Cluster::of(&member.view().members, admin.member()).filter(is_better);
         if let Some(current) = current.filter(|current| known.as_ref() != Some(current)) {
             known = Some(current.clone());
             // Without the file, a restarted member is fenced only after an election.
@@ -270,6 +287,9 @@ mod tests {
         assert_eq!(list.len(), REPLACED_MAX);
         assert_eq!(fences(&list, &cluster(99)), ["1", "2"]);
         assert_eq!(fences(&list, &cluster(2)), ["1"]);
+        fs::create_dir(folder.path().join(PEERS_FOLDER)).unwrap();
+        write(&cluster_file(folder.path()), &cluster(2), false).unwrap();
+        assert_eq!(replaced_others(folder.path()).unwrap(), [1, 4, 5, 6, 7, 8, 3].map(cluster));
     }
 
     #[test]

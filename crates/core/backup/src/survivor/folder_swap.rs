@@ -29,7 +29,9 @@ pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     }
     sync(&unfinished(data))?;
     crash_site("survivor.before-setting-aside");
-    let aside = data.join(format!("{BEFORE}{unix_seconds}"));
+    // A script may repeat the command within a second.
+    let name = |seconds: u64| data.join(format!("{BEFORE}{seconds}"));
+    let aside = name((unix_seconds..u64::MAX).find(|seconds| !name(*seconds).is_dir()).unwrap_or(unix_seconds));
     fs::create_dir(&aside)
         .map_err(|error| io::Error::new(error.kind(), format!("{} cannot be made: {error}", aside.display())))?;
     sync(data)?;

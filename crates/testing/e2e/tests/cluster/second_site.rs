@@ -287,7 +287,11 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     sites.write(4, 1);
     sites.wait_for_status(4, &["m4 b learner 0 "]);
     sites.kill(&[4]);
-    sites.run("conclave member recover-majority --force --config m4.toml");
+    // A repeated command takes the fence back.
+    let told = sites.run("conclave member recover-majority --fence --force --config m4.toml");
+    assert!(told.contains("is older: m1\n") && told.contains("That cluster stops for good"), "{told}");
+    let told = sites.run("conclave member recover-majority --config m4.toml");
+    assert!(told.contains("warning: the old cluster still has a quorum: m1 "), "{told}");
     sites.serve(&[4]);
     // The file of m4 lists m1, whose cluster has the same name and the longer log.
     let status = sites.wait_for_status(4, &["m4 leads", "members of a replaced cluster that have a quorum: 1 (m1)"]);
@@ -302,6 +306,31 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     sites.kill(&[1]);
     let is_over = |report: &Value| report["host"]["take_over"]["split_brain"] == json!([]);
     admin::ask_until(sites.admin(4), "the end of the split brain", is_over).unwrap();
+}
+
+#[test]
+fn a_take_over_is_undone_with_all_writes_of_the_old_cluster() {
+    let mut sites = Sites::start(&["zone = \"a\""]);
+    sites.run(&commands()[0]);
+    sites.serve(&[4]);
+    sites.write(4, 1);
+    sites.wait_for_status(4, &["m4 b learner 0 "]);
+    sites.kill(&[4]);
+    sites.write(1, 2);
+    sites.run("conclave member recover-majority --fence --force --config m4.toml");
+    sites.serve(&[4]);
+    assert_eq!(sites.exit_code(1), STOPPED_FOR_GOOD);
+    sites.kill(&[4]);
+    let refused = sites.try_run("conclave member recover-majority --fence --config m4.toml");
+    assert!(refused.errors.contains("cannot fence: this cluster has no other members"), "{refused:?}");
+
+    sites.move_aside(4);
+    sites.run("rm m1/fenced");
+    sites.serve(&[1]);
+    sites.write(1, 3);
+    sites.run(&format!("conclave member remove m4 --config m1.toml\n{}", commands()[0]));
+    sites.serve(&[4]);
+    assert_eq!(sites.keys(4), [1, 2, 3].into());
 }
 
 #[test]
