@@ -120,6 +120,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
             },
         };
         info!("{signal}: shutting down");
+        crate::systemd::note_stop(&member.handle());
         shutdown.send_replace(true);
         stop(member, servers).await;
         info!("stopped");

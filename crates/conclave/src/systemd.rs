@@ -19,6 +19,9 @@ use tracing::warn;
 /// How long a member looks for a leader before it reports that there is none.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a start waits for a member that is behind its leader. A boot and `apt` wait for the start.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// How long a message waits for room in systemd's queue.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -30,14 +33,25 @@ pub(crate) async fn report_start(member: Handle) -> Infallible {
     std::future::pending().await
 }
 
+/// Marks the orderly stop of a member that had a quorum. The start after a crash waits for none: `apt` would hang behind it.
+pub(crate) fn note_stop(member: &Handle) {
+    if let Some(marker) = marker().filter(|_| member.has_caught_up())
+        && let Err(error) = std::fs::write(&marker, "")
+    {
+        warn!("cannot write {}: {error}. `systemctl restart` will not wait for a quorum", marker.display());
+    }
+}
+
 async fn report_to(socket: &OsStr, member: Handle) {
-    let marker = marker();
+    let restart = marker().filter(|marker| marker.exists());
     let without_leader = async {
-        until_without_leader(&member).await;
-        if marker.as_ref().is_some_and(|marker| marker.exists()) {
+        if restart.is_some() {
+            until_without_leader(&member).await;
             notify(socket, "STATUS=no leader: the restart waits for a quorum. See `conclave status`").await;
-        } else {
+        } else if timeout(CATCH_UP_TIMEOUT, until_without_leader(&member)).await.is_ok() {
             notify(socket, "READY=1\nSTATUS=started without a leader. See `conclave status`").await;
+        } else {
+            notify(socket, "READY=1\nSTATUS=started, but still catching up. See `conclave status`").await;
         }
     };
     let caught_up = member.clone().until_caught_up();
@@ -48,10 +62,10 @@ async fn report_to(socket: &OsStr, member: Handle) {
     }
     // Otherwise the member has failed.
     if member.has_caught_up() {
-        if let Some(marker) = marker
-            && let Err(error) = std::fs::write(&marker, "")
+        if let Some(marker) = &restart
+            && let Err(error) = std::fs::remove_file(marker)
         {
-            warn!("cannot write {}: {error}. `systemctl restart` will not wait for a quorum", marker.display());
+            warn!("cannot delete {}: {error}", marker.display());
         }
         notify(socket, "READY=1\nSTATUS=started").await;
     }
@@ -60,7 +74,7 @@ async fn report_to(socket: &OsStr, member: Handle) {
 /// The file which shows that the member had a quorum before a restart. With `RuntimeDirectoryPreserve=restart`, a stop or a reboot
 /// removes it.
 fn marker() -> Option<PathBuf> {
-    let folders = std::env::var_os("RUNTIME_DIRECTORY")?;
+    let folders = std::env::var_os("NOTIFY_SOCKET").and(std::env::var_os("RUNTIME_DIRECTORY"))?;
     Some(std::env::split_paths(&folders).find(|folder| folder.is_absolute())?.join("had-quorum"))
 }
 

@@ -64,10 +64,16 @@ fn a_restart_ends_only_with_a_quorum_and_a_start_also_without() {
 
     ensemble.kill("m2").unwrap();
     assert!(process.stop().success());
-    let (_process, next) = start(&member.config, &format!("@{socket}"), runtime.path());
+    let (process, next) = start(&member.config, &format!("@{socket}"), runtime.path());
     assert!(next().starts_with("STATUS=no leader: the restart waits for a quorum"));
     ensemble.restart("m2").unwrap();
     assert_eq!(next(), STARTED);
+
+    // A crash.
+    drop(process);
+    ensemble.kill("m2").unwrap();
+    let (_process, next) = start(&member.config, &format!("{socket}-again"), runtime.path());
+    assert!(next().starts_with("READY=1\nSTATUS=started without a leader"));
 }
 
 #[test]
