@@ -31,6 +31,9 @@ pub(super) struct Arguments {
     /// Replace the data that the cluster has of this protocol
     #[arg(long)]
     replace: bool,
+    /// Accept a backup without data of this protocol. With --replace, this deletes the protocol's data in the cluster
+    #[arg(long)]
+    allow_empty: bool,
     /// Do not ask
     #[arg(long)]
     yes: bool,
@@ -59,7 +62,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     datasets.iter().try_for_each(|data| super::complete(&arguments.file, &mut backup, data.name))?;
     let (warnings, revision) = (super::warnings(&arguments.file, &backup), backup.state.revision());
     let has_data = datasets.iter().any(|data| usage(&backup, data).rows > 0);
-    ensure!(has_data, "{file} has no data of {protocol}: check the file and --protocol");
+    ensure!(has_data || arguments.allow_empty, "{file} has no data of {protocol}: check the file and --protocol");
     for data in &datasets {
         data.load_rules.adapt(&mut backup.state);
     }

@@ -66,6 +66,12 @@ impl Instance {
         Ok(())
     }
 
+    /// An instance may have the usual ports, if it is the only cluster on its machines.
+    pub(super) fn warning(&self) -> Option<String> {
+        let text = "this instance has the usual ports: beside another cluster, it needs --port-offset";
+        (self.name.is_some() && self.port_offset == 0).then(|| text.to_owned())
+    }
+
     /// Refuses an instance with the usual data folder, to which its unit cannot write.
     pub(super) fn check_data(&self, data: &str) -> anyhow::Result<()> {
         let is_shared = self.name.is_some() && std::path::Path::new(data).starts_with("/var/lib/conclave");

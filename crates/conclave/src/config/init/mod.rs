@@ -145,6 +145,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         plan.files.insert(format!("{name}.sh").into(), plan.script(&arguments.instance, &name, number == hosts.len()));
     }
     plan.write(output)?;
+    warnings.extend(arguments.instance.warning());
     for warning in warnings {
         terminal::print_line(&format!("warning: {warning}"));
     }

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::symlink;
 
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::load::Load;
 use conclave_e2e::process::send;
@@ -29,7 +30,7 @@ fn restart_without_etcd(ensemble: &mut Ensemble, name: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_protocol_moves_to_a_cluster_of_its_own() {
     let section = PAGE.split("\n## ").find(|section| section.starts_with("Move one protocol")).unwrap();
-    let [status, copy] = blocks(section).try_into().unwrap();
+    let [status, copy, delete] = blocks(section).try_into().unwrap();
     let mut old = Ensemble::start(3).unwrap();
     let new = Ensemble::start_with(1, &["etcd.awaits_import=true"]).unwrap();
     let folder = old.data();
@@ -49,6 +50,12 @@ async fn one_protocol_moves_to_a_cluster_of_its_own() {
     wait_until("a status without etcd", || if has_row() { Err("it has a row") } else { Ok(()) });
     let copied = shell(&folder, &copy.commands, "");
     assert!(copied.success, "{copied:?}");
+
+    load.advance(10).await.unwrap();
+    let deleted = shell(&folder, &delete.commands, "y\n");
+    assert!(deleted.success, "{deleted:?}");
+    admin::ask_until(&old.member("m1").admin, "no data of etcd", |report| report["protocol_bytes"]["etcd"] == 0)
+        .unwrap();
 
     load.advance(10).await.unwrap();
     let promised = load.stop().await.unwrap();
