@@ -20,7 +20,7 @@ pub(crate) struct Arguments {
     /// Revision, or time as in 2026-03-01T12:30:00Z [default: the newest]
     #[arg(long, value_name = "REVISION|TIME")]
     at: Option<String>,
-    /// ID of the cluster, if the folder has backups of several [default: the one that changed last]
+    /// ID of the cluster, if the folder has backups of several [default: the last one that had the moment]
     #[arg(long, value_name = "HEX", value_parser = parse_ensemble)]
     ensemble: Option<u64>,
     /// Configuration file of the new member. Its data folder must be empty. Run it for each member, with the same
@@ -99,7 +99,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         backup::check_target(&options, &protocols::all())
             .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     }
-    let Restored { state, last: (term, index), ensemble_id, from } =
+    let Restored { state, last: (term, index), ensemble_id, from, others } =
         backup::restore_archive(&place, &protocols::all(), arguments.ensemble, until)
             .map_err(explain)
             .with_context(|| format!("cannot restore this moment from {place}"))?;
@@ -115,6 +115,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             format!("restored revision {revision} to {} ({origin}, from {from}); {advice}{warnings}", folder.display())
         }
     });
+    for (other, changed) in others {
+        terminal::print_line(&format!(
+            "warning: the backup also holds cluster {other:016x}, last changed at {}. --ensemble selects it",
+            time_format::date_and_time(changed)
+        ));
+    }
     if until == Until::Newest {
         terminal::print_line(&format!(
             "warning: the backup ends at {}. If the cluster acknowledged later writes, they are missing",

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use super::{Object, ObjectStore, named};
+use super::restore::points;
+use super::{Object, ObjectStore, may_descend, named};
 use crate::BackupOptions;
 
 /// The empty object `keys-CHECKSUM` tells a member, which cannot decrypt, for which keys the newest full copy is encrypted.
 const KEYS: &str = "keys-";
 /// Deletes that may fail in a row. A bucket with object lock refuses thousands.
 const REFUSALS_MAX: usize = 16;
+/// The least time that a full copy may be ahead of the one before it, without being taken for a jump of the clock.
+const STEP_MIN: Duration = Duration::from_secs(3600);
 
 fn keys_name(options: &BackupOptions) -> Option<String> {
     options.place.keys().map(|keys| format!("{KEYS}{keys:08x}"))
@@ -48,6 +51,16 @@ pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = St
     result
 }
 
+/// The time by which objects expire after a full copy at `now_milliseconds`. A clock that has jumped ahead must not expire
+/// the whole history at once, so a long step counts only from the next full copy on.
+pub(super) fn trusted_time(names: &[String], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
+    let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+    let before =
+        points(&objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
+    let step = u64::try_from(snapshot_interval.saturating_mul(2).max(STEP_MIN).as_millis()).unwrap_or(u64::MAX);
+    before.map_or(now_milliseconds, |before| now_milliseconds.min(before.saturating_add(step)))
+}
+
 /// The objects to delete, in this order. `now_milliseconds` is the time of the last change of the ensemble `own`.
 ///
 /// Snapshots come first, so that no snapshot is left with only a part of its entries.
@@ -56,21 +69,29 @@ pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: D
     let Some(oldest) = now_milliseconds.checked_sub(keep).filter(|_| keep > 0) else { return Vec::new() };
     let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
     objects.sort_unstable();
-    let (mut begin, mut old_times, mut recent) = (None, BTreeSet::new(), BTreeSet::new());
+    let (mut begin, mut old_times, mut kept) = (None, BTreeSet::new(), BTreeSet::new());
+    // Behind a recent snapshot, an old time is that of a clock that was set back.
+    let mut is_behind_recent = false;
     for object in &objects {
-        let Object::Snapshot { ensemble, index, time_milliseconds, .. } = *object else { break };
+        let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };
         if time_milliseconds > oldest {
-            recent.insert(ensemble);
-        } else if ensemble == own {
-            begin = Some(index);
+            kept.insert(ensemble);
+            is_behind_recent |= ensemble == own && time_milliseconds <= now_milliseconds;
+        } else if ensemble == own && !is_behind_recent {
+            begin = Some((index, revision));
             old_times.insert(time_milliseconds);
         }
     }
-    let Some(begin) = begin else { return Vec::new() };
+    let Some((begin, revision)) = begin else { return Vec::new() };
+    // An ensemble that began empty does not replace another one: that backup may be all that is left of the data.
+    kept.extend(objects.iter().filter_map(|object| match *object {
+        Object::Snapshot { ensemble, revision: other, .. } if !may_descend(revision, other) => Some(ensemble),
+        _ => None,
+    }));
     // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for `keep`.
     let outlived_others = old_times.len() > 1;
     objects.retain(|object| match *object {
-        _ if object.ensemble() != own => outlived_others && !recent.contains(&object.ensemble()),
+        _ if object.ensemble() != own => outlived_others && !kept.contains(&object.ensemble()),
         Object::Snapshot { index, .. } => index < begin,
         Object::Entries { last, .. } => last <= begin,
     });

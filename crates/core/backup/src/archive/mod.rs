@@ -13,6 +13,7 @@
 //!
 //! It may not know where objects lie: that is an [`ObjectStore`].
 
+mod ensembles;
 mod expiry;
 mod guard;
 mod lag;
@@ -98,6 +99,11 @@ impl Object {
         // There is one way to write a name.
         (object.name() == name).then_some(object)
     }
+}
+
+/// Whether an ensemble at `revision` may be a restore of one at `origin`. A restore jumps by twice this or more.
+fn may_descend(revision: u64, origin: u64) -> bool {
+    revision.saturating_sub(origin) >= 500_000_000
 }
 
 fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {

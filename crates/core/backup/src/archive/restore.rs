@@ -2,13 +2,13 @@
 //! the state.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _};
 use std::sync::Arc;
 
 use raft::{Body, Entry, Index, LogId, Term};
 use state::{Delta, State};
 
+use super::ensembles::wanted;
 use super::listing::Listing;
 use super::read_ahead::read_ahead;
 use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, Place, decode_entries, named, open};
@@ -39,6 +39,8 @@ pub struct Restored {
     pub ensemble_id: u64,
     /// The folder that it comes from.
     pub from: Place,
+    /// The other ensembles of the archive, with the time of the last change of each. Empty if the ensemble was named.
+    pub others: Vec<(u64, u64)>,
 }
 
 impl Restored {
@@ -136,8 +138,8 @@ pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
     reached
 }
 
-/// Makes the state of a moment again. With several ensembles in the archive it is that of the one that changed last, or of
-/// the one that is named. Of several members' folders it uses the one that reaches furthest and has the moment.
+/// Makes the state of a moment again. With several ensembles in the archive it is that of the one that is named, or else
+/// of the last one that had the moment. Of several members' folders it uses the one that reaches furthest and has the moment.
 ///
 /// Invariant: **no earlier moment is given back while an object of any member shows that a later one was backed up.**
 ///
@@ -150,14 +152,14 @@ pub fn restore(
     until: Until,
 ) -> Result<Restored, RestoreError> {
     let mut listings = Listing::read_all(place)?;
-    let ensemble = ensemble.map_or_else(|| wanted(&listings), Ok)?;
+    let (ensemble, others) = ensemble.map_or_else(|| wanted(&listings, until), |named| Ok((named, Vec::new())))?;
     listings.sort_by_cached_key(|listing| Reverse(listing.reach(ensemble)));
     let mut first_hole = None;
     for listing in &listings {
         let Some(start) = choose(&listing.objects, ensemble, until) else { continue };
         let (restored, is_reached) = replay(listing, start, protocols, until)?;
         match if is_reached { Ok(()) } else { check_end(listing, &listings, &restored, until) } {
-            Ok(()) => return Ok(restored),
+            Ok(()) => return Ok(Restored { others, ..restored }),
             // Another member may have been there at that time.
             Err(hole @ RestoreError::Hole { .. }) if until != Until::Newest => first_hole = first_hole.or(Some(hole)),
             Err(error) => return Err(error),
@@ -204,7 +206,7 @@ fn replay(
         }
     }
     is_reached |= matches!(until, Until::Revision(wanted) if state.revision() >= wanted);
-    Ok((Restored { state, last: (last.term.0, last.index.0), ensemble_id, from }, is_reached))
+    Ok((Restored { state, last: (last.term.0, last.index.0), ensemble_id, from, others: Vec::new() }, is_reached))
 }
 
 fn read_state(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn Protocol>]) -> io::Result<State> {
@@ -256,70 +258,8 @@ pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::R
     Ok(entries)
 }
 
-/// The ensemble that is meant if none is named. The folders below a member's own may be those of an unrelated one.
-fn wanted(listings: &[Listing]) -> io::Result<u64> {
-    let newest = changed_last(listings)?;
-    if listings.len() == 1 || listings[0].objects.is_empty() {
-        return Ok(newest);
-    }
-    match changed_last(&listings[..1])? {
-        own if own == newest => Ok(own),
-        own => Err(io::Error::other(format!(
-            "it holds the cluster {own:016x}, and a folder below it the newer cluster {newest:016x}. Select one by --ensemble"
-        ))),
-    }
-}
-
-/// The ensemble with the newest change. The times of snapshots do not tell it: a restored ensemble begins with an old one.
-fn changed_last(listings: &[Listing]) -> io::Result<u64> {
-    // The time and the revision of each ensemble.
-    let mut newest: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    for listing in listings {
-        for object in listing.objects.iter().chain(&listing.lost) {
-            let known = newest.entry(object.ensemble()).or_default();
-            if let Object::Snapshot { revision, time_milliseconds, .. } = *object {
-                *known = (known.0.max(time_milliseconds), known.1.max(revision));
-            }
-        }
-        // It counts also if all objects of its ensemble are gone.
-        if let Ok(noted) = &listing.newest {
-            for object in noted.objects() {
-                newest.entry(object.ensemble()).and_modify(|known| known.0 = known.0.max(noted.time_milliseconds));
-            }
-        }
-    }
-    if newest.len() > 1 {
-        for (of, (time, _)) in &mut newest {
-            let Some(listing) = listings.iter().max_by_key(|listing| listing.reach(*of)) else { continue };
-            let changed = last_change(&mut *listing.place.read()?, &listing.objects, *of);
-            *time = changed.map_err(|problem| listing.failure(problem))?.max(*time);
-        }
-    }
-    let found = newest.into_iter().max_by_key(|(_, moment)| *moment).map(|(ensemble, _)| ensemble);
-    found.ok_or_else(|| {
-        io::Error::other("no snapshot in the backup: use backup.folder or backup.url, and unpack compressed files")
-    })
-}
-
-/// The time of the last change in the entries of an ensemble; 0 if there is none.
-fn last_change(store: &mut dyn ObjectStore, objects: &[Object], of: u64) -> io::Result<u64> {
-    let is_own = |object: &&Object| matches!(object, Object::Entries { ensemble, .. } if *ensemble == of);
-    for object in objects.iter().rev().filter(is_own) {
-        let entries = read_entries(store, *object)
-            .map_err(|problem| io::Error::other(format!("{problem}. --ensemble selects another cluster")))?;
-        let last = entries.iter().rev().find_map(|entry| match &entry.body {
-            Body::Command(batch) => batch.deltas().last().cloned(),
-            _ => None,
-        });
-        if let Some(bytes) = last {
-            return Ok(Delta::decode(&bytes).map_err(|problem| named(&object.name(), &problem))?.time_milliseconds());
-        }
-    }
-    Ok(0)
-}
-
 /// The moments of an ensemble's snapshots.
-fn points(objects: &[Object], of: u64) -> impl Iterator<Item = RestorePoint> {
+pub(super) fn points(objects: &[Object], of: u64) -> impl Iterator<Item = RestorePoint> {
     objects.iter().filter_map(move |object| match *object {
         Object::Snapshot { ensemble, index, revision, time_milliseconds } if ensemble == of => {
             Some(RestorePoint { index, revision, unix_milliseconds: time_milliseconds })
@@ -349,7 +289,10 @@ fn no_start(listings: &[Listing], ensemble: u64, until: Until) -> io::Error {
     io::Error::other(match states.min_by_key(|point| point.index) {
         None => format!("it has no snapshot of cluster {ensemble:016x}. --ensemble selects another cluster"),
         Some(RestorePoint { revision, unix_milliseconds, .. }) => {
-            format!("it begins later: with revision {revision}, at {unix_milliseconds} ms since 1970")
+            format!(
+                "it begins later: with revision {revision}, at {unix_milliseconds} ms since 1970. --list shows whether another \
+                 cluster has this moment, and --ensemble selects it"
+            )
         }
     })
 }

@@ -28,6 +28,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Applied entries that have not come after this time will not come: the member got them in a snapshot.
 const OVERDUE: Duration = Duration::from_secs(5);
+/// The store is listed this often, to notice objects that something else has deleted.
+const VERIFY_EVERY: Duration = Duration::from_secs(3600);
 
 /// What the worker's own thread works with.
 pub(crate) struct ArchiveWorker {
@@ -53,6 +55,7 @@ struct Keeper {
     /// The last failure, until all is well again.
     problem: Option<String>,
     is_deleting: bool,
+    verified: Instant,
     /// Since when no entry has followed this one, although the member has applied more.
     silent: Option<(u64, Instant)>,
     member: Handle,
@@ -92,6 +95,7 @@ impl ArchiveWorker {
             is_failing: false,
             problem: None,
             is_deleting: false,
+            verified: Instant::now(),
             silent: None,
             member,
         };
@@ -217,7 +221,11 @@ fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
     }
     let deleted = store.list().and_then(|names| {
         let noted = if result.is_ok() { expiry::note_keys(&mut *store, &names, options) } else { Ok(()) };
-        let expired = expiry::expired(&names, object.ensemble(), now_milliseconds, options.keep);
+        let now = match result {
+            Ok(_) => expiry::trusted_time(&names, object.ensemble(), now_milliseconds, options.snapshot_interval),
+            Err(_) => now_milliseconds,
+        };
+        let expired = expiry::expired(&names, object.ensemble(), now, options.keep);
         expiry::remove(&mut *store, expired.into_iter().map(Object::name)).and(noted)
     });
     if let Err(why) = deleted {
@@ -240,7 +248,12 @@ impl Keeper {
             Some(store) => store,
             closed => closed.insert(self.options.place.write()?),
         };
-        self.writer.put_entries(&mut **store, view)
+        self.writer.put_entries(&mut **store, view)?;
+        if self.verified.elapsed() >= VERIFY_EVERY && !self.is_deleting {
+            self.verified = Instant::now();
+            self.writer.verify(&mut **store)?;
+        }
+        Ok(())
     }
 
     fn notice_silence(&mut self, view: &View) {

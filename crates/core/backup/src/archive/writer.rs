@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::expiry::has_other_keys;
 use super::newest::{NEWEST, Newest};
-use super::restore::reach;
+use super::restore::{points, reach};
 use super::{Object, ObjectStore, encode_entries, named};
 use crate::BackupOptions;
 use crate::backup_file::backup_pieces;
@@ -202,6 +202,23 @@ impl ArchiveWriter {
         Ok(())
     }
 
+    /// Asks for a full copy if the newest moment can no longer be restored, as after a lifecycle rule or an emptied bucket.
+    pub(super) fn verify(&mut self, store: &mut dyn ObjectStore) -> io::Result<()> {
+        let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.left_out) else {
+            return Ok(());
+        };
+        let objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+        let state = points(&objects, progress.ensemble).last();
+        let reached = state.map_or(0, |state| reach(&objects, progress.ensemble, state.index));
+        if reached < self.saved {
+            warn!(
+                "objects of the backup were deleted, writing a full copy. Check the lifecycle rules, and who else writes there"
+            );
+            (self.saved, self.left_out) = (reached, true);
+        }
+        Ok(())
+    }
+
     /// The number of the ensemble comes with one of the first entries.
     fn has_begun(&self, view: &View) -> bool {
         view.members.ensemble_id != 0 && (self.taken != 0 || self.expects_no_entries)
@@ -279,8 +296,9 @@ impl ArchiveWriter {
         }
         let Some(progress) = self.progress.as_ref().filter(|_| !self.left_out) else { return true };
         let interval = u64::try_from(self.options.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
-        let due = progress.newest_snapshot.saturating_add(interval);
-        let is_due = progress.newest_snapshot != 0 && view.state.time_milliseconds() >= due;
+        // Also backwards: after a copy by a clock that was ahead, no further one would be due until that time.
+        let passed = view.state.time_milliseconds().abs_diff(progress.newest_snapshot);
+        let is_due = progress.newest_snapshot != 0 && passed >= interval;
         ((is_due || self.has_other_keys) && view.index >= self.saved)
             || (self.expects_no_entries && view.index > self.saved)
     }
@@ -314,7 +332,9 @@ impl ArchiveWriter {
             return;
         };
         progress.is_restorable = true;
-        progress.newest_snapshot = progress.newest_snapshot.max(time_milliseconds);
+        if time_milliseconds != 0 {
+            progress.newest_snapshot = time_milliseconds;
+        }
         self.saved = self.saved.max(progress.reached).max(index);
         let reached = if std::mem::take(&mut self.expects_no_entries) { self.saved } else { progress.reached };
         self.newest.add(object);

@@ -144,14 +144,109 @@ fn the_spans_of_an_encrypted_archive_open_no_object() {
     assert_eq!(end(), Some((19, None)));
 }
 
+const RESTORED: u64 = 7;
+
+/// Adds a cluster that was restored from this state, and changes at these times.
+fn add_restored(store: &mut Memory, mut state: State, times: &[u64]) {
+    let (revision, time_milliseconds) = (state.revision() + crate::REVISIONS_AHEAD, state.time_milliseconds());
+    let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
+    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).unwrap();
+    for (index, time) in (2..).zip(times) {
+        let mut transaction = state.begin(*time);
+        transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);
+        let entry = Entry { term: Term(2), body: Body::Command(Batch::seal(&[transaction.finish().unwrap()])) };
+        let name = Object::Entries { ensemble: RESTORED, first: index, last: index }.name();
+        store.0.insert(name, encode_entries(index - 1, &[entry]).to_vec());
+    }
+}
+
+#[test]
+fn a_time_before_a_restore_comes_from_the_cluster_that_ran_then() {
+    let (mut store, states) = history();
+    add_restored(&mut store, states[10].clone(), &[100_000, 110_000]);
+    let at = |time| restored(&store, Until::UnixMilliseconds(time));
+    for second in [5, 10, 30, 60] {
+        assert_eq!(at(second as u64 * 1000).unwrap().state.hash(), states[second].hash(), "{second}");
+    }
+    assert!(matches!(at(70_000), Err(RestoreError::Ended { .. })));
+    let later = at(105_000).unwrap();
+    assert_eq!((later.ensemble_id, later.others), (RESTORED, vec![(ENSEMBLE, 60_000)]));
+}
+
+#[test]
+fn a_drill_that_wrote_to_the_same_place_is_not_taken_for_its_origin() {
+    let (mut store, states) = history();
+    add_restored(&mut store, states[10].clone(), &[20_000]);
+    assert_eq!(restored(&store, Until::Newest).unwrap().ensemble_id, ENSEMBLE);
+    add_restored(&mut store, states[10].clone(), &[20_000, 61_000]);
+    assert!(refusal(&store).contains("ran at the same time"), "{}", refusal(&store));
+}
+
+#[test]
+fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
+    let log = entries(20);
+    for deleted in [".snapshot", "5.entries", "10.entries"] {
+        let (mut store, mut writer, idle) = (Memory::default(), writer(Duration::ZERO), view_at(&log, 10));
+        write(&mut writer, &mut store, &log, 1..=10);
+        writer.verify(&mut store).unwrap();
+        assert!(!writer.lacks_state(&idle));
+        store.0.retain(|name, _| !name.ends_with(deleted));
+        writer.verify(&mut store).unwrap();
+        assert!(writer.lacks_state(&idle) && writer.saved() < 10, "{deleted}");
+        put_state(&mut writer, &mut store, &idle).unwrap();
+        write(&mut writer, &mut store, &log, 11..=20);
+        assert_eq!(restored(&store, Until::Newest).unwrap().state.hash(), log[19].1.hash(), "{deleted}");
+    }
+}
+
+/// A full copy. The cluster 2 has the revisions of a restored one.
+fn copy(ensemble: u64, index: u64, time_milliseconds: u64) -> Object {
+    let revision = if ensemble == 2 { crate::REVISIONS_AHEAD + index } else { index };
+    Object::Snapshot { ensemble, index, revision, time_milliseconds }
+}
+
 #[test]
 fn an_earlier_cluster_expires_once_this_one_has_run_for_the_whole_time() {
-    let state =
-        |ensemble, index, time_milliseconds| Object::Snapshot { ensemble, index, revision: 1, time_milliseconds };
-    let (old, tail) = (state(1, 9, 10), Object::Entries { ensemble: 1, first: 10, last: 11 });
+    let (old, tail) = (copy(1, 9, 10), Object::Entries { ensemble: 1, first: 10, last: 11 });
     // The cluster 2 was restored at 900, from a backup that ends at 20. The cluster 3 has changed of late.
-    let all = [old, tail, state(2, 1, 20), state(2, 5, 950), state(3, 1, 5), state(3, 2, 1040)].map(Object::name);
+    let all = [old, tail, copy(2, 1, 20), copy(2, 5, 950), copy(3, 1, 5), copy(3, 2, 1040)].map(Object::name);
     let expired = |now, keep| expiry::expired(&all, 2, now, Duration::from_millis(keep));
     assert_eq!([expired(950, 100), expired(1049, 100), expired(5000, 0)], [[]; 3]);
-    assert_eq!(expired(1050, 100), [old, state(2, 1, 20), tail]);
+    assert_eq!(expired(1050, 100), [old, copy(2, 1, 20), tail]);
+}
+
+#[test]
+fn a_cluster_that_began_empty_deletes_no_other_one() {
+    let all = [copy(1, 9, 10), copy(2, 9, 10), copy(3, 1, 0), copy(3, 5000, 950)].map(Object::name);
+    assert_eq!(expiry::expired(&all, 3, 9000, Duration::from_millis(100)), [copy(3, 1, 0)]);
+}
+
+#[test]
+fn a_clock_that_jumps_ahead_does_not_expire_the_history_at_once() {
+    const DAY: u64 = 86_400_000;
+    let trusted = |days: [u64; 2]| {
+        let names = days.map(|day| copy(1, day, day * DAY).name());
+        expiry::trusted_time(&names, 1, days[1] * DAY, Duration::from_millis(DAY)) / DAY
+    };
+    assert_eq!([trusted([9, 10]), trusted([9, 400]), trusted([400, 401])], [10, 11, 401]);
+}
+
+#[test]
+fn a_full_copy_by_a_clock_that_was_set_back_expires_no_recent_one() {
+    let all = [copy(1, 1, 10), copy(1, 2, 800), copy(1, 3, 950), copy(1, 4, 5), copy(1, 5, 1000)].map(Object::name);
+    assert_eq!(expiry::expired(&all, 1, 1000, Duration::from_millis(100)), [copy(1, 1, 10)]);
+}
+
+#[test]
+fn full_copies_go_on_after_one_by_a_clock_that_was_ahead() {
+    let (log, mut store, mut writer) = (entries(3), Memory::default(), writer(Duration::ZERO));
+    take(&mut writer, &log, 1..=2);
+    let mut ahead = log[1].1.clone();
+    let mut transaction = ahead.begin(1 << 40);
+    transaction.put(TABLE, b"in", b"the future", LeaseId::NONE);
+    transaction.finish().unwrap();
+    put_state(&mut writer, &mut store, &view(&ahead, 2)).unwrap();
+    write(&mut writer, &mut store, &log, 3..=3);
+    assert_eq!(states(&mut store).unwrap().len(), 2);
+    assert!(!writer.lacks_state(&view_at(&log, 3)));
 }
