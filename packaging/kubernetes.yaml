@@ -137,6 +137,37 @@ data:
     admin = "conclave-2.conclave:7281"
 
 ---
+# Source: conclave/templates/finish-job.yaml
+# The Job conclave-finish adds the key `join` once the cluster exists. Empty pods then start no new cluster.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: conclave-state
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: "conclave"
+---
+# Source: conclave/templates/finish-job.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: conclave-finish
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: "conclave"
+rules: [{ apiGroups: [""], resources: [configmaps], verbs: [patch], resourceNames: [conclave-state] }]
+---
+# Source: conclave/templates/finish-job.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: conclave-finish
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: "conclave"
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: conclave-finish }
+subjects: [{ kind: ServiceAccount, name: conclave }]
+---
 # Source: conclave/templates/services.yaml
 apiVersion: v1
 kind: Service
@@ -200,6 +231,7 @@ metadata:
 spec:
   serviceName: conclave
   replicas: 3
+  minReadySeconds: 30
   # One member alone is never ready.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: conclave } }
@@ -239,6 +271,7 @@ spec:
           env:
             - { name: CONCLAVE_MEMBER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: CONCLAVE_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+            - { name: CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: conclave-state, key: join, optional: true } } }
             - { name: CONCLAVE_CONFIG, value: /etc/conclave/conclave.toml }
           ports:
             - { name: etcd, containerPort: 2379 }
@@ -260,14 +293,19 @@ spec:
           readinessProbe: { httpGet: { path: /health, port: 7281 }, periodSeconds: 5, timeoutSeconds: 2 }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: temporary, mountPath: /tmp }
             - { name: configuration, mountPath: /etc/conclave, readOnly: true }
             - { name: peers, mountPath: /etc/conclave-peers, readOnly: true }
       volumes:
+        - { name: temporary, emptyDir: {} }
         - { name: configuration, configMap: { name: conclave-config } }
         - { name: peers, secret: { secretName: "conclave-peers" } }
   # Kubernetes keeps the claims after a scale-down and after a deletion. It refuses any change of this part.
   volumeClaimTemplates:
     - metadata: { name: data }
+      # The API server adds both fields, which Argo CD would show as a difference.
+      apiVersion: v1
+      kind: PersistentVolumeClaim
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: 20Gi } }
@@ -315,6 +353,61 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: conclave-secret }
 subjects: [{ kind: ServiceAccount, name: conclave-secret }]
+---
+# Source: conclave/templates/finish-job.yaml
+# Removes the members of pods that are gone, and records that the cluster exists.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: conclave-finish
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: "conclave"
+  annotations:
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 20
+  ttlSecondsAfterFinished: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: finish
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/name: conclave
+        conclave/job-of: conclave
+        sidecar.istio.io/inject: "false"
+      annotations: { linkerd.io/inject: disabled }
+    spec:
+      restartPolicy: Never
+      serviceAccountName: conclave
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: conclave
+          image: "registry.invalid/conclave:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          terminationMessagePolicy: FallbackToLogsOnError
+          args: [kubernetes, finish, "3", --service, conclave, --config, /etc/conclave/conclave.toml, --record, conclave-state]
+          env:
+            - { name: CONCLAVE_MEMBER, value: conclave-0 }
+            - { name: CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: conclave-state, key: join, optional: true } } }
+          resources: { requests: { cpu: 10m, memory: 128Mi }, limits: { memory: 128Mi } }
+          volumeMounts:
+            - { name: configuration, mountPath: /etc/conclave, readOnly: true }
+            - { name: peers, mountPath: /etc/conclave-peers, readOnly: true }
+      volumes:
+        - { name: configuration, configMap: { name: conclave-config } }
+        - { name: peers, secret: { secretName: "conclave-peers" } }
+
 ---
 # Source: conclave/templates/secret-job.yaml
 # Creates the Secret with the members' certificate and password, unless it exists.

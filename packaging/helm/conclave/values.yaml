@@ -11,6 +11,10 @@ image:
 
 # Number of members, 1 to 9. Change it by Helm: `kubectl scale` changes no membership.
 replicas: 3
+# Pause between two restarts of an upgrade. Cluster DNS can give the other members a pod's old address for 30 seconds.
+minReadySeconds: 30
+# Listens on [::], for IPv6 and IPv4. Pods whose first address is IPv6 fail their probes without it.
+ipv6: false
 # Stops all pods and keeps their claims. The CronJobs for a restore exist only in this state.
 stopped: false
 # Name of the ensemble (cluster). Default: the name of the StatefulSet. Members with data refuse another name.
@@ -22,7 +26,7 @@ protocols: [etcd]
 memory: 2Gi
 # Only a request: a CPU limit would delay heartbeats.
 cpu: 500m
-# Size and class of each claim: at least 3Gi and 1.3 times the memory. Kubernetes refuses a later change of both values, so enlarge the claims themselves.
+# Size and class of each claim: at least 3Gi and 1.3 times the memory. A later change needs the steps in docs/kubernetes.md.
 storage: 10Gi
 storageClass: ""
 
@@ -72,6 +76,8 @@ restore:
   from: ""
   # A revision or a time, in quotes. Default: the newest.
   at: ""
+  # The ID of a cluster, in quotes, if the backup holds several.
+  ensemble: ""
   # A Secret with the private key of age under `identity`. Only the Job mounts it.
   identitySecret: ""
   # Number of the pod whose claim the Job uses.

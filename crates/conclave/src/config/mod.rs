@@ -191,7 +191,7 @@ impl Configuration {
             ensemble: self.ensemble.clone(),
             id: node::NodeId(self.own().id),
             members: self.members.iter().map(Member::node_address).collect(),
-            join: self.join,
+            join: self.join || joins_by_environment(),
             listen_peer: self.listen.get(PEER).cloned(),
             encryption: None,
             data: self.data_folder(),
@@ -247,6 +247,11 @@ impl std::error::Error for Refused {}
 
 /// The environment variable that names this member where its file does not, so that one file serves all members.
 const MEMBER: &str = "CONCLAVE_MEMBER";
+
+/// Whether `CONCLAVE_JOIN` stands for `join = true`. The Helm chart sets it once the cluster exists, without a change of the file.
+pub(crate) fn joins_by_environment() -> bool {
+    std::env::var_os("CONCLAVE_JOIN").is_some_and(|value| value == "true")
+}
 
 /// Reads and checks a configuration file. All problems are reported together.
 pub(crate) fn load(path: &Path) -> Result<Loaded, Refused> {

@@ -45,6 +45,13 @@ impl Api {
         Ok(self.send(request, object.to_string(), &expected).await? != StatusCode::CONFLICT)
     }
 
+    /// Sets the fields of `patch`, and keeps all others.
+    pub(super) async fn merge(&self, kind: &str, name: &str, patch: &Value) -> anyhow::Result<()> {
+        let request = Request::patch(format!("{}/{name}", self.path(kind)));
+        let request = request.header(header::CONTENT_TYPE, "application/merge-patch+json");
+        self.send(request, patch.to_string(), &[]).await.map(drop)
+    }
+
     pub(super) async fn exists(&self, kind: &str, name: &str) -> anyhow::Result<bool> {
         let request = Request::get(format!("{}/{name}", self.path(kind)));
         Ok(self.send(request, String::new(), &[StatusCode::NOT_FOUND]).await? == StatusCode::OK)

@@ -1,6 +1,7 @@
 //! `conclave kubernetes`: the commands of the Helm chart's Jobs, so that they need no other image. Knows no template of the chart.
 
 mod api;
+mod finish;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -39,6 +40,8 @@ pub(crate) enum Task {
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
     },
+    /// Remove the members of pods that are gone, and record that the cluster exists
+    Finish(finish::Arguments),
     /// Run a command that starts a new cluster on one volume, unless the claim of another member exists
     Alone {
         /// Claim of another member (repeatable)
@@ -72,8 +75,9 @@ pub(crate) fn run(task: Task) -> anyhow::Result<()> {
                 terminal::print_line("no member to remove");
                 return Ok(());
             }
-            run_command(&["member", "resize", &members.to_string(), "--config", &config.to_string_lossy()])
+            resize(members.into(), &config)
         }
+        Task::Finish(arguments) => finish::run(&arguments),
         Task::Alone { other_claim, command } => {
             if !other_claim.is_empty() {
                 crate::runtime()?.block_on(refuse_claims(&Api::of_pod()?, &other_claim))?;
@@ -81,6 +85,10 @@ pub(crate) fn run(task: Task) -> anyhow::Result<()> {
             run_command(&command.iter().map(String::as_str).collect::<Vec<_>>())
         }
     }
+}
+
+fn resize(members: u64, config: &Path) -> anyhow::Result<()> {
+    run_command(&["member", "resize", &members.to_string(), "--config", &config.to_string_lossy()])
 }
 
 fn run_command(words: &[&str]) -> anyhow::Result<()> {

@@ -113,6 +113,27 @@ fn an_upgrade_that_does_not_shrink_needs_no_cluster_and_no_valid_file() {
     assert!(refusal.contains("key_of_a_newer_version"), "`member resize` reads the file: {refusal}");
 }
 
+#[tokio::test]
+async fn the_cluster_is_recorded_in_one_key_of_an_existing_config_map() {
+    let folder = tempfile::tempdir().unwrap();
+    let (api, requests) = server(folder.path(), &[200, 404]).await;
+    finish::record_cluster(&api, "a-state").await.unwrap();
+    assert!(finish::record_cluster(&api, "a-state").await.is_err());
+    let (head, body) = requests.await.unwrap().remove(0);
+    assert!(
+        head.starts_with("PATCH /api/v1/namespaces/infra/configmaps/a-state ") && head.contains("merge-patch"),
+        "{head}"
+    );
+    assert_eq!(body, r#"{"data":{"join":"true"}}"#);
+}
+
+#[test]
+fn only_the_member_of_a_deleted_pod_starts_a_removal() {
+    for (id, name, expected) in [(4, "a-3", true), (3, "a-2", false), (4, "other-site", false)] {
+        assert_eq!(finish::is_of_deleted_pod(id, name, "a", 3), expected, "{name}");
+    }
+}
+
 #[test]
 fn a_name_cannot_change_the_url() {
     assert!(object_name("data-conclave-0").is_ok());

@@ -23,12 +23,13 @@
 {{- fail (printf "memory is %s: the minimum is 256Mi" $values.memory) -}}
 {{- end -}}
 
+{{- $any := ternary "[::]:" "0.0.0.0:" (default false $values.ipv6) -}}
 {{- $listen := dict -}}
-{{- range concat $values.protocols (list "peer" "admin") }}{{ $_ := set $listen . (print "0.0.0.0:" (include "conclave.port" .)) }}{{ end -}}
+{{- range concat $values.protocols (list "peer" "admin") }}{{ $_ := set $listen . (print $any (include "conclave.port" .)) }}{{ end -}}
 {{- $own := dict "ensemble" (default $name $values.ensemble) "data" "/data/conclave" "listen" $listen
   "limits" (dict "memory_bytes" (print $values.memory "B")) "bootstrap" (dict "require_all" true) "membership" (dict "auto_join" true) -}}
 {{- if $values.restore.from }}{{ $_ := set $own "join" true }}{{ end -}}
-{{- if include "conclave.etcdMetrics" . }}{{ $_ := set $own "etcd" (dict "metrics_listen" "0.0.0.0:2381") }}{{ end -}}
+{{- if include "conclave.etcdMetrics" . }}{{ $_ := set $own "etcd" (dict "metrics_listen" (print $any "2381")) }}{{ end -}}
 
 {{- $hosts := list (print $name "-clients") -}}
 {{- if not $values.plainManifest -}}

@@ -54,6 +54,13 @@ annotations: { linkerd.io/inject: disabled }
 {{- end -}}
 {{- end -}}
 
+{{/* Keeps empty pods from starting a second cluster. Empty with S3, where the backup does that. */}}
+{{- define "conclave.joinEnv" -}}
+{{- if not (or .Values.backup.url .Values.restore.from) -}}
+- { name: CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: {{ include "conclave.name" . }}-state, key: join, optional: true } } }
+{{- end -}}
+{{- end -}}
+
 {{/* The variables of a container that reads the configuration file, except for the member's name. */}}
 {{- define "conclave.env" -}}
 - { name: CONCLAVE_CONFIG, value: /etc/conclave/conclave.toml }
@@ -82,6 +89,7 @@ annotations: { linkerd.io/inject: disabled }
 
 {{- define "conclave.mounts" -}}
 - { name: data, mountPath: /data }
+- { name: temporary, mountPath: /tmp }
 - { name: configuration, mountPath: /etc/conclave, readOnly: true }
 {{- range $volume, $one := include "conclave.secrets" . | fromJson }}
 - { name: {{ $volume }}, mountPath: /etc/conclave-{{ $one.folder }}, readOnly: true }
@@ -93,6 +101,7 @@ annotations: { linkerd.io/inject: disabled }
 
 {{/* All volumes of these mounts but `data`. */}}
 {{- define "conclave.volumes" -}}
+- { name: temporary, emptyDir: {} }
 - { name: configuration, configMap: { name: {{ include "conclave.name" . }}-config } }
 {{- range $volume, $one := include "conclave.secrets" . | fromJson }}
 - { name: {{ $volume }}, secret: { secretName: {{ quote $one.secret }} } }

@@ -18,6 +18,7 @@ metadata:
 spec:
   serviceName: {{ $name }}
   replicas: {{ if .Values.stopped }}0{{ else }}{{ int .Values.replicas }}{{ end }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
   # One member alone is never ready.
   podManagementPolicy: Parallel
   selector: { matchLabels: {{ $selector }} }
@@ -50,6 +51,9 @@ spec:
           env:
             - { name: CONCLAVE_MEMBER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: CONCLAVE_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+            {{- with include "conclave.joinEnv" . }}
+            {{ . }}
+            {{- end }}
             {{- include "conclave.env" . | nindent 12 }}
           ports:
             {{- range print (include "conclave.clientPorts" .) " peer admin " (include "conclave.etcdMetrics" .) | trim | splitList " " }}
@@ -68,6 +72,9 @@ spec:
   # Kubernetes keeps the claims after a scale-down and after a deletion. It refuses any change of this part.
   volumeClaimTemplates:
     - metadata: { name: data }
+      # The API server adds both fields, which Argo CD would show as a difference.
+      apiVersion: v1
+      kind: PersistentVolumeClaim
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: {{ .Values.storage }} } }

@@ -43,5 +43,12 @@ spec:
   {{- range $rules.groups }}{{ range .rules }}
   {{- $_ := set . "expr" (printf "(%s) and on (namespace, job) %s" (replace " (job" " (namespace, job" .expr) $own) }}
   {{- end }}{{ end }}
+  {{- /* A pod that is pending or gone is no target, so it has no `up`. */}}
+  {{- if not .Values.stopped }}
+  {{- $missing := dict "alert" "ConclavePodsMissing" "for" "5m" "labels" (dict "severity" "critical" "namespace" .Release.Namespace "job" $job)
+    "expr" (printf "(count(count by (pod) (%s)) or vector(0)) < %d" $own (int .Values.replicas))
+    "annotations" (dict "summary" (print "Prometheus finds only {{ $value }} pods of " $job) "action" "Check the events of the pods and their claims.") }}
+  {{- $_ := set $rules "groups" (append $rules.groups (dict "name" "conclave-pods" "rules" (list $missing))) }}
+  {{- end }}
   {{- toYaml $rules | nindent 2 }}
 {{- end }}

@@ -5,6 +5,9 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- if and .Values.restore.at (not .Values.stopped) -}}
 {{- fail "restore.at would also apply to a later restore: set it only together with stopped=true" -}}
 {{- end -}}
+{{- if and .Values.restore.ensemble (not .Values.stopped) -}}
+{{- fail "restore.ensemble would also apply to a later restore: set it only together with stopped=true" -}}
+{{- end -}}
 {{- if .Values.stopped -}}
 {{- $name := include "conclave.name" . -}}
 {{- $restore := .Values.restore -}}
@@ -18,6 +21,7 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- with default .Values.backup.url $restore.from -}}
 {{- $words := list "restore" "--alone" (print "--from=" .) -}}
 {{- with $restore.at }}{{ $words = append $words (print "--at=" (ternary . (toJson .) (kindIs "string" .))) }}{{ end -}}
+{{- with $restore.ensemble }}{{ $words = append $words (print "--ensemble=" .) }}{{ end -}}
 {{- if $restore.identitySecret }}{{ $words = append $words "--identity=/etc/conclave-identity/identity" }}{{ end -}}
 {{- $_ := set $commands "restore" $words -}}
 {{- end -}}

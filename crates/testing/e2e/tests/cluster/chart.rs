@@ -52,7 +52,7 @@ fn value_sets() -> [Value; 7] {
     [
         json!({}),
         json!({ "replicas": 1, "memory": "256Mi", "tls": { "peers": false }, "zones": { "spread": "off" }, "stopped": true }),
-        json!({ "replicas": 9, "protocols": all, "memory": "16Gi", "podMonitor": on, "prometheusRule": on,
+        json!({ "replicas": 9, "ipv6": true, "protocols": all, "memory": "16Gi", "podMonitor": on, "prometheusRule": on,
             "tls": { "peers": "certManager", "clients": "clients", "clientCertificates": true } }),
         json!({ "tls": { "peers": "secret", "peersSecret": "own", "peersOptional": true }, "zones": { "names": ["a", "b", "c"] },
             "advertise": [{ "etcd": "a.example.org:1" }, { "etcd": "b.example.org:1" }, { "etcd": "[2001:db8::1]:1" }] }),
@@ -171,6 +171,19 @@ fn a_changed_key_restarts_the_pods_and_scaling_does_not() {
 }
 
 #[test]
+fn a_record_or_a_backup_holds_empty_pods_back() {
+    let plain = render("a", "{}");
+    let variable =
+        "CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: conclave-a-state, key: join, optional: true } }";
+    assert!(objects(&plain, "StatefulSet")[0].contains(variable) && plain.contains("--record, conclave-a-state]"));
+    // Helm would take a key of the chart back at each upgrade.
+    assert!(!objects(&plain, "ConfigMap")[1].contains("\ndata:"));
+    // A release that waits for its restore has no quorum, so no Job may wait for one.
+    let saved = render("a", &value_sets()[4]);
+    assert!(saved.contains("kubernetes, finish") && !saved.contains("conclave-a-state"));
+}
+
+#[test]
 fn no_value_starts_a_restore() {
     let backup = json!({ "url": "s3://bucket/a", "credentialsSecret": "s3" });
     for stopped in [false, true] {
@@ -192,6 +205,9 @@ fn each_alert_is_limited_to_its_release() {
     let rendered = render("a", &value_sets()[2]);
     let rules = objects(&rendered, "PrometheusRule")[0].split_whitespace().collect::<Vec<_>>().join(" ");
     let limit = r#"and on (namespace, job) up{namespace="infra", job="conclave-a"}"#;
+    let pods = r#"(count(count by (pod) (up{namespace="infra", job="conclave-a"})) or vector(0)) < 9"#;
+    assert!(rules.contains(pods), "no alert fires without pods");
+    let rules = rules.replace(pods, limit);
     assert_eq!(rules.matches(limit).count(), rules.matches("alert: ").count());
     // An aggregation without both labels would never match that limit.
     assert_eq!(rules.matches(" by (").count(), rules.matches(" by (namespace, job").count());

@@ -135,3 +135,16 @@ fn a_member_without_tls_joins_with_an_account_and_else_says_why_not() {
         pods.start_by(Command::new(binary()).env("CONCLAVE_CREDENTIALS", pods.authority.file("operators")), 2, 2);
     pods.wait_for_voter(2);
 }
+
+#[test]
+fn a_member_of_a_recorded_cluster_starts_no_empty_one() {
+    let pods = Pods::new(|_| String::new());
+    let start = || pods.start_by(Command::new(binary()).env("CONCLAVE_JOIN", "true"), 1, 1);
+    drop(pods.found());
+    let first = start();
+    pods.wait_for_voter(1);
+    pods.lose_volume(1, first);
+    let _first = start();
+    pods.wait_for_page(1, "/health", &["code 503"]);
+    pods.wait_for_page(1, "/status", &["starts no new cluster because CONCLAVE_JOIN is true"]);
+}

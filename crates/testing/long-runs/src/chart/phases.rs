@@ -111,7 +111,10 @@ fn lose_two(release: &mut Release) -> anyhow::Result<()> {
     release.writer.resume();
     // The worst order: the empty majority starts while the member with the data is down.
     release.kubelet.hold(&[pod(2)]);
-    expect_waiting(release, &[0, 1], "waits for conclave-2 (bootstrap.require_all)")?;
+    // Without S3, the chart's record of the cluster lets empty members only join.
+    let words =
+        if release.s3.is_some() { "waits for conclave-2 (bootstrap.require_all)" } else { "no leader has taken" };
+    expect_waiting(release, &[0, 1], words)?;
     release.kubelet.hold(&[]);
     expect_waiting(release, &[0, 1], &format!("conclave-2.conclave.{NAMESPACE}.svc:{ADMIN_PORT}: no leader"))?;
     release.follow_manual("Two lost volumes")?;

@@ -98,7 +98,7 @@ impl Release {
     }
 
     pub(super) fn install(&mut self, replicas: usize) -> anyhow::Result<()> {
-        let mut values = json!({ "replicas": replicas });
+        let mut values = json!({ "replicas": replicas, "minReadySeconds": 0 });
         if let Some(server) = &self.s3 {
             let keys = format!(
                 "--from-literal=AWS_ACCESS_KEY_ID={} --from-literal=AWS_SECRET_ACCESS_KEY={}",

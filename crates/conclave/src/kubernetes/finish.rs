@@ -1,0 +1,86 @@
+//! `conclave kubernetes finish`: the steps that follow an installation, an upgrade or a rollback. They need running pods.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use admin::Report;
+use admin::source::Source;
+use anyhow::{Context as _, ensure};
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::{Api, object_name, resize};
+use crate::{cluster, config, terminal};
+
+/// The wait for a new cluster. Helm gives a hook 5 minutes.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(240);
+/// The wait for any member. The network and the policies of a new pod can be late.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Number of pods
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    pods: u16,
+    /// Name of the StatefulSet
+    #[arg(long, value_name = "NAME", value_parser = object_name)]
+    service: String,
+    /// Configuration file of the pods
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// Wait for the cluster, and set the key `join` of this ConfigMap, unless `CONCLAVE_JOIN` is true already
+    #[arg(long, value_name = "NAME", value_parser = object_name)]
+    record: Option<String>,
+}
+
+pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
+    let sources = cluster::of_configuration(&config::load(&arguments.config)?.configuration);
+    // A mounted file can be stale, and an edited manifest can have more members than its Job knows.
+    let size = u64::from(arguments.pods).max(sources.len() as u64);
+    let record = arguments.record.as_deref().filter(|_| !config::joins_by_environment());
+    let reports = crate::runtime()?.block_on(async {
+        let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |_| true).await) };
+        let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, |report| report.can_commit).await;
+        ensure!(
+            !reports.is_empty(),
+            "the pods have no quorum after {BOOTSTRAP_TIMEOUT:?}, so nothing keeps them from starting an empty cluster later. Check \
+             their events and `conclave status`, then upgrade or apply again"
+        );
+        record_cluster(&Api::of_pod()?, name).await.map(|()| reports)
+    })?;
+    let mut members = reports.iter().flat_map(|report| &report.members);
+    if members.any(|member| is_of_deleted_pod(member.id, &member.name, &arguments.service, size)) {
+        return resize(size, &arguments.config);
+    }
+    // The upgrade may be the repair of these pods, so it must not fail.
+    terminal::print_line(if reports.is_empty() { "no member answers" } else { "no member to remove" });
+    Ok(())
+}
+
+/// The reports of the first round that has a wanted one. None after the limit.
+async fn ask_until(sources: &[Source], limit: Duration, is_wanted: fn(&Report) -> bool) -> Vec<Report> {
+    let rounds = async {
+        loop {
+            let asked: JoinSet<_> =
+                sources.iter().cloned().map(|source| async move { source.status().await }).collect();
+            let reports: Vec<Report> = asked.join_all().await.into_iter().flatten().collect();
+            if reports.iter().any(is_wanted) {
+                return reports;
+            }
+            sleep(PAUSE).await;
+        }
+    };
+    timeout(limit, rounds).await.unwrap_or_default()
+}
+
+pub(super) async fn record_cluster(api: &Api, name: &str) -> anyhow::Result<()> {
+    let merged = api.merge("configmaps", name, &json!({ "data": { "join": "true" } })).await;
+    merged.with_context(|| format!("cannot record the cluster in the ConfigMap {name}"))
+}
+
+/// An empty pod can join again between its removal and the scale-down. A member with another name was added by hand.
+pub(super) fn is_of_deleted_pod(id: u64, name: &str, service: &str, pods: u64) -> bool {
+    id > pods && name == format!("{service}-{}", id - 1)
+}
