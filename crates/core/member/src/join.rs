@@ -58,12 +58,18 @@ pub struct Seat {
 /// goes last, which takes one election.
 ///
 /// # Errors
-/// No voter would stay.
+/// No voter would stay, or fewer than `size` members.
 pub fn next_removal(seats: &[Seat], size: u64) -> Result<Option<u64>, String> {
     if !seats.iter().any(|seat| seat.is_voter && seat.id <= size) {
         return Err(format!("no voter has an ID of at most {size}: the cluster would have no member left"));
     }
     let above = seats.iter().filter(|seat| seat.id > size);
+    let staying = seats.len() - above.clone().count();
+    if staying < seats.len() && (staying as u64) < size {
+        return Err(format!(
+            "the cluster would shrink to {staying} instead of {size}, because its IDs have gaps: use `conclave member remove`"
+        ));
+    }
     Ok(above.max_by_key(|seat| (!seat.is_voter, !seat.is_connected, !seat.is_leader, seat.id)).map(|seat| seat.id))
 }
 
@@ -82,5 +88,12 @@ mod tests {
             removed.push(id);
         }
         assert_eq!(removed, [4, 5, 3, 6]);
+    }
+
+    #[test]
+    fn an_ensemble_never_shrinks_below_the_size() {
+        let seats = [1, 4, 5].map(|id| Seat { id, is_voter: true, is_connected: true, is_leader: id == 1 });
+        assert!(next_removal(&seats, 3).is_err_and(|why| why.contains("shrink to 1 instead of 3")));
+        assert_eq!(next_removal(&seats, 5), Ok(None));
     }
 }

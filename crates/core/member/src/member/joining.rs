@@ -6,6 +6,7 @@
 //! - **An empty member elects no member with data.** It may have lost a folder whose acknowledgements the candidate lacks.
 //! - **A member that joins gets a number above all IDs.** Its folder records the number, so its file's list never makes it a founder.
 //! - **A request never removes a successor.** Each successor has a higher number than the request names.
+//! - **A request removes only the member at its own peer address.** A copied file must not displace a member that reboots.
 //! - **Only the leader decides, at once.** No request is forwarded or queued, so the silence of the old holder is never old news.
 
 use std::collections::BTreeMap;
@@ -144,6 +145,9 @@ impl Member {
             return Err(Refused::ChangeInFlight.to_string());
         }
         let (present, context) = (self.raft.membership().clone(), self.change_context(now));
+        if !context.reuses_ids {
+            return Err("a member runs a version that is too old: upgrade it, or use `conclave member add`".into());
+        }
         let add = |membership: &Membership, learner: bool| {
             let roster = Roster::of(membership);
             // The member takes only a number above its own, which may stem from a lost ensemble.
@@ -172,13 +176,16 @@ impl Member {
     /// Whether the member that holds the ID may be removed for this request. The first request starts the time of its silence.
     fn check_replacement(&mut self, holder: NodeId, request: &JoinRequest) -> Result<(), String> {
         let (id, number, members) = (id_of(holder), request.member.id, self.membership.members());
+        let peer = members.get(holder).map(|entry| entry.address.peer.as_str()).unwrap_or_default();
+        if peer != request.member.peer {
+            return Err(format!(
+                "ID {id} belongs to the member at {peer}: use another ID, or `conclave member remove {id}`"
+            ));
+        }
         if holder > number || (holder == number && !request.is_refused) {
-            let peer = members.get(holder).map(|entry| entry.address.peer.as_str()).unwrap_or_default();
-            return Err(if peer == request.member.peer {
-                format!("member {id} is in the cluster, and waits for connections from the other members to {peer}")
-            } else {
-                format!("ID {id} belongs to the member at {peer}: use another ID, or `conclave member remove {id}`")
-            });
+            return Err(format!(
+                "member {id} is in the cluster, and waits for connections from the other members to {peer}"
+            ));
         }
         let voters = &self.raft.membership().voters;
         if voters.contains(&holder) && voters.len() < VOTERS_MIN {

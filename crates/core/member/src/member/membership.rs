@@ -49,6 +49,8 @@ pub(super) struct MembershipState {
     settled: bool,
     /// When a leader tries to found the ensemble next, in nanoseconds.
     found_at: u64,
+    /// The ensemble's number that this process has proposed, and the number or mark before it.
+    proposed_identity: Option<(u64, u64)>,
     /// When this member says next who it is, in nanoseconds; `None` once the ensemble knew it as it is.
     introduce_at: Option<u64>,
     /// When this member stops because it belongs no more, in nanoseconds.
@@ -81,6 +83,7 @@ impl MembershipState {
             waiting: VecDeque::new(),
             settled: false,
             found_at: 0,
+            proposed_identity: None,
             introduce_at: Some(0),
             retires_at: None,
             waits: false,
@@ -246,6 +249,7 @@ impl Member {
         self.membership.found_at = now.nanoseconds.saturating_add(self.options.pacing().heartbeat);
         let tag = self.new_tag();
         let identity = initial_revision::number(self.membership.roster.identity, self.random.next());
+        self.membership.proposed_identity = Some((identity, self.membership.roster.identity));
         let membership = self.at_first_level(founded(self.raft.membership(), identity));
         self.raft.step(Input::Reconfigure(tag, membership));
     }
@@ -373,9 +377,12 @@ impl Member {
     /// the log may never be committed, and whoever is told goes for good.
     #[must_use]
     pub fn peers(&self) -> Peers {
-        let MembershipState { roster, applied, .. } = &self.membership;
+        let MembershipState { roster, applied, members, proposed_identity, .. } = &self.membership;
+        // If the founding entry is lost, the next leader picks another number. Its members would refuse this one for good.
+        let uncommitted =
+            proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
         Peers {
-            ensemble_id: roster.identity,
+            ensemble_id: uncommitted.map_or(roster.identity, |(_, before)| before),
             list: self.known_members(),
             last_id: Roster::of(applied).last_id,
             level: roster.level.clone(),

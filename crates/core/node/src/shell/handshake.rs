@@ -118,7 +118,8 @@ pub(super) enum HandshakeError {
     #[error("member {} was removed from ensemble {:?}", .0.from.0, .0.ensemble)]
     Removed(Box<Handshake>),
     #[error(
-        "ensemble ID mismatch: member {} has {:016x}, this member has {own:016x}. They were bootstrapped separately",
+        "ensemble ID mismatch: member {} has {:016x}, this member has {own:016x}. They were bootstrapped separately. Check \
+         members.peer. If it is right, find the members that have your data, and empty the data folders of the others",
         handshake.from.0, handshake.ensemble_id
     )]
     OtherEnsemble { handshake: Box<Handshake>, own: u64 },

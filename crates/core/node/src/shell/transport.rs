@@ -554,8 +554,14 @@ impl Transport {
 
 /// Tells whoever greeted, and people here, why it is not let in.
 async fn refuse(stream: &mut MaybeTls, problem: HandshakeError, first: bool) -> Result<(), HandshakeError> {
-    match problem {
+    match &problem {
         HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => debug!("peer refused: {problem}"),
+        // An empty member knows its peers only by their IDs, until it has joined.
+        HandshakeError::Stranger { handshake, own, ensemble }
+            if handshake.ensemble == *ensemble && handshake.to.0 == id_of(*own) && !handshake.knows_ensemble() =>
+        {
+            debug!("peer refused: {problem}");
+        }
         _ => warn!("peer refused: {problem}"),
     }
     Handshake::refuse(stream, &problem, first).await?;

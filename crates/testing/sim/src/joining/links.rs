@@ -116,7 +116,7 @@ impl World {
                 }
             }
             Err(Refusal::OtherEnsemble) => {
-                // A first leader was cut off before its founding entry left. It has applied no founding, and needs a person too.
+                // A first leader crashed before its founding entry left. It has applied no founding, and needs a person too.
                 let is_lost = |process: &Process| ![0, process.peers.ensemble_id].contains(&self.members.ensemble_id);
                 if self.pods[pod].process.as_ref().is_some_and(is_lost) {
                     self.count("lost foundings emptied by a person");

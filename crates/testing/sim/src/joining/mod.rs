@@ -4,6 +4,7 @@
 //! for the handshake between members. The logs stay short, so no snapshot is sent. After each turn of a member:
 //!
 //! - there is one ensemble, until all its data is gone or it is restored;
+//! - a term has at most one leader;
 //! - a member leaves only if its volume is lost, its pod has a successor, or the ensemble shrinks;
 //! - a folder with data never takes another number.
 //!
@@ -57,6 +58,8 @@ struct World {
     members: Arc<Members>,
     /// The entry after which that list holds.
     applied: u64,
+    /// The data folder of the leader of each term.
+    leaders: BTreeMap<u64, u64>,
     /// The numbers that may be removed.
     doomed: BTreeSet<NodeId>,
     written: Register,
@@ -81,6 +84,7 @@ pub fn run(seed: u64) -> Result<Counts, String> {
         requests: Vec::new(),
         members: Arc::default(),
         applied: 0,
+        leaders: BTreeMap::new(),
         doomed: BTreeSet::new(),
         written: 0,
         acknowledged: Vec::new(),
@@ -139,6 +143,7 @@ impl World {
         self.pods[pod].volume = Volume { is_alone: way < 2, ..Volume::empty(number, &mut self.rng) };
         self.count(if way < 2 { "restored alone" } else { "all volumes lost" });
         (self.members, self.applied, self.acknowledged) = (Arc::default(), 0, Vec::new());
+        self.leaders.clear();
         self.doomed.clear();
         self.requests.clear();
         self.heal()

@@ -221,6 +221,12 @@ impl World {
         effects.write.into_iter().for_each(|write| volume.disk.submit(write));
         volume.disk.begin();
         process.role = effects.status.map_or(process.role, |status| status.role);
+        if process.role == MemberRole::Leader {
+            let term = process.member.raft().status().ballot.term.0;
+            if *self.leaders.entry(term).or_insert(volume.folder) != volume.folder {
+                return Err(format!("{number} is the second leader of term {term}"));
+            }
+        }
         if let Some(peers) = effects.peers {
             process.guests.retain(|guest| guest.0 > peers.last_id);
             process.peers = peers;

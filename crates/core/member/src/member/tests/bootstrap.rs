@@ -5,7 +5,8 @@ use std::time::Duration;
 use raft::NodeId;
 
 use super::upgrade::introduce;
-use super::{Ask, Ensemble, Event, Limits, Timing};
+use super::{Ask, Ensemble, Event, Limits, MILLISECOND, Seat, Timing};
+use crate::Members;
 use crate::release::{FIRST_VERSION, NEWEST_VERSION};
 
 const WAIT: Duration = Duration::from_secs(5);
@@ -105,6 +106,29 @@ fn a_founder_that_starts_late_votes_for_a_member_with_data() {
     ensemble.pass(WAIT);
     assert_eq!(ensemble.leader(), survivor);
     assert_eq!(ensemble.seat(ALL[2]).member.committed.hash(), ensemble.seat(survivor).member.committed.hash());
+}
+
+#[test]
+fn a_first_leader_greets_without_the_number_of_the_ensemble_until_it_is_committed() {
+    let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
+    ensemble.connect(&ALL);
+    let is_proposed = |seat: &Seat| Members::of(seat.member.raft.membership()).ensemble_id != 0;
+    while !ensemble.seats.values().any(is_proposed) {
+        if !ensemble.take_turns() {
+            ensemble.now.nanoseconds += 10 * MILLISECOND;
+            ensemble.seats.values_mut().for_each(|seat| seat.member.step(ensemble.now, Event::Tick));
+        }
+    }
+    let first = ensemble.leader();
+    ensemble.away.push(first);
+    ensemble.pass(WAIT);
+    let greeted = |ensemble: &Ensemble, id| ensemble.seat(id).member.peers().ensemble_id;
+    assert!(is_proposed(ensemble.seat(first)));
+    assert_eq!(greeted(&ensemble, first), 0, "the others would refuse its number");
+    ensemble.cut(first, false);
+    ensemble.pass(WAIT);
+    let number = ensemble.seat(first).member.membership.ensemble_id();
+    assert!(number != 0 && ALL.iter().all(|id| greeted(&ensemble, *id) == number));
 }
 
 #[test]

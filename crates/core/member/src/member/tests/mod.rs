@@ -8,6 +8,7 @@ mod discarding;
 mod disk_space;
 mod gathering;
 mod history;
+mod joining;
 mod keepalives;
 mod large;
 mod leadership;
