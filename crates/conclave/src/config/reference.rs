@@ -82,8 +82,8 @@ The list of members bootstraps the cluster. Afterwards the members are stored in
 them to the cluster at its next start.
 
 One file can serve all members: omit `member`, and set `conclave serve --member NAME` or the environment variable
-`CONCLAVE_MEMBER` on each one (example: [`packaging/kubernetes.yaml`](../packaging/kubernetes.yaml)). `CONCLAVE_LOG` sets the log
-level: `error`, `warn`, `info` (the default) or `debug`, or one for each module, as in `info,conclave_node=debug`.
+`CONCLAVE_MEMBER` on each one (example: [`packaging/kubernetes.yaml`](../packaging/kubernetes.yaml)). `CONCLAVE_JOIN=true` stands for `join = true`.
+`CONCLAVE_LOG` sets the log level: `error`, `warn`, `info` (the default) or `debug`, or one for each module, as in `info,conclave_node=debug`.
 
 `CONCLAVE_CONFIG` stands for `--config` in all commands. A command with `--admin`, or with the `--data` of `conclave dev`, ignores it.
 ";
