@@ -74,14 +74,23 @@ pub(crate) fn build_everything(root: &Path) -> anyhow::Result<()> {
 impl Run<'_> {
     async fn everything(&self) -> anyhow::Result<()> {
         install::packages_named(&install::BUILT_WITH).await?;
-        let (clients, program) = tokio::try_join!(self.clients(), self.first_build())?;
+        let builds = async {
+            let program = self.first_build().await?;
+            // After an ordinary run, the first build has nothing to do. The next one keeps the cores busy during the installation.
+            let others = match self.selection {
+                Selection::Ordinary => Vec::new(),
+                Selection::Slow => self.build("build and lint: long runs", Targets::Everything).await?,
+            };
+            Ok((program, others))
+        };
+        let (clients, (program, others)) = tokio::try_join!(self.clients(), builds)?;
         let selected = self.selection.arguments(CLUSTER_TESTS).context("no test with real clients is selected")?;
         let shared = [selected, slow::ALONE.iter().flat_map(|(_, tests)| ["--skip", tests]).collect()].concat();
         let shared = self.cluster_tests("real clients, real kills", &program, &shared, &clients);
         if self.selection == Selection::Ordinary {
             return tokio::try_join!(self.ordinary_tests(), shared).map(drop);
         }
-        tokio::try_join!(self.slow_tests(), shared)?;
+        tokio::try_join!(self.slow_tests(others), shared)?;
         self.commands().await?;
         for (title, tests) in slow::ALONE {
             self.cluster_tests(title, &program, &[tests], &clients).await?;
@@ -152,8 +161,7 @@ impl Run<'_> {
     }
 
     /// The slow tests without real clients.
-    async fn slow_tests(&self) -> anyhow::Result<()> {
-        let mut programs = self.build("build and lint: long runs", Targets::Everything).await?;
+    async fn slow_tests(&self, mut programs: Vec<Program>) -> anyhow::Result<()> {
         programs.extend(self.build("build and lint: model", Targets::Model).await?);
         self.tests(programs).await?;
         self.simulation(SEEDS[1]).await
