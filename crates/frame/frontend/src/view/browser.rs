@@ -3,12 +3,15 @@
 //! The console checks its own roles before each call. It shows and searches values only for callers that may see values.
 //! So names, fields, tables and errors hold no values and no secrets.
 
+pub mod accounts;
 mod clients;
 mod entry;
 mod error;
 mod grid;
 mod listing;
+mod pattern;
 mod scan;
+mod task;
 #[cfg(test)]
 mod tests;
 
@@ -22,8 +25,13 @@ pub use clients::{ItemClient, ItemClients};
 pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
 pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
 pub use grid::{Grid, GridChoice, GridMove, GridReplica, GridShard, GridWords, ReplicaState, Urgency};
-pub use listing::{Link, Listing, Query, Row, RowKind, Search};
+pub use listing::{Filter, Link, Listing, Query, Row, RowKind, Search};
+pub use pattern::Pattern;
 pub use scan::{Scan, Step};
+pub use task::{
+    Difference, Folder, Input, InputKind, Notice, Offer, Preview, SELECTION_MAX, Scope, Sentence, Task, TaskKind,
+    TaskRequest, TaskResult,
+};
 
 use super::{ResourceKind, Text};
 use crate::BoxFuture;
@@ -53,6 +61,21 @@ pub trait Browser: Send + Sync {
         Box::pin(ready(Err(BrowseError::unsupported("login"))))
     }
 
+    /// Whether the caller gets a link to a collection. Each page asks on the console's thread, so it must not scan.
+    fn may_open(&self, _caller: &Caller, _collection: &str) -> bool {
+        true
+    }
+
+    /// The name for people of a top folder, such as `ID/`: see [`Collection::top_folders`]. Like [`Browser::may_open`], it must not scan.
+    fn display_name(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> Option<String> {
+        None
+    }
+
+    /// The things that the caller may do in a folder, or at the top.
+    fn folder(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> BrowseResult<Folder> {
+        Ok(Folder::default())
+    }
+
     /// One page of the items and folders that the caller may list. [`Scan`] keeps its bounds.
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing>;
 
@@ -67,9 +90,19 @@ pub trait Browser: Send + Sync {
     /// One item.
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry>;
 
+    /// The [`Entry::value_type`] and the [`Entry::notices`] of an item that does not exist yet.
+    fn new_item(&self, _caller: &Caller, _collection: &str, _name: &[u8]) -> BrowseResult<Entry> {
+        Ok(Entry::default())
+    }
+
     /// Checks that the caller may read all items below a folder. A [`crate::Service`] asks this before it shows its data.
     fn check_folder(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> BrowseResult<()> {
         Err(BrowseError::unsupported("checking a folder"))
+    }
+
+    /// A test for the subjects whose recorded decisions a caller without the role reader may see. Their items may be gone.
+    fn readable_subjects<'a>(&'a self, _caller: &'a Caller) -> BrowseResult<SubjectTest<'a>> {
+        Err(BrowseError::unsupported("listing decisions"))
     }
 
     /// This member's clients of an item that has [`Entry::clients`].
@@ -77,6 +110,16 @@ pub trait Browser: Send + Sync {
     /// It checks no caller. The console has read the item first, and the admin address demands the role reader.
     fn clients_of(&self, _collection: &str, _name: &[u8]) -> ItemClients {
         ItemClients::default()
+    }
+
+    /// One sentence about the sessions and other things that end with a client's connection, for the preview of ending it.
+    fn ending_effect(&self) -> Option<Text> {
+        None
+    }
+
+    /// The things that a connection of this member holds now, such as its session. It checks no caller: operators ask it.
+    fn held_by(&self, _connection: &node::Meter) -> super::Fields {
+        super::Fields::default()
     }
 
     /// The versions of an item, which may be deleted by now. See [`Collection::has_history`].
@@ -98,7 +141,30 @@ pub trait Browser: Send + Sync {
     ) -> BoxFuture<'a, BrowseResult<()>> {
         Box::pin(ready(Err(BrowseError::unsupported("changing data"))))
     }
+
+    /// The form of one of [`Collection::tasks`]. It may be empty. The console calls it before each step.
+    fn inputs(&self, _caller: &Caller, _collection: &str, _request: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        Err(BrowseError::not_found("task"))
+    }
+
+    /// The effect that a task would have with these inputs. It changes nothing.
+    fn preview(&self, _caller: &Caller, _collection: &str, _request: &TaskRequest) -> BrowseResult<Preview> {
+        Err(BrowseError::not_found("task"))
+    }
+
+    /// Runs a task, with the checks and limits of the protocol's own port. After a success, this member's reads show it.
+    fn run<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        _collection: &'a str,
+        _request: TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<TaskResult>> {
+        Box::pin(ready(Err(BrowseError::not_found("task"))))
+    }
 }
+
+/// See [`Browser::readable_subjects`].
+pub type SubjectTest<'a> = Box<dyn Fn(&str) -> bool + 'a>;
 
 /// The member's own state, which is old if there is no quorum.
 ///
@@ -142,6 +208,16 @@ pub struct Collection {
     pub create_hint: Option<Text>,
     /// [`Browser::count`] and [`Change::DeleteFolder`] work.
     pub can_delete_folders: bool,
+    /// The word for its top folders, such as "Namespace". The console offers them as a choice, and lists all items below one together.
+    pub top_folders: Option<Text>,
+    /// The filters of its list.
+    pub filters: &'static [Filter],
+    /// The field with the time of an item's last change. The list can be sorted by it.
+    pub time_field: Option<&'static str>,
+    /// A search also reads the texts in the fields. A scan then makes each row, so it reads a third as many.
+    pub searches_fields: bool,
+    /// All its tasks.
+    pub tasks: &'static [Task],
 }
 
 impl Collection {
@@ -157,6 +233,11 @@ impl Collection {
             lists_deleted: false,
             create_hint: None,
             can_delete_folders: false,
+            top_folders: None,
+            filters: &[],
+            time_field: None,
+            searches_fields: true,
+            tasks: &[],
         }
     }
 }

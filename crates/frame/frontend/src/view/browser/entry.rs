@@ -1,6 +1,6 @@
 //! Items of a [`super::Browser`]: one item with its related tables and actions, and its history.
 
-use super::{Grid, Row, RowKind};
+use super::{Grid, Notice, Offer, Row, RowKind};
 use crate::view::{Fields, Severity, Text, Value};
 
 /// The rows of a [`Table`].
@@ -41,6 +41,12 @@ pub struct Entry {
     pub is_parent: bool,
     /// The actions that the caller may run.
     pub actions: Vec<Action>,
+    /// The tasks that the caller may run.
+    pub tasks: Vec<Offer>,
+    /// Sentences above the item, its editor and the preview of a change. They hold no values.
+    pub notices: Vec<Notice>,
+    /// Its name for people, if its name is an ID.
+    pub display_name: Option<String>,
 }
 
 impl Entry {
@@ -49,6 +55,7 @@ impl Entry {
     pub fn of(row: Row) -> Entry {
         Entry {
             fields: row.fields,
+            display_name: row.display_name,
             severity: row.severity,
             subject: row.subject,
             is_parent: row.kind == RowKind::Parent,

@@ -1,6 +1,6 @@
 //! Lists of a [`super::Browser`]: the query, and the rows of one page.
 
-use super::Action;
+use super::{Action, Offer};
 use crate::view::{Fields, Severity, Text, Value};
 
 /// A request for one page of a list.
@@ -16,6 +16,14 @@ pub struct Query {
     pub with_deleted: bool,
     /// The list is for `/view`: it has the items at any depth, and no folders. Its rows have all fields that the route documents.
     pub is_for_view: bool,
+    /// The list has the items at any depth, and no folders. See [`Query::has_folders`].
+    pub is_flat: bool,
+    /// The search also reads the texts in the fields.
+    pub searches_fields: bool,
+    /// The list has only the rows that pass.
+    pub filter: Option<Filter>,
+    /// The page has the rows of one scan with the highest numbers in this field, the highest first.
+    pub newest_by: Option<&'static str>,
     /// The [`Listing::next`] of the page before, or empty. It comes from the client: it can be any bytes.
     pub start: Vec<u8>,
     /// The most rows of the page. [`super::Scan`] keeps it within 1 to 1,000.
@@ -23,6 +31,18 @@ pub struct Query {
 }
 
 impl Query {
+    /// Whether the list has folders. Otherwise it has the items at any depth.
+    #[must_use]
+    pub fn has_folders(&self) -> bool {
+        !self.is_flat && !self.is_for_view && !self.is_selective()
+    }
+
+    /// Whether a page may read many more rows than it shows.
+    #[must_use]
+    pub fn is_selective(&self) -> bool {
+        self.search.is_some() || self.filter.is_some() || self.newest_by.is_some()
+    }
+
     /// Whether a scan needs the values of its items.
     #[must_use]
     pub fn searches_values(&self) -> bool {
@@ -30,12 +50,35 @@ impl Query {
     }
 }
 
-/// A search for bytes. It is case-sensitive.
+/// A condition for the rows of a list, which [`super::Scan`] applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Filter {
+    /// Its name in links, in snake case.
+    pub name: &'static str,
+    /// Its name for people.
+    pub title: Text,
+    /// A row passes if this field is not absent, false, 0 or empty. With `None`, it passes if it has a severity.
+    pub field: Option<&'static str>,
+}
+
+impl Filter {
+    pub(super) fn keeps(&self, row: &Row) -> bool {
+        let Some(field) = self.field else { return row.severity.is_some() };
+        match row.fields.get(field) {
+            None | Some(Value::Null | Value::Bool(false) | Value::Unsigned(0) | Value::Signed(0)) => false,
+            Some(Value::Text(text)) => !text.is_empty(),
+            Some(Value::List(items)) => !items.is_empty(),
+            Some(_) => true,
+        }
+    }
+}
+
+/// A search for a [`super::Pattern`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
-    /// The bytes that a name must contain.
+    /// The pattern that a name must contain.
     pub text: Vec<u8>,
-    /// An item also matches if its value contains them.
+    /// An item also matches if its value contains it.
     pub in_values: bool,
 }
 
@@ -88,6 +131,10 @@ pub struct Row {
     pub link: Option<Link>,
     /// The actions of a row of a table.
     pub actions: Vec<Action>,
+    /// The tasks of a row of an item's table. They run on that item.
+    pub tasks: Vec<Offer>,
+    /// Two items of the collection. A row of a preview has a link to the difference of their values.
+    pub comparison: Option<Box<[Vec<u8>; 2]>>,
 }
 
 /// An item of the same protocol.
@@ -112,6 +159,8 @@ impl Row {
             subject: None,
             link: None,
             actions: Vec::new(),
+            tasks: Vec::new(),
+            comparison: None,
         }
     }
 
@@ -144,6 +193,19 @@ impl Row {
     #[must_use]
     pub fn link(self, collection: &'static str, name: impl AsRef<[u8]>) -> Row {
         Row { link: Some(Link { collection, name: name.as_ref().to_vec() }), ..self }
+    }
+
+    /// Adds a task.
+    #[must_use]
+    pub fn task(mut self, task: &super::Task, argument: impl AsRef<[u8]>) -> Row {
+        self.tasks.push(Offer { task: task.name, argument: argument.as_ref().to_vec() });
+        self
+    }
+
+    /// Sets the two items that it compares.
+    #[must_use]
+    pub fn compare(self, old: impl AsRef<[u8]>, new: impl AsRef<[u8]>) -> Row {
+        Row { comparison: Some(Box::new([old.as_ref().to_vec(), new.as_ref().to_vec()])), ..self }
     }
 
     /// Adds an action.

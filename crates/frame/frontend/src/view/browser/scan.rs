@@ -1,12 +1,13 @@
 //! Bounded scan for one page of a list: prefix, search, folders and the budget. The budget counts rows and bytes, not time.
 
+use std::cmp::Reverse;
 use std::ops::Bound::{Included, Unbounded};
 use std::ops::ControlFlow;
 
-use memchr::memmem::Finder;
 use state::{State, TableId};
 
-use super::{Listing, Query, Row, RowKind};
+use super::{Listing, Pattern, Query, Row, RowKind};
+use crate::view::Value;
 use crate::view::page::{after_prefix, next_cursor};
 
 /// The rows of one page.
@@ -19,6 +20,8 @@ const ROWS_READ_MAX: u64 = 100_000;
 const BYTES_READ_MAX: usize = 32 << 20;
 /// The work of making a row, in the bytes of [`Scan::charge`].
 const ROW_BYTES: usize = 2 << 10;
+/// The same for a row that is made for a filter, an order or a search in its fields.
+const TRIED_ROW_BYTES: usize = 1 << 10;
 
 /// The next step of a scan in the order of names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +43,7 @@ pub struct Scan<'a> {
     query: &'a Query,
     /// The folder and the prefix.
     prefix: Vec<u8>,
-    finder: Option<Finder<'a>>,
+    pattern: Option<Pattern>,
     listing: Listing,
     page_bytes: usize,
     bytes_read: usize,
@@ -54,7 +57,7 @@ impl<'a> Scan<'a> {
         Scan {
             query,
             prefix: [&query.folder[..], &query.prefix[..]].concat(),
-            finder: query.search.as_ref().map(|search| Finder::new(&search.text)),
+            pattern: query.search.as_ref().map(|search| Pattern::new(&search.text)),
             listing: Listing::default(),
             page_bytes: 0,
             bytes_read: 0,
@@ -137,9 +140,7 @@ impl<'a> Scan<'a> {
         }
         // A separator in the prefix makes no folder: the user has typed a path.
         let rest = &name[self.prefix.len()..];
-        let end = separator
-            .filter(|_| self.finder.is_none() && !self.query.is_for_view)
-            .and_then(|separator| memchr::memchr(separator, rest));
+        let end = separator.filter(|_| self.query.has_folders()).and_then(|separator| memchr::memchr(separator, rest));
         let Some(end) = end else {
             return if self.offer_at(name, name, value, describe).is_break() { Step::Stop } else { Step::Next };
         };
@@ -163,18 +164,59 @@ impl<'a> Scan<'a> {
             return ControlFlow::Continue(());
         }
         self.skip(cursor)?;
-        if !self.matches(name, value) {
+        if !name.starts_with(&self.prefix) {
             return ControlFlow::Continue(());
         }
-        if self.listing.rows.len() >= self.query.limit.clamp(1, ROWS_MAX) || self.page_bytes >= PAGE_BYTES_MAX {
-            // The next page reads this row again.
-            self.listing.rows_read -= 1;
-            return self.end_before(cursor);
+        let (query, is_found) = (self.query, self.matches(name, value));
+        if !is_found && !query.searches_fields {
+            return ControlFlow::Continue(());
+        }
+        let is_tried = !is_found || query.filter.is_some() || query.newest_by.is_some();
+        if !is_tried && self.is_full() {
+            return self.end_at_read_row(cursor);
         }
         let row = describe(Row::new(name));
-        self.page_bytes += row.name.len() + row.fields.bytes();
-        self.listing.rows.push(row);
+        let bytes = size_of_row(&row);
+        if is_tried {
+            self.charge(TRIED_ROW_BYTES + bytes);
+            if !(query.filter.is_none_or(|filter| filter.keeps(&row)) && (is_found || self.matches_fields(&row))) {
+                return ControlFlow::Continue(());
+            }
+        }
+        if let Some(field) = query.newest_by {
+            self.page_bytes += bytes;
+            self.keep_newest(field, row);
+        } else if self.is_full() {
+            return self.end_at_read_row(cursor);
+        } else {
+            self.page_bytes += bytes;
+            self.listing.rows.push(row);
+        }
         ControlFlow::Continue(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.listing.rows.len() >= self.query.limit.clamp(1, ROWS_MAX) || self.page_bytes >= PAGE_BYTES_MAX
+    }
+
+    /// The next page reads this row again.
+    fn end_at_read_row(&mut self, cursor: &[u8]) -> ControlFlow<()> {
+        self.listing.rows_read -= 1;
+        self.end_before(cursor)
+    }
+
+    /// Inserts a row in the order of time, and drops the oldest rows of a page that is too large.
+    fn keep_newest(&mut self, field: &str, row: Row) {
+        let age = |row: &Row| match row.fields.get(field) {
+            Some(&Value::Unsigned(time)) => Reverse(Some(i128::from(time))),
+            Some(&Value::Signed(time)) => Reverse(Some(i128::from(time))),
+            _ => Reverse(None),
+        };
+        let (rows, own) = (&mut self.listing.rows, age(&row));
+        rows.insert(rows.partition_point(|other| age(other) <= own), row);
+        while rows.len() > self.query.limit.clamp(1, ROWS_MAX) || (rows.len() > 1 && self.page_bytes > PAGE_BYTES_MAX) {
+            self.page_bytes -= rows.pop().as_ref().map_or(0, size_of_row);
+        }
     }
 
     /// Counts a row that is no item, or that the caller may not list. Breaks if the budget is used up.
@@ -207,13 +249,16 @@ impl<'a> Scan<'a> {
     }
 
     fn matches(&mut self, name: &[u8], value: &[u8]) -> bool {
-        if !name.starts_with(&self.prefix) {
-            return false;
-        }
-        let (Some(finder), Some(search)) = (&self.finder, &self.query.search) else { return true };
+        let (Some(pattern), Some(search)) = (&mut self.pattern, &self.query.search) else { return true };
         let (name, value) = (&name[self.query.folder.len()..], if search.in_values { value } else { &[] });
         self.bytes_read = self.bytes_read.saturating_add(name.len() + value.len());
-        finder.find(name).is_some() || finder.find(value).is_some()
+        pattern.is_in(name) || pattern.is_in(value)
+    }
+
+    fn matches_fields(&mut self, row: &Row) -> bool {
+        let Some(pattern) = &mut self.pattern else { return false };
+        row.display_name.as_ref().is_some_and(|name| pattern.is_in(name.as_bytes()))
+            || row.fields.iter().any(|(_, value)| is_in_field(pattern, value))
     }
 
     fn end_before(&mut self, cursor: &[u8]) -> ControlFlow<()> {
@@ -221,5 +266,18 @@ impl<'a> Scan<'a> {
             self.listing.next = next_cursor(&self.query.start, cursor);
         }
         ControlFlow::Break(())
+    }
+}
+
+fn size_of_row(row: &Row) -> usize {
+    row.name.len() + row.fields.bytes()
+}
+
+/// Numbers do not count: a page shows them in other units.
+fn is_in_field(pattern: &mut Pattern, value: &Value) -> bool {
+    match value {
+        Value::Text(text) => pattern.is_in(text.as_bytes()),
+        Value::List(items) => items.iter().any(|item| is_in_field(pattern, item)),
+        _ => false,
     }
 }

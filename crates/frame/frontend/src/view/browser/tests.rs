@@ -59,6 +59,59 @@ fn a_search_looks_below_the_folder_and_into_values_on_request() {
 }
 
 #[test]
+fn a_search_ignores_case_and_takes_stars() {
+    let state = state_with(["Order-Service.yaml", "a*b", "pay.yaml"].map(Vec::from));
+    for found in ["order*", "ORDER", "*order*", "or*vice*.YAML"] {
+        assert_eq!(names(&list(&state, &search(found, false))), [b"Order-Service.yaml"], "{found}");
+    }
+    assert_eq!(
+        ["yaml*order", "pay*ay", "a*b", "**"].map(|text| list(&state, &search(text, false)).rows.len()),
+        [0, 0, 1, 3]
+    );
+}
+
+/// The names on all pages of 100 rows. Each third row has a severity, and the times are a permutation.
+fn pages_of(mut query: Query) -> Vec<u8> {
+    let mut found = Vec::new();
+    loop {
+        let mut scan = Scan::new(&query);
+        let _ = (0..100_u8).try_for_each(|number| {
+            let row = Row::new([number])
+                .field("ips", vec![format!("10.0.0.{number}")])
+                .field("time", u32::from(number) * 37 % 100);
+            scan.offer_row(&[number], row.severity((number % 3 == 0).then_some(crate::view::Severity::Warning)))
+        });
+        let listing = scan.finish();
+        found.extend(listing.rows.iter().map(|row| row.name[0]));
+        let Some(next) = listing.next else { return found };
+        query.start = next;
+    }
+}
+
+#[test]
+fn fields_are_searched_filtered_and_sorted_on_pages_of_any_size() {
+    let filter = Some(Filter { name: "sick", title: Text::new("", ""), field: None });
+    for limit in 1..6 {
+        let query = Query { limit, searches_fields: true, ..search("0.0.9", false) };
+        assert_eq!(pages_of(query.clone()), [9, 90, 91, 92, 93, 94, 95, 96, 97, 98, 99]);
+        assert_eq!(pages_of(Query { filter, ..query.clone() }), [9, 90, 93, 96, 99]);
+        assert_eq!(pages_of(Query { filter, newest_by: Some("time"), ..query.clone() }), [99, 96, 93, 9, 90][..limit]);
+        assert_eq!(pages_of(Query { searches_fields: false, ..query }), [0_u8; 0]);
+    }
+}
+
+#[test]
+fn a_sorted_scan_ends_at_its_budget() {
+    let query = Query { newest_by: Some("time"), limit: 2, ..Query::default() };
+    let mut scan = Scan::new(&query);
+    let offer = |number: u32| scan.offer_at(&number.to_be_bytes(), b"name", &[], |row| row.field("time", number));
+    assert!((0..u32::MAX).try_for_each(offer).is_break());
+    let listing = scan.finish();
+    assert!((30_000..33_000).contains(&listing.rows_read) && listing.next.is_some());
+    assert_eq!(listing.rows[0].fields.get("time"), Some(&(listing.rows_read - 1).into()));
+}
+
+#[test]
 fn a_scan_ends_at_its_rows_and_at_its_bytes_with_a_cursor() {
     let query = search("missing", true);
     for (value, rows) in [(Vec::new(), 100_000_u32), (vec![0; 16 << 20], 2)] {
