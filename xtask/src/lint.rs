@@ -63,8 +63,9 @@ impl Sources {
         anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
         let mut sources = Sources::default();
         for path in String::from_utf8(listed.stdout)?.split_terminator('\0').map(PathBuf::from) {
+            let is_exempt = EXEMPT.iter().any(|exempt| path == Path::new(SCRIPTS).join(exempt));
             // Git still lists a file that was just deleted.
-            if !root.join(&path).is_file() || EXEMPT.iter().any(|exempt| path == Path::new(SCRIPTS).join(exempt)) {
+            if !root.join(&path).is_file() || is_exempt || path == Path::new(crate::editor::BUNDLE) {
                 continue;
             }
             let content = std::fs::read(root.join(&path)).with_context(|| format!("cannot read {}", path.display()))?;

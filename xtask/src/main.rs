@@ -4,6 +4,7 @@
 
 mod bench;
 mod cargo;
+mod editor;
 mod example;
 mod guard;
 mod lint;
@@ -110,6 +111,8 @@ enum Command {
     H2spec,
     /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on the scripts in other languages
     Lint,
+    /// Build the console's bundle of CodeMirror again from its pinned packages; needs npm
+    Editor,
     /// Add the example protocol to a copy of this tree by two lines, and use it
     Example,
     /// Build what users install, below `target/package`
@@ -173,6 +176,7 @@ fn main() -> ExitCode {
         Command::Screenshots { arguments } => long::trial(&root(), "screenshots", &arguments),
         Command::H2spec => long::trial(&root(), "h2spec", &[]),
         Command::Lint => lint::run(&root()),
+        Command::Editor => editor::run(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),

@@ -372,7 +372,7 @@ pub(crate) fn axe(root: &Path) -> anyhow::Result<PathBuf> {
 }
 
 /// Installs these packages of npm in a folder.
-fn npm(folder: &Path, packages: &[&str]) -> anyhow::Result<()> {
+pub(crate) fn npm(folder: &Path, packages: &[&str]) -> anyhow::Result<()> {
     std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
     let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
     if !mark.stands() {
