@@ -1,9 +1,10 @@
 //! Users and roles for the console, without password hashes. As on the port, a user who is not root sees only itself and its roles.
 
 use frontend::view::Text;
-use frontend::view::browser::{BrowseResult, Entry, Listing, Query, Row, Scan, Table};
+use frontend::view::browser::{BrowseResult, Entry, Listing, Notice, Offer, Query, Row, Scan, Table, Task};
 
-use super::{ROLES, Reader, labels};
+use super::administration::{self as tasks, ranges};
+use super::{ROLES, Reader, USERS, labels};
 use crate::auth::ROOT;
 use crate::auth::accounts::{self, ROLE, StoredUser, USER};
 use crate::auth::permit::{self, Access};
@@ -77,17 +78,46 @@ pub(super) fn read(reader: &Reader<'_>, kind: u8, name: &[u8]) -> BrowseResult<E
     }
     let missing = if kind == USER { Refusal::UserNotFound } else { Refusal::RoleNotFound };
     let value = stored(reader, kind, name).ok_or(missing)?;
-    let entry = Entry::of(describe(kind, Row::new(name), value));
-    if kind != USER {
-        return Ok(entry);
-    }
-    let user: StoredUser = accounts::decode(value);
-    // The role root needs no row.
-    let roles = user.roles.iter().map(|role| match stored(reader, ROLE, role.as_bytes()) {
-        Some(value) => describe(ROLE, Row::new(role), value).link(ROLES, role),
-        None => Row::new(role),
+    // The stored names are text.
+    let name = String::from_utf8_lossy(name);
+    Ok(if kind == USER { read_user(reader, &name, &accounts::decode(value)) } else { read_role(reader, &name) })
+}
+
+fn read_user(reader: &Reader<'_>, name: &str, user: &StoredUser) -> Entry {
+    let stays = name == ROOT && accounts::enabled(&reader.state);
+    let roles = user.roles.iter().map(|role| {
+        // The role root needs no row.
+        let row = match stored(reader, ROLE, role.as_bytes()) {
+            Some(value) => describe(ROLE, Row::new(role), value).link(ROLES, role),
+            None => Row::new(role),
+        };
+        if reader.is_root && !(stays && role == ROOT) { row.task(&tasks::REVOKE_ROLE, role) } else { row }
     });
-    Ok(entry.table(Table::new(ROLES, labels::ROLES, roles)))
+    let offered = [(tasks::SET_PASSWORD, !user.no_password), (tasks::GRANT_ROLE, !stays), (tasks::DELETE_USER, !stays)];
+    let entry = Entry { tasks: offers(reader, &offered), ..Entry::default() }.field("has_password", !user.no_password);
+    entry.table(Table::new(ROLES, labels::ROLES, roles))
+}
+
+fn read_role(reader: &Reader<'_>, name: &str) -> Entry {
+    let (state, is_root_role) = (&reader.state, name == ROOT);
+    let permissions = tasks::permissions_of(state, name).into_iter().map(|granted| {
+        let row = ranges::row(&granted);
+        if reader.is_root { row.task(&tasks::REVOKE, ranges::name(&granted)) } else { row }
+    });
+    let offered = [(tasks::GRANT, !is_root_role), (tasks::DELETE_ROLE, !(is_root_role && accounts::enabled(state)))];
+    let mut entry = Entry { tasks: offers(reader, &offered), ..Entry::default() };
+    entry.notices.extend(is_root_role.then(|| Notice::plain(tasks::ALL_RIGHTS)));
+    entry.tables.push(Table::new("permissions", labels::PERMISSIONS, permissions));
+    if reader.is_root {
+        let users = tasks::users_of(state, name).into_iter().map(|user| Row::new(&user).link(USERS, user));
+        entry.tables.push(Table::new(USERS, labels::USERS, users));
+    }
+    entry
+}
+
+/// The tasks that apply, if the caller is root.
+fn offers(reader: &Reader<'_>, tasks: &[(Task, bool)]) -> Vec<Offer> {
+    tasks.iter().filter(|(_, applies)| *applies && reader.is_root).map(|(task, _)| task.into()).collect()
 }
 
 /// The roles that permit reads or writes of a key, as far as the caller may see them. `None` while authentication is off.

@@ -37,9 +37,11 @@ fn kind_of(refusal: Refusal) -> Kind {
         UserEmpty | InvalidAuthToken | AuthOldRevision | AuthFailed | NoPasswordUser => Kind::LoginNeeded,
         PermissionDenied => Kind::NotAllowed,
         KeyNotFound | LeaseNotFound | UserNotFound | RoleNotFound | FutureRevision => Kind::NotFound,
+        RoleNotGranted | PermissionNotGranted => Kind::NotFound,
+        UserExists | RoleExists => Kind::Conflict,
         Compacted => Kind::Compacted,
         RequestTooLarge | RowNeedsUpgrade | NoSpace | TooManyKeys | TooManyDeletions | AnswerTooLarge => Kind::TooLarge,
-        EmptyKey | AuthNotEnabled | VerifyOnly => Kind::Invalid,
+        EmptyKey | AuthNotEnabled | VerifyOnly | InvalidAuthManagement => Kind::Invalid,
         NoLeader | LeaderChanged => Kind::NoLeader,
         // A member that stops may have forwarded the request.
         TimedOut | TimedOutLeaderFailed | Stopped => Kind::OutcomeUnknown,

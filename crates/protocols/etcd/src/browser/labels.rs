@@ -7,6 +7,7 @@ pub(super) const LEASES: Text = Text::new("Leases", "租约");
 pub(super) const WATCHERS: Text = Text::new("Watchers", "监听者");
 pub(super) const USERS: Text = Text::new("Users", "用户");
 pub(super) const ROLES: Text = Text::new("Roles", "角色");
+pub(super) const PERMISSIONS: Text = Text::new("Permissions", "权限");
 pub(super) const LEASE: Text = Text::new("Lease", "租约");
 
 frontend::labels! {
@@ -39,6 +40,7 @@ frontend::labels! {
         user: "User", "用户";
         has_password: "Has a password", "已设置密码";
         permissions: "Permissions", "权限";
+        is_prefix: "Prefix", "前缀";
         may_read: "May read", "可读";
         may_write: "May write", "可写";
     }

@@ -3,6 +3,7 @@
 //! A login is etcd's own token, so it has the user's rights, and ends as a client's does.
 
 mod accounts;
+mod administration;
 mod changes;
 mod error;
 mod keys;
@@ -15,8 +16,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, History, HistoryQuery,
-    Listing, Login, Query, readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Folder, History,
+    HistoryQuery, Input, Listing, Login, Preview, Query, SubjectTest, TaskRequest, TaskResult, readable_state,
 };
 use frontend::view::{ResourceKind, Text};
 use node::View;
@@ -48,12 +49,14 @@ const COLLECTIONS: &[Collection] = &[
         lists_deleted: true,
         create_hint: Some(Text::new("Any key, such as /app/settings", "任意键，例如 /app/settings")),
         can_delete_folders: true,
+        time_field: Some("changed_unix_milliseconds"),
+        searches_fields: false,
         ..Collection::new(KEYS, labels::KEYS)
     },
     Collection::new(LEASES, labels::LEASES),
     Collection::new(WATCHERS, labels::WATCHERS),
-    Collection::new(USERS, labels::USERS),
-    Collection::new(ROLES, labels::ROLES),
+    Collection { tasks: administration::OF_USERS, ..Collection::new(USERS, labels::USERS) },
+    Collection { tasks: administration::OF_ROLES, ..Collection::new(ROLES, labels::ROLES) },
 ];
 
 /// The browser of one member.
@@ -138,6 +141,12 @@ impl Browser for EtcdBrowser {
         }
     }
 
+    fn readable_subjects<'a>(&'a self, caller: &'a Caller) -> BrowseResult<SubjectTest<'a>> {
+        // The record of a lease names its first key, which only root is sure to be allowed to read.
+        let is_root = self.reader(caller)?.is_root;
+        Ok(Box::new(move |_| is_root))
+    }
+
     fn kinds(&self) -> &'static [ResourceKind] {
         &[
             ResourceKind { name: "keys", about: "keys with their revisions, sizes and leases" },
@@ -171,6 +180,13 @@ impl Browser for EtcdBrowser {
         Ok(permit::keys(&reader.state, &reader.caller, &start, &end, Access::Read)?)
     }
 
+    fn ending_effect(&self) -> Option<Text> {
+        Some(Text::new(
+            "Leases and their keys stay if the client connects again and renews them within their TTL.",
+            "若客户端在 TTL 内重新连接并续约，租约及其键会保留。",
+        ))
+    }
+
     fn history(&self, caller: &Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
         keys::history(&self.key_reader(caller, collection, "history")?, query)
     }
@@ -178,6 +194,30 @@ impl Browser for EtcdBrowser {
     fn count(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
         let reader = self.key_reader(caller, collection, "deleting a folder")?;
         changes::count(&reader.state, &reader.caller, folder)
+    }
+
+    fn folder(&self, caller: &Caller, collection: &str, _: &[u8]) -> BrowseResult<Folder> {
+        match collection {
+            USERS | ROLES => Ok(administration::folder(&self.reader(caller)?, collection)),
+            _ => Ok(Folder::default()),
+        }
+    }
+
+    fn inputs(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        administration::inputs(&self.reader(caller)?, collection, request)
+    }
+
+    fn preview(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
+        administration::preview(&self.reader(caller)?, collection, request)
+    }
+
+    fn run<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        request: TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<TaskResult>> {
+        Box::pin(async move { administration::run(self.reader(caller)?, collection, &request).await })
     }
 
     fn change<'a>(

@@ -200,7 +200,7 @@ impl Shared {
     }
 
     /// The hash of a password as requests carry it.
-    async fn hashed(&self, password: String) -> Result<String, Status> {
+    pub(crate) async fn hashed(&self, password: String) -> Result<String, Status> {
         Ok(STANDARD.encode(self.passwords.hash(password).await.map_err(passwords::refusal)?))
     }
 }
