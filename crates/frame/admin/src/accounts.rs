@@ -1,9 +1,11 @@
 //! Named operators and readers, for the command line and the console. Their files work without a quorum and without a CA. Knows no HTTP.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use frontend::credentials::UserFile;
+use serde::{Deserialize, Serialize};
 
 use crate::Role;
 
@@ -18,7 +20,27 @@ pub struct AccountFiles {
 
 /// The content of these files, the strongest role first.
 #[derive(Debug, Default)]
-pub struct Accounts(Vec<(Role, UserFile)>);
+pub struct Accounts(Vec<(Role, UserFile, PathBuf)>);
+
+/// The answer of `/accounts`. It has no password and no hash of one, which would let its reader guess offline.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountsReport {
+    /// The member that answers.
+    pub member: String,
+    /// Its files, the strongest role first.
+    pub files: Vec<AccountFileReport>,
+}
+
+/// The accounts that a member has read from one file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountFileReport {
+    /// See [`Role::name`].
+    pub role: String,
+    /// The file on the member's machine.
+    pub path: String,
+    /// The number of passwords of each user.
+    pub users: BTreeMap<String, usize>,
+}
 
 /// A user who has shown a password. It holds the password, so that a session ends when its line leaves the file.
 #[derive(Clone, PartialEq, Eq)]
@@ -41,7 +63,8 @@ impl AccountFiles {
             (Role::Reader, "admin.readers_file", &self.readers),
         ];
         let read = files.into_iter().filter_map(|(role, key, file)| {
-            Some(UserFile::read(key, &base.join(file.as_ref()?)).map(|users| (role, users)))
+            let path = base.join(file.as_ref()?);
+            Some(UserFile::read(key, &path).map(|users| (role, users, std::path::absolute(&path).unwrap_or(path))))
         });
         read.collect::<Result<_, _>>().map(Accounts)
     }
@@ -63,14 +86,25 @@ impl Accounts {
     /// The account with this name and password.
     #[must_use]
     pub fn find(&self, name: &str, password: &str) -> Option<Account> {
-        let (role, _) = self.0.iter().find(|(_, users)| users.accepts(name, password))?;
+        let (role, ..) = self.0.iter().find(|(_, users, _)| users.accepts(name, password))?;
         Some(Account { name: name.to_owned(), role: *role, password: password.to_owned() })
     }
 
     /// The name, if a file has it.
     #[must_use]
     pub fn known<'a>(&self, name: &'a str) -> Option<&'a str> {
-        self.0.iter().any(|(_, users)| users.get().contains_key(name)).then_some(name)
+        self.0.iter().any(|(_, users, _)| users.get().contains_key(name)).then_some(name)
+    }
+
+    /// The names in the files of this member.
+    #[must_use]
+    pub fn report(&self, member: &str) -> AccountsReport {
+        let files = self.0.iter().map(|(role, users, path)| AccountFileReport {
+            role: role.name().to_owned(),
+            path: path.display().to_string(),
+            users: users.get().iter().map(|(name, passwords)| (name.clone(), passwords.len())).collect(),
+        });
+        AccountsReport { member: member.to_owned(), files: files.collect() }
     }
 
     /// Whether the files still give the account its role.

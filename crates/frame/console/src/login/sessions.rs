@@ -1,12 +1,14 @@
 //! Open sessions, with a limit on their number and their age. The time is passed in. Knows no HTTP.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
 use admin::{Account, Role};
 use frontend::view::browser::Login;
 
+use super::OpenSession;
 use super::secret::{self, Digest};
 
 /// An operator or a reader of the cluster.
@@ -41,6 +43,8 @@ pub(crate) struct Session {
     pub(crate) logins: BTreeMap<String, Login>,
     /// Each form of a change sends it back.
     pub(crate) form_token: String,
+    /// The address of its last login.
+    pub(super) address: Option<IpAddr>,
     ends: Instant,
 }
 
@@ -48,7 +52,7 @@ impl Session {
     /// A session of an operator or a reader, with the logins of the one before.
     pub(crate) fn of_staff(before: Option<&Session>, staff: Staff, ends: Instant) -> Session {
         let logins = before.map(|before| before.logins.clone()).unwrap_or_default();
-        Session { staff: Some(staff), is_by_proxy: false, logins, form_token: secret::generate(), ends }
+        Session { staff: Some(staff), is_by_proxy: false, logins, form_token: secret::generate(), address: None, ends }
     }
 
     /// The session of one request through a proxy, with the logins of its cookie. Without one, its forms have `form_token`.
@@ -63,7 +67,7 @@ impl Session {
         logins.insert(protocol.to_owned(), login);
         let staff = before.filter(|before| !before.is_by_proxy).and_then(|before| before.staff.clone());
         let ends = before.map_or(ends, |before| before.ends);
-        Session { staff, is_by_proxy: false, logins, form_token: secret::generate(), ends }
+        Session { staff, is_by_proxy: false, logins, form_token: secret::generate(), address: None, ends }
     }
 
     /// Its role for the cluster.
@@ -133,6 +137,17 @@ impl Sessions {
         let secret = secret::generate();
         self.open.insert(secret::digest(secret.as_bytes()), (Arc::new(session), now));
         Some(secret)
+    }
+
+    pub(super) fn list(&self, now: Instant) -> Vec<OpenSession> {
+        let open = self.open.values().filter(|(session, _)| now < session.ends);
+        let listed = open.map(|(session, last_use)| OpenSession {
+            session: Arc::clone(session),
+            address: session.address,
+            idle: now.saturating_duration_since(*last_use),
+            left: session.ends - now,
+        });
+        listed.collect()
     }
 
     pub(super) fn close(&mut self, session: &Arc<Session>) {
