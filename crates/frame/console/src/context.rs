@@ -20,7 +20,7 @@ use frontend::audit::{Audit, Kind, Outcome};
 use frontend::view::browser::Caller;
 use tracing::{info, warn};
 
-use crate::html::{self, Page, Viewer};
+use crate::html::{self, Page, Section, Viewer};
 use crate::login::Session;
 use crate::preferences::Preferences;
 use crate::query::{Link, Query};
@@ -113,9 +113,14 @@ impl Context {
         self.role() == Role::Operator || self.has_session_for(protocol)
     }
 
+    /// Whether the console lets the user see the names of a protocol's data.
+    pub(crate) fn may_open(&self, protocol: &str) -> bool {
+        self.role() >= Role::Reader || self.has_session_for(protocol)
+    }
+
     /// The caller for the names of a protocol's data.
     pub(crate) fn caller(&self, protocol: &str) -> Result<Caller, Refusal> {
-        self.caller_if(self.role() >= Role::Reader || self.has_session_for(protocol), protocol)
+        self.caller_if(self.may_open(protocol), protocol)
     }
 
     /// The caller for values, their history and a search in them.
@@ -147,8 +152,11 @@ impl Context {
         if self.is_read_only() { Err(Refusal::ReadOnly) } else { Ok(()) }
     }
 
-    /// The page of this request. The answer to a form cannot be opened again, so it has the first page.
+    /// The page of this request. The answer to a form cannot be opened again, so it has its editor or the first page.
     fn here(&self) -> Link {
+        if let Some(editor) = crate::pages::data::editor::sender(self.page, &self.query) {
+            return editor;
+        }
         if self.method == Method::POST { Link::default() } else { Link::of(self.page, self.query.clone()) }
     }
 
@@ -162,7 +170,14 @@ impl Context {
     }
 
     pub(crate) fn viewer(&self) -> Viewer {
+        let needs = [
+            (Section::Data, Need::Data),
+            (Section::Clients, Need::Reader),
+            (Section::Slow, Need::Reader),
+            (Section::Accounts, Need::Operator),
+        ];
         Viewer {
+            closed: needs.into_iter().filter(|(_, need)| !self.allows(*need)).map(|(section, _)| section).collect(),
             language: self.language,
             theme: Preferences::of(&self.query, &self.headers).theme,
             ensemble: self.admin().ensemble().to_owned(),

@@ -1,5 +1,6 @@
 //! Queries and relative links. Values are bytes, because a key need not be UTF-8.
 
+mod multipart;
 #[cfg(test)]
 mod tests;
 
@@ -9,7 +10,7 @@ use std::str::FromStr;
 use maud::{Escaper, Render};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
-/// Further pairs of a query are ignored. No page sends a tenth of them.
+/// Further pairs of a query are ignored. A selection has at most 200.
 const PAIRS_MAX: usize = 256;
 /// The end of the name of a field whose value is hexadecimal. See [`as_field`].
 const HEXADECIMAL: &str = ".hex";
@@ -53,7 +54,10 @@ impl Query {
 fn parse_pair(pair: &[u8]) -> Option<(String, Vec<u8>)> {
     let mut parts = pair.splitn(2, |byte| *byte == b'=');
     let name = String::from_utf8(decode(parts.next()?)).ok()?;
-    let value = decode(parts.next().unwrap_or_default());
+    named(name, decode(parts.next().unwrap_or_default()))
+}
+
+fn named(name: String, value: Vec<u8>) -> Option<(String, Vec<u8>)> {
     match name.strip_suffix(HEXADECIMAL) {
         Some(name) => Some((name.to_owned(), from_hexadecimal(&value)?)),
         None => Some((name, value)),

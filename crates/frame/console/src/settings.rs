@@ -112,6 +112,11 @@ impl Settings {
         6 * self.edit_bytes + (64 << 10)
     }
 
+    /// The largest file of a task. In Base64, it fits into a form.
+    pub(crate) fn upload_bytes(&self) -> usize {
+        4 * self.edit_bytes
+    }
+
     pub(crate) fn proxies(&self) -> Result<Proxies, String> {
         Proxies::parse("console.trusted_proxies", self.trusted_proxies.as_deref().unwrap_or_default())
     }

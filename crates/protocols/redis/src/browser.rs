@@ -19,8 +19,12 @@ use crate::command::{self, Watch};
 use crate::tables::{self, Data, Database, PROTOCOL, Shape};
 use crate::view;
 
-const KEYS: Collection =
-    Collection { separator: Some(b':'), has_values: true, ..Collection::new("keys", Text::new("Keys", "键")) };
+const KEYS: Collection = Collection {
+    separator: Some(b':'),
+    has_values: true,
+    searches_fields: false,
+    ..Collection::new("keys", Text::new("Keys", "键"))
+};
 /// The name of a key begins with its database, such as `db1:`. So each database is a folder.
 const DATABASES: Collection =
     Collection { name: "databases", title: Text::new("Databases 1 to 15", "数据库 1 至 15"), ..KEYS };

@@ -13,8 +13,17 @@ pub(crate) const TOKEN_FIELD: &str = "token";
 
 /// A form that changes something.
 pub(crate) fn form(viewer: &Viewer, action: &Link, body: Markup) -> Markup {
+    posted(viewer, action, None, body)
+}
+
+/// The same with a file.
+pub(crate) fn upload_form(viewer: &Viewer, action: &Link, body: Markup) -> Markup {
+    posted(viewer, action, Some("multipart/form-data"), body)
+}
+
+fn posted(viewer: &Viewer, action: &Link, encoding: Option<&str>, body: Markup) -> Markup {
     html! {
-        form method="post" action=(action) {
+        form method="post" action=(action) enctype=[encoding] {
             @if let Some(token) = &viewer.form_token { (hidden(TOKEN_FIELD, token)) }
             (body)
         }
@@ -23,7 +32,10 @@ pub(crate) fn form(viewer: &Viewer, action: &Link, body: Markup) -> Markup {
 
 /// A form whose fields become the query. A browser drops the query of its action, so that of `target` becomes hidden fields.
 pub(crate) fn search_form(target: &Link, body: Markup) -> Markup {
-    let kept = target.query().iter().filter(|(name, _)| ![preferences::LANGUAGE, preferences::THEME].contains(name));
+    let kept = target
+        .query()
+        .iter()
+        .filter(|(name, _)| ![preferences::LANGUAGE, preferences::THEME, preferences::ZONE].contains(name));
     html! {
         form.row role="search" action=(target.page()) {
             @for (name, value) in kept { (hidden(name, value)) }

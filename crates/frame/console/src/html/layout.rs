@@ -8,30 +8,35 @@ use crate::assets::{ICON, SCRIPT, STYLE};
 use crate::preferences::{self, Theme};
 use crate::query::Link;
 use crate::words::{Language, Text, shell as words};
+use crate::zone::Zone;
 
 /// The entry of the menu to which a page belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Section {
     Overview,
     Why,
+    Timeline,
     Data,
     Clients,
     Slow,
     Members,
     Backups,
+    Accounts,
     /// No entry.
     Other,
 }
 
 /// The entries of the menu, each with its page and its title. The keys `g` and the page's first letter open it.
-const MENU: [(Section, &str, Text); 7] = [
+const MENU: [(Section, &str, Text); 9] = [
     (Section::Overview, "overview", words::OVERVIEW),
     (Section::Why, "why", words::WHY),
+    (Section::Timeline, "timeline", crate::words::timeline::TITLE),
     (Section::Data, "data", words::DATA),
     (Section::Clients, "clients", words::CLIENTS),
     (Section::Slow, "slow", words::SLOW),
     (Section::Members, "members", words::MEMBERS),
     (Section::Backups, "backups", words::BACKUPS),
+    (Section::Accounts, "accounts", crate::words::accounts::OPERATORS),
 ];
 
 /// The facts of a request that the layout shows.
@@ -43,6 +48,8 @@ pub(crate) struct Viewer {
     /// The member that answers.
     pub(crate) member: String,
     pub(crate) is_read_only: bool,
+    /// The entries of the menu that the user may not open.
+    pub(crate) closed: Vec<Section>,
     /// The logins of the session.
     pub(crate) users: Vec<String>,
     pub(crate) form_token: Option<String>,
@@ -51,9 +58,13 @@ pub(crate) struct Viewer {
 }
 
 impl Viewer {
+    fn menu(&self) -> impl Iterator<Item = (Section, &'static str, Text)> {
+        MENU.into_iter().filter(|(section, ..)| !self.closed.contains(section))
+    }
+
     /// The current page, without a choice of language or theme that would undo a later one.
     fn return_link(&self) -> Link {
-        self.here.clone().without(preferences::LANGUAGE).without(preferences::THEME)
+        self.here.clone().without(preferences::LANGUAGE).without(preferences::THEME).without(preferences::ZONE)
     }
 }
 
@@ -81,7 +92,7 @@ pub(super) fn document(page: &Page, viewer: &Viewer) -> Markup {
                     (page.body)
                 }
                 (footer(viewer))
-                (shortcuts(language))
+                (shortcuts(viewer))
             }
         }
     }
@@ -93,7 +104,7 @@ fn header(page: &Page, viewer: &Viewer) -> Markup {
         header.top {
             a.brand href=(Link::default()) { img src=(ICON.link()) alt="Conclave" width="20" height="20"; (text(&viewer.ensemble)) }
             nav id="menu" aria-label=(language.of(words::MENU)) {
-                @for (section, target, title) in MENU {
+                @for (section, target, title) in viewer.menu() {
                     a href=(target) data-key=(&target[..1]) aria-current=[(section == page.section).then_some("page")] {
                         (language.of(title))
                     }
@@ -124,7 +135,7 @@ fn session(viewer: &Viewer) -> Markup {
         return html! { a id="log-in" href=(link) { (language.of(words::LOG_IN)) } };
     }
     html! {
-        a id="user" href=(link) { (text(viewer.users.join(", "))) }
+        a id="user" href=(link) title=(visible(viewer.users.join(", "))) { (text(viewer.users.join(", "))) }
         (form(viewer, &Link::to("logout"), html! { button.link id="log-out" { (language.of(words::LOG_OUT)) } }))
     }
 }
@@ -139,10 +150,17 @@ fn footer(viewer: &Viewer) -> Markup {
     html! {
         footer.bottom.row.note {
             p {
-                (words::served_by(language, env!("CARGO_PKG_VERSION"), visible(&viewer.member)))
+                (words::served_by(language, env!("CARGO_PKG_VERSION"), visible(&viewer.member), Zone::current()))
                 @if viewer.is_read_only { " " (language.of(words::READ_ONLY_KEY)) }
             }
             button.link id="show-shortcuts" type="button" { (language.of(words::SHORTCUTS)) }
+            nav.switch id="zones" data-zone=(Zone::current().code()) aria-label=(language.of(words::ZONE)) {
+                @let is_utc = Zone::current() == Zone::default();
+                a href=(viewer.return_link().with(preferences::ZONE, "0")) aria-current=[is_utc.then_some("true")] { "UTC" }
+                // The script appends the browser's offset.
+                a id="local-time" hidden href=(viewer.return_link().with(preferences::ZONE, ""))
+                    aria-current=[(!is_utc).then_some("true")] { (language.of(words::LOCAL_TIME)) }
+            }
             nav.switch id="themes" aria-label=(language.of(words::THEME)) {
                 @for theme in Theme::ALL {
                     a href=(viewer.return_link().with(preferences::THEME, theme.code()))
@@ -153,12 +171,13 @@ fn footer(viewer: &Viewer) -> Markup {
     }
 }
 
-fn shortcuts(language: Language) -> Markup {
+fn shortcuts(viewer: &Viewer) -> Markup {
+    let language = viewer.language;
     html! {
         dialog id="shortcuts" aria-labelledby="shortcuts-title" {
             h2 id="shortcuts-title" { (language.of(words::SHORTCUTS)) }
             dl.facts {
-                @for (_, target, title) in MENU {
+                @for (_, target, title) in viewer.menu() {
                     dt { kbd { "g" } " " kbd { (&target[..1]) } } dd { (language.of(title)) }
                 }
                 dt { kbd { "/" } } dd { (language.of(words::SEARCH)) }

@@ -19,8 +19,8 @@ mod table;
 mod tests;
 mod user_text;
 
-pub(crate) use figures::{ago, clock, count, duration, percent, size, time, value};
-pub(crate) use forms::{TOKEN_FIELD, button, danger_button, field, form, hidden, search_form};
+pub(crate) use figures::{ago, clock, cores, count, date, duration, percent, size, time, value};
+pub(crate) use forms::{TOKEN_FIELD, button, danger_button, field, form, hidden, search_form, upload_form};
 pub(crate) use layout::{Section, Viewer};
 pub(crate) use page::Page;
 pub(crate) use parts::{Tone, badge, command, empty, facts, figure, heading, notice, section, tabs, verdict};

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, on};
@@ -55,6 +55,8 @@ pub(crate) enum Need {
 enum Kind {
     Page,
     Change,
+    /// A form that changes nothing, and is too large for a link. It works in read-only mode.
+    Question,
     /// A form that opens or ends a session. It works in read-only mode.
     Login,
 }
@@ -90,6 +92,14 @@ impl Routes {
         self.add(name, Kind::Change, need, handler);
     }
 
+    /// Adds a route for POST that changes no data.
+    pub(crate) fn question<F>(&mut self, name: &'static str, need: Need, handler: fn(Context) -> F)
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        self.add(name, Kind::Question, need, handler);
+    }
+
     /// Adds a route for POST that opens or ends a session.
     pub(crate) fn login<F>(&mut self, name: &'static str, handler: fn(Context) -> F)
     where
@@ -116,6 +126,7 @@ impl Routes {
         });
         let streams = Streams::new(console.settings.streams, console.stop.clone());
         pages
+            .layer(axum::middleware::from_fn(crate::zone::apply))
             .layer(from_fn_with_state(streams, live::follow))
             .merge(assets::routes())
             .method_not_allowed_fallback(unknown)
@@ -130,6 +141,7 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
     let form = match route.kind {
         Kind::Page => admit(&context, route.need).map(|()| Query::default()),
         Kind::Change => admit_change(&context, route.need, body).await,
+        Kind::Question => admit_question(&context, route.need, body).await,
         Kind::Login => read_form(&context, body, LOGIN_FORM_BYTES).await,
     };
     let answer = match form {
@@ -175,6 +187,11 @@ async fn admit_change(context: &Context, need: Need, body: Body) -> Result<Query
     Ok(form)
 }
 
+async fn admit_question(context: &Context, need: Need, body: Body) -> Result<Query, Refusal> {
+    admit(context, need)?;
+    read_form(context, body, context.console.settings.form_bytes()).await
+}
+
 /// Refuses a form that does not come from a page of this session.
 pub(crate) fn check_token(context: &Context, form: &Query) -> Result<(), Refusal> {
     let token = form.bytes(html::TOKEN_FIELD).unwrap_or_default();
@@ -190,7 +207,9 @@ async fn read_form(context: &Context, body: Body, limit: usize) -> Result<Query,
         Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
     };
     let bytes = to_bytes(body, limit).await.map_err(too_large)?;
-    let form = tokio::task::spawn_blocking(move || Query::parse(&bytes)).await;
+    let content_type = context.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let content_type = content_type.unwrap_or_default().to_owned();
+    let form = tokio::task::spawn_blocking(move || Query::of_form(&content_type, &bytes)).await;
     Ok(form.map_err(admin::Unavailable::from)?)
 }
 

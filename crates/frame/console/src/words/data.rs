@@ -24,14 +24,14 @@ super::words! {
     WARNING: "warning", "警告";
     CRITICAL: "critical", "严重";
     SEARCH: "Search", "查询";
-    SEARCH_TEXT: "Text to find", "查询内容";
+    SEARCH_TEXT: "Text to find (* is any text)", "查询内容（* 表示任意文本）";
     SEARCH_MODE: "Kind of search", "查询方式";
     IN_NAMES: "Name contains", "名称包含";
     IN_VALUES: "Name or value contains", "名称或值包含";
     BY_PREFIX: "Name starts with", "名称前缀";
     WITH_DELETED: "Show deleted items", "显示已删除的条目";
     EMPTY_LIST: "No items to show.", "暂无数据。";
-    NO_MATCH: "No item matches. The search is case-sensitive.", "没有匹配的条目。查询区分大小写。";
+    NO_MATCH: "No item matches.", "没有匹配的条目。";
     NOTHING_YET: "Nothing is found so far. The next page continues the search.", "目前尚未找到。下一页将继续查询。";
     SEARCHING: "Nothing is found so far. The search continues.", "目前尚未找到，正在继续查询。";
     STOP: "Stop", "停止";

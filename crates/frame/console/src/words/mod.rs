@@ -2,15 +2,20 @@
 //!
 //! A sentence is written whole in each language, because the order of its parts differs. The texts of a protocol come from its view.
 
+pub(crate) mod accounts;
 pub(crate) mod backups;
 pub(crate) mod clients;
 pub(crate) mod data;
+pub(crate) mod ending;
+pub(crate) mod editor;
 pub(crate) mod grid;
 pub(crate) mod login;
 pub(crate) mod members;
 pub(crate) mod overview;
 pub(crate) mod shell;
 pub(crate) mod slow;
+pub(crate) mod tasks;
+pub(crate) mod timeline;
 pub(crate) mod why;
 
 pub(crate) use frontend::view::Text;

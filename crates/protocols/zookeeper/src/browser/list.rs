@@ -43,7 +43,7 @@ pub(super) fn list(rights: &Rights<'_>, asked: &Query) -> BrowseResult<Listing> 
     rights.require_read(parent)?;
 
     let children = [&path::children_prefix(parent)[..], name].concat();
-    let is_plain = query.search.is_none();
+    let is_plain = !query.is_selective();
     if asked.folder.is_empty() && query.prefix.is_empty() && is_plain && rights.tree().node(path::ROOT).is_some() {
         // This cursor is before the keys of all children.
         _ = lister

@@ -40,6 +40,8 @@ const COLLECTIONS: &[Collection] = &[
              若该节点曾被删除且你当时有读取权限，则恢复其原有的 ACL。",
         )),
         can_delete_folders: true,
+        time_field: Some("modified_unix_milliseconds"),
+        searches_fields: false,
         ..Collection::new(ZNODES, Text::new("Nodes", "节点"))
     },
     Collection::new(SESSIONS, Text::new("Sessions", "会话")),
@@ -97,6 +99,14 @@ impl Browser for ZooKeeperBrowser {
             SESSIONS => sessions::read(&self.0, rights, name),
             _ => Err(BrowseError::not_found("collection")),
         })
+    }
+
+    fn ending_effect(&self) -> Option<Text> {
+        Some(sessions::ENDING_EFFECT)
+    }
+
+    fn held_by(&self, connection: &::node::Meter) -> frontend::view::Fields {
+        sessions::held_by(&self.0, connection.id).unwrap_or_default()
     }
 
     fn history(&self, caller: &Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {

@@ -80,6 +80,11 @@ impl Browser {
         Ok(())
     }
 
+    /// Makes [`Browser::open`] find its pages at another URL, which ends with a slash.
+    pub fn use_console(&mut self, base: &str) {
+        base.clone_into(&mut self.base);
+    }
+
     /// The URL of the console, with its last slash.
     #[must_use]
     pub fn base(&self) -> &str {
@@ -155,8 +160,13 @@ impl Browser {
         self.wait_until("return !window.isOld && document.readyState === 'complete'", &[]).map(drop)
     }
 
-    /// Types at the end of a field.
+    /// Types at the end of a field, or of the editor that stands in its place.
     pub fn append(&self, selector: &str, text: &str) -> anyhow::Result<()> {
+        let focus = "const view = document.querySelector(`c-editor[data-for='${document.querySelector(arguments[0])?.id}']`)?.view;
+            view?.focus(); view?.dispatch({ selection: { anchor: view.state.doc.length } }); return view !== undefined";
+        if self.run(focus, &[selector.into()])? == true {
+            return self.devtools("Input.insertText", &json!({"text": text})).map(drop);
+        }
         Ok(self.driver.runtime.block_on(self.find(selector)?.send_keys(text))?)
     }
 

@@ -1,6 +1,13 @@
 //! The console in headless Chromium, on three members. No test asserts a duration: `cargo xtask bench console` measures.
 
+mod accounts;
+mod actions;
+mod configurations;
+mod editor;
 mod every_page;
+mod jobs;
+mod lists;
+mod night;
 mod placement;
 mod safety;
 
@@ -189,12 +196,18 @@ fn a_member_that_is_cut_off_says_so_and_the_page_of_a_dead_one_turns_grey() {
     let mut visit = Visit::start(&[]);
     let browser = &visit.browser;
     browser.wait_for("#verdict", "One voter can fail").unwrap();
+    let wait_for_timeline = |parts: &[&str]| {
+        let script = "return fetch('timeline').then((page) => page.text()).then((page) => arguments[0].every((part) => page.includes(part)))";
+        browser.wait_until(script, &[parts.into()]).unwrap();
+    };
+    wait_for_timeline(&["leads term", "m2 remembers", "m3 remembers"]);
     let others = ["m2", "m3"].map(|name| Stopped::new(visit.ensemble.member(name).pid));
     browser.wait_for("#verdict[data-tone=failure]", "Writes fail").unwrap();
     browser.wait_for("#verdict-detail", "as of revision").unwrap();
     for name in ["m2", "m3"] {
         browser.wait_for("#members tr.quiet", name).unwrap();
     }
+    wait_for_timeline(&["No leader confirms", "changes on m2 may be missing", "m1 remembers"]);
     drop(others);
     browser.wait_for("#verdict", "One voter can fail").unwrap();
     visit.assert_no_complaints();

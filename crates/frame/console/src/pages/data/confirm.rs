@@ -38,7 +38,7 @@ impl Question {
         let button = if self.is_deletion { html::danger_button(title) } else { html::button(title) };
         let controls = html! { (self.controls) div.row id="confirm" { (button) (place.button("cancel", &self.cancel, words::CANCEL)) } };
         let body = html! {
-            (html::heading(html! { (title) " " (html::name(name)) }, html! {}))
+            (html::heading(html! { (title) " " (place.title(name)) }, html! {}))
             (self.content)
             (html::form(&place.context().viewer(), &self.action, controls))
         };
@@ -57,11 +57,13 @@ pub(super) async fn ask_restore(context: Context) -> Answer {
     let (mut version, _) = history::find(&place, &caller, 1).await?;
     let old = restorable(&place, version.value.take())?;
     let current = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
+    let notices = current.as_ref().map(|entry| place.notices(&entry.notices)).unwrap_or_default();
     let (expected, current) = current.map(|entry| (entry.version, entry.value.unwrap_or_default())).unzip();
     let differences = value::differences(&place, &current.unwrap_or_default(), &old).await;
     let content = html! {
         p { (words::restore_effect(place.language(), html::visible(&version.id))) }
         @if expected.is_none() { p { (place.say(words::RESTORE_CREATES)) } }
+        (notices)
         (differences.map_err(|error| place.refusal(&error))?)
     };
     let action = version_link(&place, "restore-confirmed", name, &version).with_some("expected", expected);
@@ -88,6 +90,7 @@ pub(super) async fn ask_delete(context: Context) -> Answer {
     }
     let content = html! {
         p { (place.say(words::DELETE_EFFECT)) }
+        (place.notices(&entry.notices))
         (rows::facts(&place.protocol, &entry.fields))
         @if let Some(value) = entry.value.as_ref().filter(|value| !value.is_empty()) { (value::text(place.language(), value)) }
     };

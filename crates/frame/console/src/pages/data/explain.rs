@@ -1,6 +1,6 @@
 //! Explanation of one item, as `conclave why` gives it: the causes of its state, from this member's own state.
 
-use frontend::view::browser::Entry;
+use frontend::view::browser::{Caller, Entry};
 use frontend::{ProtocolView, UnknownSubject};
 use maud::{Markup, html};
 
@@ -8,6 +8,7 @@ use super::item::{Tab, tabs};
 use super::place::Place;
 use super::protocol::Protocol;
 use crate::html::{self, Table};
+use crate::query::Link;
 use crate::words::data as words;
 use crate::{Answer, Context, Need, Refusal};
 
@@ -15,13 +16,22 @@ pub(super) async fn show(context: Context) -> Answer {
     // The subject comes from the item, so the protocol has checked the caller.
     let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.caller()?);
-    let entry = place.read(&caller, name).await?;
+    let Some(entry) = place.find(&caller, name).await.map_err(|error| place.refusal(&error))? else {
+        return Ok(crate::redirect(&timeline_of_missing(&place, &caller, name).await));
+    };
     let explanation = match subject(&place, &entry) {
         Some(subject) => explanation(&place.protocol, subject).await?,
         None => html::empty(place.say(words::NO_EXPLANATION)),
     };
-    let body = html! { (html::heading(html::name(name), html! {})) (tabs(&place, name, true, Tab::Why)) (explanation) };
+    let body =
+        html! { (html::heading(place.title(name), html! {})) (tabs(&place, name, true, Tab::Why)) (explanation) };
     place.context().show(place.page(name, &body))
+}
+
+/// The search of the timeline for an item that does not exist: for its subject if the protocol knows that, or else for its name.
+pub(super) async fn timeline_of_missing(place: &Place, caller: &Caller, name: &[u8]) -> Link {
+    let subject = place.new_item(caller, name).await.ok().and_then(|entry| entry.subject);
+    crate::pages::timeline::link(place.protocol.name(), subject.as_ref().map_or(name, String::as_bytes))
 }
 
 /// The subject of an item, if the user may have it explained. The role reader gets any subject from `conclave why` too.

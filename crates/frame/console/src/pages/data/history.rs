@@ -64,7 +64,7 @@ pub(super) async fn list(context: Context) -> Answer {
     }
     let first = place.item_link("history", name);
     let body = html! {
-        (html::heading(html::name(name), html! {}))
+        (html::heading(place.title(name), html! {}))
         (tabs(&place, name, entry.is_some_and(|entry| entry.subject.is_some()), Tab::History))
         @if table.is_empty() { (html::empty(place.say(words::NO_VERSIONS))) } @else { (table) }
         @if let Some(sentence) = history.compacted { p.note id="compacted" { (place.say(sentence)) } }
@@ -102,7 +102,7 @@ pub(super) async fn version(context: Context) -> Answer {
     };
     let link = |page| version_link(&place, page, name, &version);
     let body = html! {
-        (html::heading(html::name(name), tools))
+        (html::heading(place.title(name), tools))
         (tabs(&place, name, false, Tab::History))
         h2 { (words::version_number(language, html::visible(&version.id))) }
         p.row.quiet { @if let Some(time) = version.unix_milliseconds { (html::time(time)) } span { (size(&place, &version)) } }

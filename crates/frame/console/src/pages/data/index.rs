@@ -24,9 +24,13 @@ fn lists(protocol: &Protocol) -> Markup {
     let Ok(Some(browser)) = protocol.context.admin().browser(protocol.name()) else {
         return html::badge(Tone::Unknown, protocol.say(words::PORTS_CLOSED));
     };
+    let (lists, base) = (protocol.open_lists(&*browser), protocol.base());
     html! {
         div.row {
-            @for list in browser.collections() { a href=(protocol.link("data").with("collection", list.name)) { (protocol.say(list.title)) } }
+            @if lists.is_empty() && browser.has_login() {
+                a href=(protocol.context.login_link(Some(base.name))) { (words::log_in_to(protocol.context.language, base.title)) }
+            }
+            @for list in lists { a href=(protocol.link("data").with("collection", list.name)) { (protocol.say(list.title)) } }
         }
     }
 }

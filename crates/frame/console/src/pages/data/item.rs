@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse as _;
+use axum::response::{IntoResponse as _, Response};
 use frontend::view::browser::{Action, Entry, Row, Table};
 use maud::{Markup, html};
 
 use super::place::Place;
-use super::{clients, explain, grid, history, rows, value};
+use super::{clients, explain, grid, history, rows, task, value};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{data as words, shell};
@@ -38,14 +38,18 @@ pub(super) async fn show(context: Context) -> Answer {
     };
     let details = html! {
         @if let Some(entry) = entry {
-            (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
-            @for table in &entry.tables { (related(&place, name, table)) }
+            @if entry.fields.iter().next().is_some() {
+                (html::section("fields", place.say(words::DETAILS), rows::facts(&place.protocol, &entry.fields)))
+            }
+            @for table in &entry.tables {
+                (related(&place, table, |row| html! { (actions(&place, name, &row.actions)) (task::buttons(&place, name, &row.tasks)) }))
+            }
             (clients)
         }
     };
     let content = match entry {
         Some(entry) => shown_value(&place, name, entry),
-        None => html::notice(Tone::Unknown, html! { p id="missing" { (place.say(words::MISSING)) } }),
+        None => missing(&place, &explain::timeline_of_missing(&place, &caller, name).await),
     };
     let (placement, content) = match entry.and_then(|entry| entry.grid.as_ref()) {
         Some(grid) => (grid::show(&place, grid), grid::settings(&place, content)),
@@ -53,16 +57,28 @@ pub(super) async fn show(context: Context) -> Answer {
     };
     // A version may be a hash of the value, so a caller without the right to values does not get it.
     let version = entry.map(|entry| if place.may_read_values() { entry.version.as_str() } else { "" });
-    let title = html! { (html::name(name)) (rows::badge(place.language(), entry.and_then(|entry| entry.severity))) };
+    let display_name = entry.and_then(|entry| entry.display_name.as_ref()).filter(|shown| shown.as_bytes() != name);
+    let title = html! {
+        @if let Some(shown) = display_name { (html::text(shown)) " " span.note { (html::name(name)) } } @else { (place.title(name)) }
+        (rows::badge(place.language(), entry.and_then(|entry| entry.severity)))
+    };
     let body = html! {
         (html::live("title", html::heading(title, entry.map(|entry| tools(&place, name, entry)).unwrap_or_default())))
         (tabs(&place, name, entry.is_some_and(|entry| explain::subject(&place, entry).is_some()), Tab::Item))
+        (html::live("notices", entry.map(|entry| place.notices(&entry.notices)).unwrap_or_default()))
         (html::live_list("replica-grid", placement))
         (html::live_on_request("entry", format!("{version:?}"), place.say(words::CHANGED_SHOW), content))
         (html::live_list("details", details))
     };
     let status = if entry.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
     place.context().show(place.page(name, &body).status(status).live(REFRESH))
+}
+
+fn missing(place: &Place, timeline: &Link) -> Markup {
+    let sentence = html! {
+        p { span id="missing" { (place.say(words::MISSING)) } " " a id="why-gone" href=(timeline) { (place.say(crate::words::timeline::WHY_GONE)) } }
+    };
+    html::notice(Tone::Unknown, sentence)
 }
 
 /// The links between the pages of an item. Empty if the caller can open only one of them.
@@ -84,11 +100,10 @@ fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {
         @if let Some(folder) = place.folder_of_children(name).filter(|_| entry.is_parent) {
             (place.button("children", &place.folder_link("data", &folder), words::CHILDREN))
         }
-        @if place.may_change() {
-            @if entry.can_put { (place.button("edit", &place.item_link("edit", name), words::EDIT)) }
-            (actions(place, name, &entry.actions))
-            @if entry.can_delete { (place.button("delete", &place.item_link("delete", name), words::DELETE)) }
-        }
+        @if place.may_change() && entry.can_put { (place.button("edit", &place.item_link("edit", name), words::EDIT)) }
+        (actions(place, name, &entry.actions))
+        (task::buttons(place, name, &entry.tasks))
+        @if place.may_change() && entry.can_delete { (place.button("delete", &place.item_link("delete", name), words::DELETE)) }
     }
 }
 
@@ -128,15 +143,17 @@ fn shown_value(place: &Place, name: &[u8], entry: &Entry) -> Markup {
 
 /// The name of a related row, as a link if the row opens an item.
 pub(super) fn row_name(place: &Place, row: &Row) -> Markup {
-    let Some(link) = &row.link else { return html::name(&row.name) };
+    let shown = row.display_name.as_ref().map_or(&row.name[..], String::as_bytes);
+    let Some(link) = &row.link else { return html::name(shown) };
     let target = || place.item_link("item", &link.name).with("collection", link.collection);
-    rows::linked(place.language(), &row.name, &link.name, target)
+    rows::linked(place.language(), shown, &link.name, target)
 }
 
-fn related(place: &Place, name: &[u8], table: &Table) -> Markup {
+/// A table with its title. `links` gives the last cell of a row.
+pub(super) fn related(place: &Place, table: &Table, links: impl Fn(&Row) -> Markup) -> Markup {
     let (language, first) = (place.language(), |row: &Row| row_name(place, row));
     let id = format!("rows-{}", table.name);
-    let shown = rows::table(&place.protocol, &id, &table.rows, first, |row| actions(place, name, &row.actions));
+    let shown = rows::table(&place.protocol, &id, &table.rows, first, links);
     let body = html! {
         @if shown.is_empty() { p.quiet { (place.say(words::NONE)) } } @else { (shown) }
         @if table.is_cut { p.note { (words::first_rows(language, table.rows.len())) } }
@@ -155,10 +172,15 @@ pub(super) async fn download(context: Context) -> Answer {
         place.read(&caller, name).await?.value
     };
     let value = value.ok_or_else(|| Refusal::not_found(place.say(words::NO_VALUE)))?;
-    let disposition = format!("attachment; filename=\"{}\"", file_name(&name[place.parent(name).len()..]));
+    Ok(attachment(&name[place.parent(name).len()..], value))
+}
+
+/// A file that the browser saves.
+pub(super) fn attachment(name: &[u8], bytes: Vec<u8>) -> Response {
+    let disposition = format!("attachment; filename=\"{}\"", file_name(name));
     let headers =
         [(header::CONTENT_TYPE, "application/octet-stream".to_owned()), (header::CONTENT_DISPOSITION, disposition)];
-    Ok((headers, value).into_response())
+    (headers, bytes).into_response()
 }
 
 /// The end of a name, in characters that mean nothing to a header or a file system.

@@ -1,21 +1,24 @@
 //! List of a folder, or the results of a search. Each page is one bounded scan, and its link holds the whole query.
 
 use axum::http::{HeaderValue, header};
-use frontend::view::browser::{Caller, Listing, Query, Row, RowKind, Search};
+use frontend::view::browser::{Caller, Filter, Folder, Listing, Query, Row, RowKind, Search};
 use maud::{Markup, html};
 
 use super::place::{NAME_BYTES_MAX, Place};
 use super::protocol::Protocol;
-use super::{index, rows};
+use super::{choices, index, rows, task};
 use crate::html::{self, Tone};
 use crate::query::Link;
-use crate::words::{Text, data as words};
+use crate::words::{Text, data as words, tasks};
 use crate::{Answer, Context, Refusal};
 
 /// The rows of a page.
 pub(super) const ROWS_MAX: usize = 200;
 /// A scan that has found nothing goes on after this pause, in which the user can stop it.
 const PAUSE_SECONDS: u32 = 1;
+
+/// The order by time, in a query.
+const NEWEST: &str = "newest";
 
 /// The meaning of the text in the search box.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,6 +48,17 @@ struct List<'a> {
     find: &'a [u8],
     mode: Mode,
     with_deleted: bool,
+    filter: Option<Filter>,
+    /// The field of time by which it is sorted.
+    newest_by: Option<&'static str>,
+}
+
+/// The protocol's answers for a list.
+struct Found {
+    listing: Listing,
+    offers: Folder,
+    /// The top folders, if the user can choose one.
+    top: Option<Listing>,
 }
 
 pub(super) async fn show(context: Context) -> Answer {
@@ -55,16 +69,25 @@ pub(super) async fn show(context: Context) -> Answer {
     let list = List::of(&place)?;
     let searches_values = list.mode == Mode::Values && !list.find.is_empty();
     let caller = if searches_values { place.value_caller()? } else { place.caller()? };
-    let listing = list.scan(caller.clone()).await?;
+    let Found { listing, offers, top } = list.scan(caller.clone()).await?;
 
     let query = &place.context().query;
     let read = query.number::<u64>("read").unwrap_or(0).saturating_add(listing.rows_read);
     let next = listing.next.as_ref().map(|next| list.link().with("start", next).with("read", read.to_string()));
     let goes_on = next.as_ref().filter(|_| listing.rows.is_empty() && query.bytes("stop").is_none());
     let body = html! {
-        (html::heading(list.title(), list.tools(&caller)))
+        (html::heading(list.title(), list.tools(&caller, &offers)))
+        @if let Some(top) = &top { (choices::top_folders(&place, top, list.folder, |folder| list.link_in(folder))) }
+        (place.notices(&offers.notices))
         (list.search_form())
-        @if listing.rows.is_empty() { (list.nothing(next.is_some(), goes_on.is_some())) } @else { (list.table(&listing)) }
+        @if listing.rows.is_empty() { (list.nothing(next.is_some(), goes_on.is_some())) } @else { (list.table(&listing, &offers)) }
+        @if list.newest_by.is_some() {
+            @if next.is_some() || query.bytes("start").is_some() {
+                p.note id="sorted" { (place.say(tasks::SORTED_IN_PARTS)) }
+            } @else if listing.rows.len() == ROWS_MAX {
+                p.note id="sorted" { (tasks::only_newest(place.language(), ROWS_MAX)) }
+            }
+        }
         @if listing.is_local { p.note { (words::local_rows(place.language(), place.context().admin().member())) } }
         @if let Some(sentence) = listing.gap { p.note id="gap" { (place.say(sentence)) } }
         (pager(&place.protocol, &list.link(), next.clone(), &list.progress(&listing, read)))
@@ -98,15 +121,26 @@ impl<'a> List<'a> {
         }
         let mode = Mode::ALL.into_iter().find(|mode| query.text("mode") == Some(mode.texts().0));
         let with_deleted = place.collection.lists_deleted && query.bytes("deleted").is_some();
-        Ok(List { place, folder: place.folder()?, find, mode: mode.unwrap_or(Mode::Names), with_deleted })
+        let filter = place.collection.filters.iter().find(|filter| query.text("filter") == Some(filter.name)).copied();
+        let newest_by = place.collection.time_field.filter(|_| query.text("sort") == Some(NEWEST));
+        Ok(List {
+            place,
+            folder: place.folder()?,
+            find,
+            mode: mode.unwrap_or(Mode::Names),
+            with_deleted,
+            filter,
+            newest_by,
+        })
     }
 
     fn is_search(&self) -> bool {
         !self.find.is_empty() && self.mode != Mode::Prefix
     }
 
-    async fn scan(&self, caller: Caller) -> Result<Listing, Refusal> {
+    async fn scan(&self, caller: Caller) -> Result<Found, Refusal> {
         let place = self.place;
+        let is_below_top = place.collection.top_folders.is_some() && !self.folder.is_empty();
         let search = Search { text: self.find.to_vec(), in_values: self.mode == Mode::Values };
         let query = Query {
             folder: self.folder.to_vec(),
@@ -116,12 +150,19 @@ impl<'a> List<'a> {
             start: place.context().query.bytes("start").unwrap_or_default().to_vec(),
             limit: ROWS_MAX,
             is_for_view: false,
+            is_flat: is_below_top,
+            searches_fields: place.collection.searches_fields,
+            filter: self.filter,
+            newest_by: self.newest_by,
         };
         let turn =
-            if self.is_search() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };
+            if query.is_selective() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };
         let listing = place.call(move |browser, collection| {
             let _turn = turn;
-            browser.list(&caller, collection, &query)
+            let listing = browser.list(&caller, collection, &query)?;
+            let top =
+                is_below_top.then(|| browser.list(&caller, collection, &Query { limit: ROWS_MAX, ..Query::default() }));
+            Ok(Found { listing, offers: browser.folder(&caller, collection, &query.folder)?, top: top.transpose()? })
         });
         listing.await.map_err(|error| place.refusal(&error))
     }
@@ -133,26 +174,39 @@ impl<'a> List<'a> {
 
     /// The first page of this list.
     fn link(&self) -> Link {
-        let link = self.folder_link(self.folder);
+        self.link_in(self.folder)
+    }
+
+    /// The first page of the same search in a folder.
+    fn link_in(&self, folder: &[u8]) -> Link {
+        let link = self.folder_link(folder).with_some("filter", self.filter.map(|filter| filter.name));
+        let link = link.with_some("sort", self.newest_by.map(|_| NEWEST));
         if self.find.is_empty() { link } else { link.with("find", self.find).with("mode", self.mode.texts().0) }
     }
 
     fn title(&self) -> Markup {
-        html! { @if self.folder.is_empty() { (self.place.say(self.place.collection.title)) } @else { (html::name(self.folder)) } }
+        let (place, folder) = (self.place, self.folder);
+        let Some((_, id)) = folder.split_last() else { return html! { (place.say(place.collection.title)) } };
+        // Applications name a top folder by its ID.
+        let has_id = place.split_top(folder).is_some_and(|(top, rest)| rest.is_empty() && top.as_bytes() != id);
+        html! { (place.title(folder)) @if has_id { " " span.note { (html::name(id)) } } }
     }
 
-    fn tools(&self, caller: &Caller) -> Markup {
+    fn tools(&self, caller: &Caller, offers: &Folder) -> Markup {
         let (place, collection) = (self.place, self.place.collection);
+        let may_change = place.may_change() && !offers.is_read_only;
         html! {
             @if caller.login.is_none() && place.browser.has_login() {
                 a id="protocol-login" href=(place.context().login_link(Some(place.protocol.base().name))) {
                     (words::log_in_to(place.language(), place.protocol.base().title))
                 }
             }
-            @if place.may_change() && collection.create_hint.is_some() {
+            // A task with this name takes the place of the plain editor.
+            @if may_change && collection.create_hint.is_some() && !offers.tasks.contains(&"create") {
                 (place.button("create", &place.folder_link("create", self.folder), words::CREATE))
             }
-            @if place.may_change() && collection.can_delete_folders && !self.folder.is_empty() {
+            @for task in choices::tasks(place, offers, false) { (task::button(place, task, place.folder_link("task", self.folder))) }
+            @if may_change && collection.can_delete_folders && !self.folder.is_empty() {
                 (place.button("delete-folder", &place.folder_link("delete-folder", self.folder), words::DELETE_FOLDER))
             }
         }
@@ -166,7 +220,22 @@ impl<'a> List<'a> {
                 autocapitalize="off" aria-label=(place.say(words::SEARCH_TEXT)) placeholder=(place.say(words::SEARCH_TEXT));
             select id="mode" name="mode" aria-label=(place.say(words::SEARCH_MODE)) {
                 @for mode in Mode::ALL.into_iter().filter(|mode| offers_values || *mode != Mode::Values) {
-                    option value=(mode.texts().0) selected[mode == self.mode] { (place.say(mode.texts().1)) }
+                    @let has_columns = mode == Mode::Names && place.collection.searches_fields;
+                    option value=(mode.texts().0) selected[mode == self.mode] { (place.say(if has_columns { tasks::IN_COLUMNS } else { mode.texts().1 })) }
+                }
+            }
+            @if !place.collection.filters.is_empty() {
+                select id="filter" name="filter" aria-label=(place.say(tasks::FILTER)) {
+                    option value="" { (place.say(tasks::ALL)) }
+                    @for filter in place.collection.filters {
+                        option value=(filter.name) selected[self.filter == Some(*filter)] { (place.say(filter.title)) }
+                    }
+                }
+            }
+            @if place.collection.time_field.is_some() {
+                select id="sort" name="sort" aria-label=(place.say(tasks::ORDER)) {
+                    option value="" { (place.say(tasks::BY_NAME)) }
+                    option value=(NEWEST) selected[self.newest_by.is_some()] { (place.say(tasks::NEWEST_FIRST)) }
                 }
             }
             @if place.collection.lists_deleted {
@@ -177,8 +246,11 @@ impl<'a> List<'a> {
         html::search_form(&place.folder_link("data", self.folder), controls)
     }
 
-    fn table(&self, listing: &Listing) -> html::Table {
-        rows::table(&self.place.protocol, "rows", &listing.rows, |row| self.name(row), |row| self.children(row))
+    fn table(&self, listing: &Listing, offers: &Folder) -> Markup {
+        let (place, tasks) = (self.place, choices::tasks(self.place, offers, true));
+        let name = |row: &Row| html! { @if !tasks.is_empty() { (choices::pick(place, row)) } (self.name(row)) };
+        let table = rows::table(&place.protocol, "rows", &listing.rows, name, |row| self.children(row));
+        html! { @if tasks.is_empty() { (table) } @else { (choices::selection(place, self.folder, &tasks, &table)) } }
     }
 
     fn name(&self, row: &Row) -> Markup {
@@ -193,7 +265,11 @@ impl<'a> List<'a> {
             (None, RowKind::Deleted) if place.may_read_values() => place.item_link("history", name),
             (None, _) => place.item_link("item", name),
         };
+        // A search from the top finds items of all top folders.
+        let top = place.split_top(shown).filter(|_| self.folder.is_empty() && row.kind != RowKind::Folder);
+        let shown = top.as_ref().map_or(shown, |(_, rest)| rest);
         html! {
+            @if let Some((top, _)) = &top { span.top-folder { (html::text(top)) } " " }
             span.folder[row.kind == RowKind::Folder] { (rows::linked(place.language(), display_name.unwrap_or(shown), name, link)) }
             @if display_name.is_some() { " " span.note { (html::name(shown)) } }
             @if row.kind == RowKind::Deleted { " " (html::badge(Tone::Unknown, place.say(words::DELETED))) }
@@ -216,7 +292,7 @@ impl<'a> List<'a> {
         }
         html::empty(place.say(if has_next {
             words::NOTHING_YET
-        } else if !self.find.is_empty() {
+        } else if !self.find.is_empty() || self.filter.is_some() {
             words::NO_MATCH
         } else {
             words::EMPTY_LIST
@@ -231,7 +307,7 @@ impl<'a> List<'a> {
                 words::rows_read_of(language, html::count(read), html::count(total))
             }
             _ if self.is_search() => words::rows_read(language, html::count(read)),
-            Some(total) if total > 0 => words::total(language, html::count(total)),
+            Some(total) if total > 0 && self.filter.is_none() => words::total(language, html::count(total)),
             _ => String::new(),
         }
     }

@@ -3,17 +3,21 @@
 //! | module | job |
 //! |---|---|
 //! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
-//! | `index`, `list` | all protocols; a folder or a search |
+//! | `index`, `list`, `choices` | all protocols; a folder or a search; its top folder and its selected rows |
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
 //! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
+//! | `task` | the tasks of a protocol, with inputs and a preview |
+//! | `editor`, `syntax` | colours and drafts in the browser; the checks of YAML, JSON, XML, TOML and properties |
 //! | `rows`, `value` | tables of rows; values and their differences as HTML |
 //! | `encoding`, `notation`, `diff` | the text of an editor; JSON and hex dumps; the comparison of two values |
 
+mod choices;
 mod clients;
 mod confirm;
 mod diff;
 mod edit;
+pub(crate) mod editor;
 mod encoding;
 mod explain;
 mod grid;
@@ -25,6 +29,8 @@ mod notation;
 mod place;
 mod protocol;
 pub(crate) mod rows;
+mod syntax;
+mod task;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -53,4 +59,10 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.change("delete-folder-confirmed", Need::Data, confirm::delete_folder);
     routes.page("action", Need::Data, confirm::ask_action);
     routes.change("action-confirmed", Need::Data, confirm::action);
+
+    routes.page("task", Need::Data, task::show);
+    routes.question("task-step", Need::Data, task::show);
+    routes.question("task-download", Need::Data, task::download);
+    routes.change("task-confirmed", Need::Data, task::confirmed);
+    routes.page("compare", Need::Data, task::compare);
 }

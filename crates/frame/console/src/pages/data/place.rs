@@ -7,7 +7,9 @@ use std::time::Duration;
 use admin::Unavailable;
 use axum::http::StatusCode;
 use frontend::view::Browser;
-use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry};
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Notice, Sentence,
+};
 use maud::{Markup, html};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -61,11 +63,12 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The collection that the query names, or the protocol's first.
+    /// The collection that the query names, or the first that the user may open.
     pub(super) fn of(context: Context) -> Result<Place, Refusal> {
         let protocol = Protocol::of(context)?;
         let browser = protocol.context.admin().browser(protocol.name())?.ok_or_else(|| protocol.unknown_list())?;
-        let name = protocol.context.query.bytes("collection");
+        let first = || protocol.open_lists(&*browser).first().map(|first| first.name.as_bytes());
+        let name = protocol.context.query.bytes("collection").or_else(first);
         let found = browser.collections().iter().find(|other| name.is_none_or(|name| other.name.as_bytes() == name));
         let collection = found.ok_or_else(|| protocol.unknown_list())?;
         Ok(Place { protocol, browser, collection })
@@ -81,6 +84,33 @@ impl Place {
 
     pub(super) fn say(&self, text: Text) -> &'static str {
         self.protocol.say(text)
+    }
+
+    /// A sentence of the protocol in the language of the request.
+    pub(super) fn tell(&self, sentence: &Sentence) -> Markup {
+        html::text(self.language().pick(&sentence.english, &sentence.chinese))
+    }
+
+    pub(super) fn notices(&self, notices: &[Notice]) -> Markup {
+        html! {
+            @for notice in notices {
+                @let sentence = html! { p.told { (self.tell(&notice.sentence)) } };
+                @if let Some(severity) = notice.severity { (html::notice(severity.into(), sentence)) } @else { (sentence) }
+            }
+        }
+    }
+
+    /// The name for people of the top folder with which a name starts, and the rest of that name.
+    pub(super) fn split_top<'a>(&self, name: &'a [u8]) -> Option<(String, &'a [u8])> {
+        self.collection.top_folders?;
+        let (top, rest) = name.split_at(name.iter().position(|byte| Some(*byte) == self.collection.separator)? + 1);
+        Some((self.browser.display_name(&self.caller().ok()?, self.collection.name, top)?, rest))
+    }
+
+    /// The name of an item or a folder for a heading.
+    pub(super) fn title(&self, name: &[u8]) -> Markup {
+        let Some((top, rest)) = self.split_top(name) else { return html::name(name) };
+        html! { span.top-folder { (html::text(top)) } @if !rest.is_empty() { " " (html::name(rest)) } }
     }
 
     /// The item that the query names.
@@ -153,8 +183,19 @@ impl Place {
 
     /// A page about an item or a folder, below the links to the folders above it.
     pub(super) fn page(&self, name: &[u8], body: &Markup) -> Page {
-        let lists = self.browser.collections().iter().map(|other| (other.name, self.say(other.title)));
-        let subject = if name.is_empty() { self.say(self.collection.title).to_owned() } else { html::visible(name) };
+        // The chosen top folder stays, if the other list has the same kind.
+        let top = name.split_inclusive(|byte| Some(*byte) == self.collection.separator).next();
+        let top = top.filter(|top| top.len() <= NAME_BYTES_MAX && top.last() == self.collection.separator.as_ref());
+        let lists = self.protocol.open_lists(&*self.browser).into_iter().map(|other| {
+            let top = top.filter(|_| other.top_folders.is_some() && other.top_folders == self.collection.top_folders);
+            let link = self.protocol.link("data").with("collection", other.name).with_some("folder", top);
+            (link, self.say(other.title).to_owned(), other.name == self.collection.name)
+        });
+        let subject = match self.split_top(name) {
+            Some((top, rest)) => html::visible([top.as_bytes(), b" ", rest].concat().trim_ascii_end()),
+            None if name.is_empty() => self.say(self.collection.title).to_owned(),
+            None => html::visible(name),
+        };
         let done = self.context().query.text("done");
         let done = Done::ALL.map(Done::texts).into_iter().find(|(name, _)| Some(*name) == done);
         let body = html! {
@@ -165,21 +206,27 @@ impl Place {
             (body)
         };
         let title = format!("{subject} · {}", self.protocol.component.title);
-        self.protocol.page(lists, self.collection.name, title, &body)
+        self.protocol.page(lists, title, &body)
     }
 
     fn path(&self, mut folder: &[u8]) -> Markup {
         let mut parts = Vec::new();
         while !folder.is_empty() && parts.len() < PATH_PARTS_MAX {
             let parent = self.parent(folder);
-            parts.push((self.folder_link("data", folder), &folder[parent.len()..]));
+            let part = html::name(&folder[parent.len()..]);
+            let top = self
+                .split_top(folder)
+                .filter(|(top, _)| parent.is_empty() && top.as_bytes() != &folder[..folder.len() - 1]);
+            let part =
+                html! { @if let Some((top, _)) = top { (html::text(top)) " " span.note { (part) } } @else { (part) } };
+            parts.push((self.folder_link("data", folder), part));
             folder = parent;
         }
         html! {
             nav.path id="path" aria-label=(self.say(words::FOLDERS)) {
                 a href=(self.link("data")) { (self.say(self.collection.title)) }
                 @if !folder.is_empty() { span { "…" } }
-                @for (link, part) in parts.into_iter().rev() { a href=(link) { (html::name(part)) } }
+                @for (link, part) in parts.into_iter().rev() { a href=(link) { (part) } }
             }
         }
     }
@@ -203,6 +250,12 @@ impl Place {
         }
     }
 
+    /// The type and the notices of an item that does not exist yet.
+    pub(super) async fn new_item(&self, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
+        let (caller, name) = (caller.clone(), name.to_vec());
+        self.call(move |browser, collection| browser.new_item(&caller, collection, &name)).await
+    }
+
     /// One item, which must exist.
     pub(super) async fn read(&self, caller: &Caller, name: &[u8]) -> Result<Entry, Refusal> {
         let found = self.find(caller, name).await.map_err(|error| self.refusal(&error))?;
@@ -221,6 +274,20 @@ impl Place {
         }
     }
 
+    /// Runs a change on the runtime of the protocol.
+    pub(super) async fn run<T, F>(&self, change: impl FnOnce(Arc<dyn Browser>, &'static str) -> F) -> BrowseResult<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = BrowseResult<T>> + Send + 'static,
+    {
+        let change = change(Arc::clone(&self.browser), self.collection.name);
+        self.context().admin().run(self.protocol.name(), change).await.unwrap_or_else(|reason| {
+            let has_started = matches!(reason, Unavailable::Stopped | Unavailable::Panicked);
+            let kind = if has_started { BrowseErrorKind::OutcomeUnknown } else { BrowseErrorKind::Unavailable };
+            Err(BrowseError::new(kind, reason))
+        })
+    }
+
     /// Makes a change and writes its log line.
     pub(super) async fn change(
         &self,
@@ -229,13 +296,9 @@ impl Place {
         subject: &[u8],
         change: Change,
     ) -> BrowseResult<()> {
-        let (protocol, browser, collection) = (self.protocol.name(), Arc::clone(&self.browser), self.collection.name);
-        let task = async move { browser.change(&caller, collection, change).await };
-        let outcome = self.context().admin().run(protocol, task).await.unwrap_or_else(|reason| {
-            let has_started = matches!(reason, Unavailable::Stopped | Unavailable::Panicked);
-            let kind = if has_started { BrowseErrorKind::OutcomeUnknown } else { BrowseErrorKind::Unavailable };
-            Err(BrowseError::new(kind, reason))
-        });
+        let (protocol, collection) = (self.protocol.name(), self.collection.name);
+        let outcome =
+            self.run(|browser, collection| async move { browser.change(&caller, collection, change).await }).await;
         let logged = outcome.as_ref().copied().map_err(|error| error as &dyn Display);
         self.context().log_change(action, Some(protocol), &[collection.as_bytes(), b" ", subject].concat(), logged);
         outcome

@@ -1,5 +1,7 @@
 //! Protocol or service of a request, and the parts that all of its pages have.
 
+use frontend::view::Browser;
+use frontend::view::browser::Collection;
 use frontend::{Component, FrontEnd};
 use maud::{Markup, html};
 
@@ -22,9 +24,10 @@ fn served(context: &Context) -> impl Iterator<Item = Component> {
 }
 
 impl Protocol {
-    /// The protocols that this member serves, and the services on them.
+    /// The protocols that this member serves and the user may open, and the services on them.
     pub(super) fn all(context: &Context) -> impl Iterator<Item = Protocol> {
-        served(context).map(|component| Protocol { context: context.clone(), component })
+        let open = served(context).filter(|component| context.may_open(component.base().name));
+        open.map(|component| Protocol { context: context.clone(), component })
     }
 
     /// The protocol that the query names.
@@ -44,6 +47,12 @@ impl Protocol {
         self.component.base()
     }
 
+    /// The lists that the user may open.
+    pub(super) fn open_lists(&self, browser: &dyn Browser) -> Vec<&'static Collection> {
+        let caller = self.context.login_caller(self.base().name);
+        browser.collections().iter().filter(|list| browser.may_open(&caller, list.name)).collect()
+    }
+
     /// The text in the language of the request.
     pub(super) fn say(&self, text: Text) -> &'static str {
         self.context.language.of(text)
@@ -54,21 +63,17 @@ impl Protocol {
         Link::to(page).with("protocol", self.name())
     }
 
-    /// A page below the links to all protocols and to this one's lists. Each list has a name and a title.
+    /// A page below the links to all protocols and to this one's lists. Each list has a link and a title, and may be the current one.
     pub(super) fn page(
         &self,
-        lists: impl IntoIterator<Item = (&'static str, &'static str)>,
-        current: &str,
+        lists: impl IntoIterator<Item = (Link, String, bool)>,
         title: String,
         body: &Markup,
     ) -> Page {
-        let protocols = served(&self.context).map(|component| {
+        let protocols = Protocol::all(&self.context).map(|Protocol { component, .. }| {
             let name = component.name;
             (Link::to("data").with("protocol", name), component.title.to_owned(), name == self.name())
         });
-        let lists = lists
-            .into_iter()
-            .map(|(name, title)| (self.link("data").with("collection", name), title.to_owned(), name == current));
         let body = html! {
             div.row.sources {
                 (html::tabs(self.say(words::PROTOCOLS), protocols))

@@ -1,7 +1,9 @@
 //! Tests of the data pages, by requests to the mounted console.
 
+mod editor;
 mod grid;
 mod store;
+mod tasks;
 mod visitor;
 
 use std::collections::BTreeSet;

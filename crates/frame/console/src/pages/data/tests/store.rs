@@ -6,11 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use frontend::view::browser::{
-    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Grid, History, HistoryQuery,
-    Listing, Login, Query, Row, RowKind, Scan, Step, Table, Version,
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Folder, Grid, History,
+    HistoryQuery, Input, Listing, Login, Preview, Query, Row, RowKind, Scan, Step, Table, TaskRequest, TaskResult,
+    Version,
 };
 use frontend::view::{Browser, Client, Page, ResourceKind, Summary, Text};
 use frontend::{BoxFuture, Description, FrontEnd, ImportRules, MetricsPage, ProtocolView, UnknownSubject};
+
+use super::tasks;
 
 /// Text that breaks a page if it is not escaped.
 pub(super) const MARKUP: &str = "<x-evil a=\"'&amp;\"></textarea></title></c-live>\u{202e}";
@@ -78,6 +81,8 @@ pub(super) struct Store {
     pub(super) refusal: Mutex<Option<BrowseErrorKind>>,
     /// Any user can log in. Keys then have subjects: that of `a/leased` is hidden, and `a/secret` cannot be read.
     pub(super) has_login: AtomicBool,
+    /// It has the collections of [`tasks`].
+    pub(super) has_tasks: AtomicBool,
     /// The grid of each key.
     pub(super) grid: Mutex<Option<Grid>>,
 }
@@ -129,7 +134,31 @@ impl Store {
 
 impl Browser for Store {
     fn collections(&self) -> &'static [Collection] {
-        KEYS
+        if self.has_tasks.load(Ordering::Relaxed) { tasks::COLLECTIONS } else { KEYS }
+    }
+
+    fn may_open(&self, _: &Caller, collection: &str) -> bool {
+        collection != "hidden"
+    }
+
+    fn display_name(&self, _: &Caller, _: &str, folder: &[u8]) -> Option<String> {
+        (folder == b"a/").then(|| format!("Production {MARKUP}"))
+    }
+
+    fn folder(&self, _: &Caller, _: &str, _: &[u8]) -> BrowseResult<Folder> {
+        Ok(Folder { tasks: tasks::COLLECTIONS[1].tasks.iter().map(|task| task.name).collect(), ..Folder::default() })
+    }
+
+    fn inputs(&self, _: &Caller, _: &str, request: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        Ok(tasks::inputs(request))
+    }
+
+    fn preview(&self, _: &Caller, _: &str, request: &TaskRequest) -> BrowseResult<Preview> {
+        Ok(tasks::preview(self, request))
+    }
+
+    fn run<'a>(&'a self, _: &'a Caller, _: &'a str, request: TaskRequest) -> BoxFuture<'a, BrowseResult<TaskResult>> {
+        Box::pin(ready(Ok(tasks::run(self, &request))))
     }
 
     fn has_login(&self) -> bool {

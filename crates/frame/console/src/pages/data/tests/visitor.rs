@@ -21,6 +21,7 @@ pub(super) struct Visitor {
     /// The role of the connection.
     pub(super) role: Role,
     pub(super) cookie: String,
+    pub(super) address: [u8; 4],
     mount: Arc<dyn Mount>,
     _registration: Registration,
 }
@@ -45,8 +46,14 @@ impl Visitor {
         let view = Arc::new(View(Arc::clone(&store)));
         let registration = console.admin.register("store", view, Pages::default(), &Handle::current());
         let mount = router::mount(console, &router::table(), ScopedRuntime::start(&scope(), Some(1)).unwrap());
-        let mut visitor =
-            Visitor { store, role: Role::Reader, cookie: String::new(), mount, _registration: registration };
+        let mut visitor = Visitor {
+            store,
+            role: Role::Reader,
+            cookie: String::new(),
+            address: [127, 0, 0, 1],
+            mount,
+            _registration: registration,
+        };
 
         let order = Request::post(LINK_PATH).header("content-type", "application/json");
         let link = visitor.send(visitor.mount.operator_routes(), order, r#"{"seconds":3600}"#.to_owned()).await;
@@ -57,7 +64,7 @@ impl Visitor {
     }
 
     async fn send(&self, mut router: axum::Router, head: request::Builder, body: String) -> Reply {
-        let connection = Connection { address: ([127, 0, 0, 1], 5).into(), role: self.role, is_encrypted: false };
+        let connection = Connection { address: (self.address, 5).into(), role: self.role, is_encrypted: false };
         let head = head.extension(connection).header("host", "127.0.0.1").header("cookie", &self.cookie);
         let Ok(response) = router.call(head.body(Body::from(body)).unwrap()).await;
         let (head, body) = response.into_parts();
@@ -67,6 +74,10 @@ impl Visitor {
 
     pub(super) async fn get(&self, link: impl std::fmt::Display) -> Reply {
         self.send(self.mount.pages(), Request::get(format!("/console/{link}")), String::new()).await
+    }
+
+    pub(super) async fn post(&self, link: &str, form: &str) -> Reply {
+        self.send(self.mount.pages(), Request::post(format!("/console/{link}")), form.to_owned()).await
     }
 
     /// Sends the page's form whose action starts with `action`. `typed` replaces the values of its fields.

@@ -1,0 +1,278 @@
+//! Tasks of a protocol: the form, the preview and the run. The server keeps nothing between the steps.
+//!
+//! A run has the names, the inputs and the protocol's token that the user saw in the preview: its form carries their hash.
+//! Only a task with a password runs without a preview, because no page may carry that.
+
+mod inputs;
+mod pages;
+
+use std::fmt::Display;
+
+use axum::http::{Method, StatusCode};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use frontend::audit::{Kind, Outcome};
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, Caller, Input, InputKind, Offer, Preview, SELECTION_MAX, Scope, Task, TaskKind,
+    TaskRequest, TaskResult,
+};
+use maud::{Markup, html};
+use ring::digest;
+
+pub(super) use self::pages::compare;
+use super::item;
+use super::place::{Done, NAME_BYTES_MAX, Place};
+use crate::html;
+use crate::query::{Link, Query};
+use crate::words::{login, tasks as words};
+use crate::{Answer, Context, Refusal};
+
+/// The field of each selected row.
+pub(super) const PICK: &str = "pick";
+/// The field that marks a form with inputs.
+const FILLED: &str = "filled";
+/// The field with the hash of a preview.
+const PREVIEWED: &str = "previewed";
+/// The changed items in one line of the audit log, which cuts a line after 32 subjects.
+const SUBJECTS_MAX: usize = 30;
+
+fn changes(task: &Task) -> bool {
+    matches!(task.kind, TaskKind::Change | TaskKind::Danger)
+}
+
+/// The task of this name, if the console lets the user run it.
+pub(super) fn allowed(place: &Place, name: &str) -> Option<&'static Task> {
+    let task = place.collection.tasks.iter().find(|task| task.name == name)?;
+    (if changes(task) { place.may_change() } else { place.may_read_values() }).then_some(task)
+}
+
+/// The button that opens a task. `target` names its folder or its item.
+pub(super) fn button(place: &Place, task: &Task, target: Link) -> Markup {
+    html! { a.button data-task=(task.name) href=(target.with("task", task.name)) { (place.say(task.title)) } }
+}
+
+/// The buttons for the tasks of an item.
+pub(super) fn buttons(place: &Place, name: &[u8], offers: &[Offer]) -> Markup {
+    html! {
+        @for offer in offers {
+            @if let Some(task) = allowed(place, offer.task) {
+                @let argument = Some(&offer.argument).filter(|argument| !argument.is_empty());
+                (button(place, task, place.item_link("task", name).with_some("argument", argument)))
+            }
+        }
+    }
+}
+
+/// The form of a task, or its preview. It changes nothing.
+pub(super) async fn show(context: Context) -> Answer {
+    let place = Place::of(context)?;
+    let mut step = Step::of(&place).await?;
+    // A link cannot fill in a change.
+    let may_be_filled = place.context().method == Method::POST || step.task.kind == TaskKind::Report;
+    let is_filled = may_be_filled && fields(&place).bytes(FILLED).is_some();
+    if step.has_password() || !(is_filled || step.inputs.is_empty()) {
+        return step.form_page(&html! {});
+    }
+    match step.preview().await {
+        Ok(preview) => step.preview_page(&preview, false).await,
+        Err(answer) => *answer,
+    }
+}
+
+/// Runs a task that changes data.
+pub(super) async fn confirmed(context: Context) -> Answer {
+    run(context, true).await
+}
+
+/// Runs a task that only makes a file.
+pub(super) async fn download(context: Context) -> Answer {
+    run(context, false).await
+}
+
+async fn run(context: Context, may_change: bool) -> Answer {
+    let place = Place::of(context)?;
+    let mut step = Step::of(&place).await?;
+    if step.task.kind != TaskKind::Download && !(may_change && changes(step.task)) {
+        return Err(Refusal::not_found(place.say(words::NO_SUCH_TASK)));
+    }
+    let preview = match step.preview().await {
+        Ok(preview) => preview,
+        Err(answer) => return *answer,
+    };
+    let is_previewed = step.has_password() || fields(&place).text(PREVIEWED) == Some(&step.hash(&preview));
+    if preview.refusal.is_some() || !is_previewed {
+        return step.preview_page(&preview, true).await;
+    }
+    let (caller, request) = (step.caller.clone(), TaskRequest { token: preview.token, ..step.request.clone() });
+    let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
+    step.log(result.as_ref());
+    match result {
+        Ok(result) => step.finish(result).await,
+        Err(error) => step.failed(&error),
+    }
+}
+
+/// The fields that hold the selection and the inputs.
+fn fields(place: &Place) -> &Query {
+    let context = place.context();
+    if context.method == Method::POST { &context.form } else { &context.query }
+}
+
+/// The items of a request.
+fn names(place: &Place, scope: Scope, folder: &[u8]) -> Result<Vec<Vec<u8>>, Refusal> {
+    let picked = fields(place).iter().filter(|(field, _)| *field == PICK).map(|(_, name)| name.to_vec());
+    let mut names: Vec<Vec<u8>> = match scope {
+        Scope::Folder => return Ok(Vec::new()),
+        Scope::Item => return Ok(vec![place.name()?.to_vec()]),
+        Scope::Selection | Scope::SelectionOrFolder => picked.collect(),
+    };
+    if names.len() > SELECTION_MAX {
+        return Err(Refusal::invalid(words::too_many_selected(place.language(), SELECTION_MAX)));
+    }
+    if names.is_empty() && scope == Scope::Selection {
+        return Err(Refusal::invalid(place.say(words::NOTHING_SELECTED)));
+    }
+    if names.iter().any(|name| !name.starts_with(folder) || name.len() > NAME_BYTES_MAX) {
+        return Err(Refusal::invalid(place.say(words::OUTSIDE_FOLDER)));
+    }
+    names.sort_unstable();
+    names.dedup();
+    Ok(names)
+}
+
+/// One request for a task that the console and the protocol let the user open.
+struct Step<'a> {
+    place: &'a Place,
+    task: &'static Task,
+    caller: Caller,
+    inputs: Vec<Input>,
+    /// It has the user's inputs after [`Step::preview`].
+    request: TaskRequest,
+}
+
+impl<'a> Step<'a> {
+    async fn of(place: &'a Place) -> Result<Step<'a>, Refusal> {
+        let query = &place.context().query;
+        let task = place.collection.tasks.iter().find(|task| query.text("task") == Some(task.name));
+        let task = task.ok_or_else(|| Refusal::not_found(place.say(words::NO_SUCH_TASK)))?;
+        let caller = if changes(task) { place.changing_caller()? } else { place.value_caller()? };
+        let folder = if task.scope == Scope::Item { &[] } else { place.folder()? };
+        let request = TaskRequest {
+            task: task.name,
+            folder: folder.to_vec(),
+            names: names(place, task.scope, folder)?,
+            argument: query.bytes("argument").unwrap_or_default().to_vec(),
+            ..TaskRequest::default()
+        };
+        let (asker, asked) = (caller.clone(), request.clone());
+        let inputs = place.call(move |browser, collection| browser.inputs(&asker, collection, &asked)).await;
+        let step = Step { place, task, caller, inputs: inputs.map_err(|error| place.refusal(&error))?, request };
+        if step.has_password() && !place.context().client.is_confidential {
+            return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(login::NOT_ENCRYPTED)));
+        }
+        Ok(step)
+    }
+
+    fn has_password(&self) -> bool {
+        self.inputs.iter().any(|input| input.kind == InputKind::Password)
+    }
+
+    /// The item, or the folder.
+    fn subject(&self) -> &[u8] {
+        if self.task.scope == Scope::Item { self.request.name() } else { &self.request.folder }
+    }
+
+    /// The page of that item or folder, or a step of this task.
+    fn link(&self, page: &'static str) -> Link {
+        let (place, subject) = (self.place, self.subject());
+        if self.task.scope == Scope::Item { place.item_link(page, subject) } else { place.folder_link(page, subject) }
+    }
+
+    fn origin(&self) -> Link {
+        self.link(if self.task.scope == Scope::Item { "item" } else { "data" })
+    }
+
+    fn step_link(&self, page: &'static str) -> Link {
+        let argument = Some(&self.request.argument).filter(|argument| !argument.is_empty());
+        self.link(page).with("task", self.task.name).with_some("argument", argument)
+    }
+
+    /// Reads and checks the inputs, and asks the protocol. The error is the page with the reason.
+    async fn preview(&mut self) -> Result<Preview, Box<Answer>> {
+        let place = self.place;
+        self.request.inputs =
+            self.inputs.iter().map(|input| (input.name, inputs::read(input, fields(place)))).collect();
+        let objection = |input| inputs::objection(place, input, self.request.bytes(input.name));
+        if let Some(sentence) = self.inputs.iter().find_map(objection) {
+            return Err(Box::new(self.form_page(&pages::refusal(&html::text(sentence)))));
+        }
+        let (caller, request) = (self.caller.clone(), self.request.clone());
+        let turn = place.turn().await.map_err(|error| Box::new(self.failed(&error)))?;
+        let preview = place.call(move |browser, collection| {
+            let _turn = turn;
+            browser.preview(&caller, collection, &request)
+        });
+        preview.await.map_err(|error| Box::new(self.failed(&error)))
+    }
+
+    fn hash(&self, preview: &Preview) -> String {
+        let TaskRequest { task, folder, names, argument, inputs, .. } = &self.request;
+        let own = [task.as_bytes(), &folder[..], &argument[..], &preview.token[..]];
+        let mut hash = digest::Context::new(&digest::SHA256);
+        for part in own.into_iter().chain(inputs.iter().map(|(_, bytes)| bytes).chain(names).map(Vec::as_slice)) {
+            hash.update(&part.len().to_be_bytes());
+            hash.update(part);
+        }
+        URL_SAFE_NO_PAD.encode(hash.finish())
+    }
+
+    /// The form keeps the user's inputs, unless the user lacks the right.
+    fn failed(&self, error: &BrowseError) -> Answer {
+        if self.inputs.is_empty() || matches!(error.kind, BrowseErrorKind::LoginNeeded | BrowseErrorKind::NotAllowed) {
+            return Err(self.place.refusal(error));
+        }
+        self.form_page(&pages::refusal(&html::text(self.place.sentence(error))))
+    }
+
+    fn log(&self, result: Result<&TaskResult, &BrowseError>) {
+        let (place, request) = (self.place, &self.request);
+        let (context, protocol, collection) =
+            (place.context(), place.protocol.name(), place.collection.name.as_bytes());
+        let mut parts = [collection, self.subject(), &request.argument[..]].map(<[u8]>::to_vec).to_vec();
+        parts.extend(inputs::logged(&self.inputs, request));
+        parts.retain(|part| !part.is_empty());
+        let failure = result.map_or_else(Some, |result| result.failure.as_ref());
+        let outcome = failure.map_or(Ok(()), |error| Err(error as &dyn Display));
+        context.log_change(request.task, Some(protocol), &parts.join(&b' '), outcome);
+
+        // A download changes nothing, so its lines name the selection.
+        let is_exported = !changes(self.task) && self.task.scope != Scope::Item;
+        let items = result.map_or(&[][..], |result| if is_exported { &request.names } else { &result.changed });
+        for names in items.chunks(SUBJECTS_MAX) {
+            let subjects = names.iter().map(|name| [collection, b" ", name].concat());
+            let audit = context.audit(Kind::Admin).operation(request.task).subject(protocol).subjects(subjects);
+            audit.end(if failure.is_none() { Outcome::Ok } else { Outcome::Unknown });
+        }
+    }
+
+    async fn finish(&self, mut result: TaskResult) -> Answer {
+        let place = self.place;
+        if let Some((name, bytes)) = result.file.take().filter(|_| result.failure.is_none()) {
+            return Ok(item::attachment(name.as_bytes(), bytes));
+        }
+        let next = match &result.next {
+            Some(next) => place.item_link("item", &next.name).with("collection", next.collection),
+            // A task may remove its item.
+            None if self.task.scope == Scope::Item
+                && matches!(place.find(&self.caller, self.subject()).await, Ok(None)) =>
+            {
+                place.folder_link("data", place.parent(self.subject()))
+            }
+            None => self.origin(),
+        };
+        if result.notices.is_empty() && result.tables.is_empty() && result.failure.is_none() {
+            return Ok(Done::Acted.redirect(next));
+        }
+        self.result_page(&result, &next)
+    }
+}
