@@ -4,10 +4,12 @@ use std::any::Any;
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::{AddAssign, Sub};
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::task::Waker;
 use std::time::Instant;
 
+use atomic_waker::AtomicWaker;
 use serde::{Deserialize, Serialize};
 
 use super::{Activity, lock};
@@ -76,6 +78,9 @@ pub struct Meter {
     sent_bytes: AtomicU64,
     watches: AtomicI64,
     pub(super) slowest_microseconds: AtomicU64,
+    is_ended: AtomicBool,
+    /// The tasks that wait to read and to write.
+    waiting: [AtomicWaker; 2],
     /// The member that lists the connection. It holds this meter too, until [`Meter::close`].
     pub(super) member: OnceLock<(ProtocolId, Arc<Activity>)>,
 }
@@ -96,6 +101,8 @@ impl Meter {
             sent_bytes: AtomicU64::new(0),
             watches: AtomicI64::new(0),
             slowest_microseconds: AtomicU64::new(0),
+            is_ended: AtomicBool::new(false),
+            waiting: Default::default(),
             member: OnceLock::new(),
         })
     }
@@ -170,6 +177,23 @@ impl Meter {
     #[must_use]
     pub fn slowest_microseconds(&self) -> u64 {
         self.slowest_microseconds.load(Ordering::Relaxed)
+    }
+
+    /// Ends the connection for an operator: its waiting and later reads and writes fail.
+    pub fn end(&self) {
+        self.is_ended.store(true, Ordering::SeqCst);
+        self.waiting.iter().for_each(AtomicWaker::wake);
+    }
+
+    /// Whether [`Meter::end`] was called.
+    #[must_use]
+    pub fn is_ended(&self) -> bool {
+        self.is_ended.load(Ordering::SeqCst)
+    }
+
+    /// Lets [`Meter::end`] wake the reading or the writing task. The task must check [`Meter::is_ended`] afterwards.
+    pub fn wake_at_end(&self, is_writer: bool, task: &Waker) {
+        self.waiting[usize::from(is_writer)].register(task);
     }
 
     /// The connection has ended. Its recent counts stay with its address and user.
