@@ -23,7 +23,7 @@ use tokio::time::timeout;
 /// A member that does not answer in this time is taken for silent.
 pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(2);
 /// What is to be done may take as long as an election and its own time limit.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 

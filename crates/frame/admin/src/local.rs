@@ -115,8 +115,32 @@ impl Admin {
     /// # Errors
     /// The member does not answer. An answer other than 200 is a [`client::HttpError`].
     pub async fn ask<T: DeserializeOwned>(&self, address: &str, path: &str) -> anyhow::Result<T> {
+        self.send(address, path, None).await
+    }
+
+    /// The same for a POST with a body in JSON, within 30 s. The order may arrive twice, so a repetition must do no harm.
+    ///
+    /// # Errors
+    /// See [`Admin::ask`].
+    pub async fn order<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        path: &str,
+        order: &impl serde::Serialize,
+    ) -> anyhow::Result<T> {
+        self.send(address, path, Some(serde_json::to_string(order)?)).await
+    }
+
+    async fn send<T: DeserializeOwned>(&self, address: &str, path: &str, body: Option<String>) -> anyhow::Result<T> {
         let own = self.encryption.clone().map(Credentials::Member);
-        let open = |authentication| client::open(address, authentication, Request::get(path), String::new());
+        let request = || {
+            if body.is_some() {
+                Request::post(path).header("content-type", "application/json")
+            } else {
+                Request::get(path)
+            }
+        };
+        let open = |authentication| client::open(address, authentication, request(), body.clone().unwrap_or_default());
         let page = async {
             let Some(own @ Credentials::Member(encryption)) = &own else { return open(None).await };
             match open(Some(Authentication { credentials: own, listed: None })).await {
@@ -125,6 +149,6 @@ impl Admin {
                 answer => answer,
             }
         };
-        client::decode(address, path, page, GET_TIMEOUT).await
+        client::decode(address, path, page, if body.is_some() { client::ORDER_TIMEOUT } else { GET_TIMEOUT }).await
     }
 }

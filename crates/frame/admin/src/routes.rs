@@ -23,10 +23,13 @@ conclave admin address
   /health/commit   200 if the member serves writes, else 503
   /members         members as JSON; POST changes them, like `conclave member`
   /members/join    POST: the request of an empty member with membership.auto_join
+  /accounts        names of this member's operators and readers as JSON, without passwords
   /metrics         metrics (OpenMetrics)
   /clients         load of the last minute as JSON: by protocol, top talkers, connections.
                    ?by=address|user, ?order=requests|bytes|refusals|watches, ?protocol=NAME, ?talker=ADDRESS_OR_USER
+                   /clients/connection?id=ID: one connection with its sessions and watches. POST /clients/end with that id ends it
   /slow            slowest requests of the last hour as JSON, with their clients and stages
+  /audit           newest administrative lines of the audit log since the start, as JSON
   /diary           log of elections and failures as JSON, the newest last. ?limit=N: the newest N (1000).
                    ?after=UNIX_MILLISECONDS: the first ones after this time
   /import          live imports as JSON, with the revision that each has reached
@@ -64,6 +67,10 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/snapshot", get(snapshot::send))
         .route("/upgrade", post(upgrade::order))
         .route_layer(from_fn(audit))
+        .route("/audit", get(crate::audit::show))
+        .route("/accounts", get(accounts))
+        .route("/clients/connection", get(activity::ending::show))
+        .route("/clients/end", post(activity::ending::end))
         .route("/import", post(import::order))
         .route("/members/join", post(crate::join::answer))
         .route("/members", post(members::order));
@@ -103,6 +110,10 @@ fn explanations(shared: &Shared) -> Router {
         let route = frontend::why::route(slot.component, move || admin.handle.get().cloned(), explain_local);
         all.merge(slot.in_scope(route))
     })
+}
+
+async fn accounts(State(shared): State<Arc<Shared>>) -> axum::Json<crate::AccountsReport> {
+    axum::Json(shared.admin.accounts().report(&shared.admin.member))
 }
 
 async fn index(State(shared): State<Arc<Shared>>) -> String {

@@ -1,6 +1,7 @@
 //! `/clients` and `/slow`: the load that this member's clients make, and their slowest requests. Both need no quorum. Knows no protocol.
 
 mod clients;
+pub(crate) mod ending;
 mod shares;
 mod slow;
 
@@ -14,6 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 pub use self::clients::{ClientsQuery, ConnectionLine, Grouping, Measure, Talker, TalkersReport, Totals};
+pub use self::ending::{ConnectionChoice, ConnectionReport};
 pub use self::shares::ProtocolShare;
 use self::shares::TimeMarks;
 pub use self::slow::{EntryLine, Outcome, SlowLine, SlowReport, Stage};

@@ -4,8 +4,8 @@ use std::ops::Bound::{self, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use frontend::view::Text;
 use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Entry, Listing, Query, Row, Scan, Table};
+use frontend::view::{Fields, Text};
 use state::LeaseId;
 
 use super::rights::Rights;
@@ -54,6 +54,21 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, name: &[u8]) -> BrowseR
         entry = entry.table(paths(rights, "watches", Text::new("Watches", "监听"), watches).local());
     }
     Ok(entry)
+}
+
+pub(super) const ENDING_EFFECT: Text = Text::new(
+    "Its session and its ephemeral nodes stay if the client connects again within the timeout. Otherwise they end.",
+    "若客户端在超时时间内重新连接，其会话和临时节点会保留，否则将被删除。",
+);
+
+/// The session of a connection to this member. It has no paths, which ACLs may hide from an operator.
+pub(super) fn held_by(shared: &Shared, connection: u64) -> Option<Fields> {
+    let (_, client) = shared.clients_from(connection).next().filter(|(id, _)| *id == connection)?;
+    let (id, view) = (LeaseId(client.session.load(Ordering::Relaxed)), shared.handle.view());
+    let (session, _) = Tree(&view).session(id)?;
+    let row =
+        Row::new("").field("session", hexadecimal(id.0)).field("timeout_milliseconds", session.timeout_milliseconds);
+    Some(row.field("ephemeral_nodes", view.lease_row_count(id)).fields)
 }
 
 /// The session of an ephemeral node.

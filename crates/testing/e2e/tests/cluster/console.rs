@@ -1,6 +1,7 @@
 //! The console by HTTP, without a browser: links, logins, rights, read-only mode and its own address.
 
 mod data;
+mod ending;
 mod members;
 mod rights;
 

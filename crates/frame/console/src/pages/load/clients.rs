@@ -1,4 +1,4 @@
-//! Page Clients: the share of each protocol, the top talkers, and their connections.
+//! Page Clients: the load of each protocol, the top talkers, and their connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use maud::{Markup, html};
 
 use super::answers::{MemberAnswer, failures};
 use super::sums::{self, Load, ProtocolSum};
-use crate::html::{self, Page, Section, Table, count, duration, name, percent, size};
+use crate::html::{self, Page, Section, Table, count, duration, name, size};
 use crate::query::{Link, Query};
 use crate::words::{Language, Text, clients as words, shell};
 use crate::{Answer, Context};
@@ -32,7 +32,7 @@ pub(super) async fn show(context: Context) -> Answer {
     // The route of the admin address has the name and the query of this page.
     let path = format!("/{}", link(&query));
     let answers = context.console.load.talkers.of_all(&context, &path, async move { admin.talkers(own).await }).await?;
-    let body = render(context.language, &query, &answers);
+    let body = render(context.language, &query, &answers, context.may_change(None));
     context.show(Page::new(Section::Clients, context.language.of(shell::CLIENTS), body).live(super::REFRESH))
 }
 
@@ -56,7 +56,12 @@ pub(super) fn link(query: &ClientsQuery) -> Link {
         .with_some("talker", query.talker.as_deref())
 }
 
-pub(super) fn render(language: Language, query: &ClientsQuery, answers: &[MemberAnswer<TalkersReport>]) -> Markup {
+pub(super) fn render(
+    language: Language,
+    query: &ClientsQuery,
+    answers: &[MemberAnswer<TalkersReport>],
+    may_end: bool,
+) -> Markup {
     // The load of a member that has stopped answering is not the load of now.
     let current = answers.iter().filter(|answer| answer.failure.is_none());
     let reports: Vec<&TalkersReport> = current.filter_map(|answer| Some(&*answer.report.as_ref()?.0)).collect();
@@ -76,7 +81,7 @@ pub(super) fn render(language: Language, query: &ClientsQuery, answers: &[Member
             (lists.filter())
             (html::live_list("live-talkers", lists.talkers()))
         }))
-        (html::section("open-connections", language.of(words::CONNECTIONS), html::live_list("live-connections", lists.connections())))
+        (html::section("open-connections", language.of(words::CONNECTIONS), html::live_list("live-connections", lists.connections(may_end))))
     }
 }
 
@@ -132,19 +137,17 @@ impl Lists<'_> {
     fn protocols(&self) -> Markup {
         let table = Table::new("protocols").column(self.word(words::PROTOCOL));
         let numbers = [words::CONNECTIONS].into_iter().chain(MEASURES.map(|(.., title)| title));
+        let numbers = numbers.chain([words::THREAD_TIME, words::LEADER_WORK]);
         let table = numbers.fold(table, |table, title| table.number_column(self.word(title)));
-        let shares = [words::THREAD_TIME, words::LEADER_WORK, words::MEMORY, words::QUOTA];
+        let shares = [words::MEMORY, words::QUOTA];
         let mut table = shares.into_iter().fold(table, |table, title| table.column(self.word(title)));
-        let all_time = self.protocols.iter().map(|sum| sum.busy_microseconds).fold(0, u64::saturating_add);
-        let all_work = self.protocols.iter().map(|sum| sum.work).fold(0, u64::saturating_add);
-        let of_all = |part, whole| share(part, whole, &percent(part, whole), false);
         let of_limit = |(used, limit): (u64, u64)| {
             share(used, limit, &words::of_limit(self.language, size(used), size(limit)), used > limit - limit / 10)
         };
         for sum in &self.protocols {
             let only = link(&ClientsQuery { protocol: Some(sum.name.to_owned()), talker: None, ..self.query.clone() });
             let first = [html! { a href=(only) { (html::text(sum.title)) } }, number(sum.load.totals.connections)];
-            let time = [of_all(sum.busy_microseconds, all_time), of_all(sum.work, all_work)];
+            let time = [html! { (html::cores(sum.millicores)) }, number(sum.work_per_second)];
             table.row(
                 first.into_iter().chain(cells(&sum.load)).chain(time).chain([sum.memory, sum.quota].map(of_limit)),
             );
@@ -178,11 +181,12 @@ impl Lists<'_> {
         }
     }
 
-    fn connections(&self) -> Markup {
+    fn connections(&self, may_end: bool) -> Markup {
         let titles = [words::ADDRESS, words::USER, words::PROTOCOL, words::MEMBER];
         let table = titles.into_iter().fold(Table::new("connections"), |table, title| table.column(self.word(title)));
         let table = self.with_measures(table.number_column(self.word(words::CONNECTED)));
-        let mut table = table.number_column(self.word(words::SLOWEST));
+        let table = table.number_column(self.word(words::SLOWEST));
+        let mut table = if may_end { table.column(self.word(crate::words::ending::ACTION)) } else { table };
         let mut lines = sums::connections(self.reports, self.query.order);
         lines.truncate(CONNECTIONS_MAX);
         for (member, line, load) in &lines {
@@ -197,7 +201,8 @@ impl Lists<'_> {
                 0 => absent(),
                 time => html! { (duration(self.language, Duration::from_micros(time))) },
             };
-            table.row(first.into_iter().chain(cells(load)).chain([slowest]));
+            let end = may_end.then(|| super::ending::cell(self.language, member, line.id.as_deref()));
+            table.row(first.into_iter().chain(cells(load)).chain([slowest]).chain(end));
         }
         let all = self.reports.iter().map(|report| report.matching_connections).fold(0, u64::saturating_add);
         html! {

@@ -2,6 +2,7 @@
 
 pub(super) mod answers;
 mod clients;
+mod ending;
 mod slow;
 mod sums;
 #[cfg(test)]
@@ -26,5 +27,7 @@ pub(crate) struct Reports {
 
 pub(crate) fn routes(routes: &mut Routes) {
     routes.page("clients", Need::Reader, clients::show);
+    routes.page("connection", Need::Operator, ending::preview);
+    routes.change("connection-ended", Need::Operator, ending::end);
     routes.page("slow", Need::Reader, slow::show);
 }

@@ -53,6 +53,15 @@ fn a_talker_is_the_sum_of_its_rates_on_all_members() {
 }
 
 #[test]
+fn the_time_of_a_protocol_is_an_amount_of_cores_and_no_share() {
+    let mut reports = [talkers(60, &[]), talkers(10, &[])];
+    for report in &mut reports {
+        report.protocols[0].busy_microseconds = 600_000;
+    }
+    assert_eq!(crate::html::cores(sums::protocols(&reports.each_ref())[0].millicores), "0.07");
+}
+
+#[test]
 fn a_member_without_a_current_report_is_named_and_adds_no_load() {
     let failure = Some(Failure::Silent("connection refused".to_owned()));
     let answers = [
@@ -60,7 +69,7 @@ fn a_member_without_a_current_report_is_named_and_adds_no_load() {
         MemberAnswer { failure, ..answered("m2", talkers(60, &[("vanished", 1)])) },
         MemberAnswer { member: "m3".to_owned(), report: None, failure: Some(Failure::TooOld) },
     ];
-    let page = clients::render(Language::English, &ClientsQuery::default(), &answers).into_string();
+    let page = clients::render(Language::English, &ClientsQuery::default(), &answers, true).into_string();
     assert!(page.contains("m2 does not answer: connection refused") && page.contains("m3 runs an older release"));
     assert!(page.contains("present") && !page.contains("vanished"), "{page}");
 }
@@ -86,7 +95,7 @@ fn hostile_names_stay_text() {
         ..SlowLine::default()
     };
     for language in Language::ALL {
-        let clients = clients::render(language, &query, &[answered("m1", talkers(0, &[(HOSTILE, u64::MAX)]))]);
+        let clients = clients::render(language, &query, &[answered("m1", talkers(0, &[(HOSTILE, u64::MAX)]))], true);
         for page in [clients.into_string(), slow_page(language, "", &[with_requests(vec![line.clone()])])] {
             assert!(page.contains("&lt;script&gt;"), "{page}");
             assert!(!page.contains("<script") && !page.contains(['\u{202e}', '\0']), "{page}");
