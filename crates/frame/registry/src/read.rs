@@ -6,7 +6,7 @@ use std::ops::Bound;
 use state::{LeaseId, Row, State};
 
 use crate::eureka::Status;
-use crate::model::{Address, Instance, Publisher, Service, ServiceName, SessionId};
+use crate::model::{Address, Instance, Metadata, Publisher, Service, ServiceName, SessionId};
 use crate::tables::{
     self, INSTANCES, NO_SESSION, OVERRIDES, Override, PROTOCOL, Publication, PublicationHealth, SERVICES, TABLES,
     address_key, count_publications, decode, end_of, endpoint_key, instance_key, is_slot, is_superseded, key_of,
@@ -270,6 +270,12 @@ fn spread_withdrawal(at_endpoint: &mut [Listed]) {
 pub fn instance(state: &State, name: &ServiceName, address: &Address) -> Option<Listed> {
     let all = merge(publications_below(state, &endpoint_key(name, address)));
     all.into_iter().find(|listed| listed.instance.address == *address)
+}
+
+/// The metadata that an operator has set for an address. They win over those of its registration.
+#[must_use]
+pub fn overridden_metadata(state: &State, name: &ServiceName, address: &Address) -> Metadata {
+    tables::get::<Override>(state, OVERRIDES, &address_key(name, address)).unwrap_or_default().metadata
 }
 
 /// The instance at an address, unless only Eureka has registered it.

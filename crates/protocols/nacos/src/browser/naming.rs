@@ -4,17 +4,26 @@
 //! the value of an item, as JSON.
 
 use frontend::view::browser::{
-    Action, BrowseError, BrowseErrorKind, BrowseResult, Entry, ItemClients, Listing, Query, Row, Table,
+    Action, BrowseError, BrowseErrorKind, BrowseResult, Entry, Filter, ItemClients, Listing, Query, Row, Table,
 };
-use frontend::view::{Severity, Text};
+use frontend::view::{Fields, Severity, Text};
 use registry::{Address, Instance, Listed, Metadata, Publisher, ServiceName};
 use state::State;
 
+use super::naming_tasks::{EDIT_INSTANCE, EDIT_SERVICE};
 use super::tree::{ROW_BYTES, Tree};
 use super::{INSTANCES, SERVICES, optional, split};
 use crate::auth::{self, Resource};
 use crate::serve::naming::{self, InstanceUpdate, Subscriber};
 use crate::serve::{Caller, Shared};
+
+pub(super) const FILTERS: &[Filter] =
+    &[Filter { name: "unhealthy", title: Text::new("Only unhealthy", "仅不健康"), field: None }];
+
+pub(super) const ENDING_EFFECT: Text = Text::new(
+    "Its ephemeral instances are deregistered at once, and their callers lose them. A client of Nacos registers them again on its next connection.",
+    "该连接的临时实例会立即注销，调用方将无法再获得它们。Nacos 客户端会在重新连接后再次注册。",
+);
 
 const TAKE_OFFLINE: &str = "take_offline";
 const BRING_ONLINE: &str = "bring_online";
@@ -38,19 +47,19 @@ pub(super) fn address_name(address: &Address) -> String {
     format!("{address}@{}", address.cluster)
 }
 
-fn parse_address(name: &str) -> Option<Address> {
+pub(super) fn parse_address(name: &str) -> Option<Address> {
     let (endpoint, cluster) = name.rsplit_once('@')?;
     let (ip, port) = endpoint.rsplit_once(':')?;
     Some(Address::new(ip, port.parse().ok()?, cluster))
 }
 
-fn parse_service(name: &[u8]) -> BrowseResult<ServiceName> {
+pub(super) fn parse_service(name: &[u8]) -> BrowseResult<ServiceName> {
     let [namespace, group, name] = split(name).ok_or_else(|| BrowseError::not_found("service"))?;
     Ok(ServiceName::new(namespace, group, name))
 }
 
 /// The reading of the name that exists, or else the first one.
-fn parse_instance(caller: &Caller, name: &[u8]) -> BrowseResult<(ServiceName, Address)> {
+pub(super) fn parse_instance(caller: &Caller, name: &[u8]) -> BrowseResult<(ServiceName, Address)> {
     let ([namespace, group, rest], view) = (split(name).ok_or_else(no_instance)?, caller.member.view());
     let mut readings = rest.rmatch_indices('/').take(NAME_READINGS).filter_map(|(slash, _)| {
         Some((ServiceName::new(namespace, group, &rest[..slash]), parse_address(&rest[slash + 1..])?))
@@ -59,11 +68,11 @@ fn parse_instance(caller: &Caller, name: &[u8]) -> BrowseResult<(ServiceName, Ad
     existing.or_else(|| readings.next()).ok_or_else(no_instance)
 }
 
-fn no_instance() -> BrowseError {
+pub(super) fn no_instance() -> BrowseError {
     BrowseError::not_found("instance")
 }
 
-fn json(metadata: &Metadata) -> Vec<u8> {
+pub(super) fn json(metadata: &Metadata) -> Vec<u8> {
     serde_json::to_vec_pretty(metadata).expect("a map of texts is JSON")
 }
 
@@ -188,9 +197,25 @@ fn set_weight(instance: &Instance) -> Action {
     }
 }
 
-fn may_write(shared: &Shared, caller: &Caller, service: &ServiceName) -> bool {
+pub(super) fn authorize_write(shared: &Shared, caller: &Caller, service: &ServiceName) -> BrowseResult<()> {
     let resource = Resource::Naming { namespace: &service.namespace, group: &service.group, name: &service.name };
-    auth::authorize(shared, caller, auth::Action::Write, resource).is_ok()
+    Ok(auth::authorize(shared, caller, auth::Action::Write, resource)?)
+}
+
+fn may_write(shared: &Shared, caller: &Caller, service: &ServiceName) -> bool {
+    authorize_write(shared, caller, service).is_ok()
+}
+
+/// The ephemeral instances that end with a connection.
+pub(super) fn held_by_connection(shared: &Shared, connection: u64) -> Fields {
+    let lease = shared.naming.lease_of(frontend::ConnectionId(connection));
+    let all = lease.map(|lease| registry::session_instances(&shared.member.view(), lease)).unwrap_or_default();
+    let row = Row::new("").field("ephemeral_instances", all.len());
+    if all.is_empty() {
+        return row.fields;
+    }
+    let names = all.iter().map(|(service, listed)| format!("{service}/{}", listed.instance.address));
+    row.field("deregistered", names.collect::<Vec<_>>()).fields
 }
 
 pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
@@ -202,7 +227,7 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
     let instances = all.iter().map(|listed| {
         let own = address_name(&listed.instance.address);
         let row = instance_row(Row::new(&own), listed).link(INSTANCES, format!("{service}/{own}"));
-        if may_write { row.action(switch(&listed.instance)) } else { row }
+        if may_write { row.action(switch(&listed.instance)).task(&EDIT_INSTANCE, &own) } else { row }
     });
     let entry = Entry::of(service_row(Row::new(name), &all))
         .field("ephemeral", !settings.persistent)
@@ -210,6 +235,7 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
         .table(Table::new("instances", Text::new("Instances", "实例列表"), instances));
     Ok(Entry {
         value: Some(json(&settings.metadata)),
+        tasks: may_write.then(|| (&EDIT_SERVICE).into()).into_iter().collect(),
         subject: Some(format!("service/{service}")),
         clients: Some(Text::new("Subscribers", "订阅者列表")),
         ..entry
@@ -231,15 +257,12 @@ pub(super) fn read_instance(shared: &Shared, caller: &Caller, name: &[u8]) -> Br
         Text::new("Service", "所属服务"),
         [owner],
     ));
-    Ok(Entry {
-        value: Some(json(&listed.instance.metadata)),
-        actions: if may_write(shared, caller, &service) {
-            vec![switch(&listed.instance), set_weight(&listed.instance)]
-        } else {
-            Vec::new()
-        },
-        ..entry
-    })
+    let entry = Entry { value: Some(json(&listed.instance.metadata)), ..entry };
+    if !may_write(shared, caller, &service) {
+        return Ok(entry);
+    }
+    let actions = vec![switch(&listed.instance), set_weight(&listed.instance)];
+    Ok(Entry { actions, tasks: vec![(&EDIT_INSTANCE).into()], ..entry })
 }
 
 /// Runs an action of an instance.

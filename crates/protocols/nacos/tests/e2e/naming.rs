@@ -429,3 +429,19 @@ async fn fuzzy_watches_past_their_limits_get_the_codes_of_nacos() {
     client.ok("NamingFuzzyWatchRequest", cancel).await;
     client.ok("NamingFuzzyWatchRequest", fuzzy_watch("public>>*>>a", &[])).await;
 }
+
+#[tokio::test]
+async fn a_connection_that_an_operator_ends_loses_the_instances_of_its_preview() {
+    let member = Member::alone(LONG_SESSIONS).await;
+    let publisher = Client::connect(&member, "naming").await;
+    publisher.ok("InstanceRequest", registration("orders", 80)).await;
+    let protocol = conclave_nacos::FRONT_END.default_protocol().id();
+    let meter = member.handle().open_connections(protocol, 0).last().unwrap();
+    let held = member.view.browser().unwrap().held_by(&meter);
+    assert_eq!(held.get("deregistered").unwrap().to_string(), "[public/DEFAULT_GROUP/orders/127.0.0.1:80]");
+    assert!(held.iter().all(|(name, _)| conclave_nacos::FRONT_END.labels.field(name).is_some()));
+
+    let other = Client::connect(&member, "naming").await;
+    meter.end();
+    test_kit::eventually("the end of the instance", async || ports(&hosts(&other, "orders").await).is_empty()).await;
+}

@@ -29,7 +29,7 @@ pub(crate) use self::instances::{
     update_instance, update_metadata,
 };
 pub(crate) use self::lists::query;
-pub(crate) use self::names::{Intervals, address, grouped_name, instance_id, service_name};
+pub(crate) use self::names::{Intervals, address, check_metadata, grouped_name, instance_id, service_name, weight};
 pub(crate) use self::publishers::{publish, unpublish};
 pub(crate) use self::services::{
     ServiceOptions, create_service, delete_service, service, service_page, services, update_cluster, update_service,

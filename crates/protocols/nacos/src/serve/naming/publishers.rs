@@ -93,6 +93,11 @@ impl Publishers {
 }
 
 impl Naming {
+    /// The lease of a connection that has registered an ephemeral instance.
+    pub(crate) fn lease_of(&self, connection: ConnectionId) -> Option<SessionId> {
+        lock(&self.publishers.connections).get(&connection).map(|publisher| publisher.id)
+    }
+
     /// The ID and the lease of each connection that has registered an ephemeral instance.
     pub(crate) fn sessions(&self) -> Vec<(String, SessionId)> {
         let connections = lock(&self.publishers.connections);

@@ -18,7 +18,7 @@ pub(crate) struct ServiceOptions {
 }
 
 impl ServiceOptions {
-    fn check(&self, metadata_bytes: usize) -> Result<(), Error> {
+    pub(crate) fn check(&self, metadata_bytes: usize) -> Result<(), Error> {
         if !(0.0..=1.0).contains(&self.protect_threshold) {
             return Err(Error::Invalid(format!("invalid protectThreshold {:?}: use 0 to 1", self.protect_threshold)));
         }
