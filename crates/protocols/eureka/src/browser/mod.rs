@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query,
-    readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Filter, Listing, Login, Query,
+    SubjectTest, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Text};
 use node::View;
@@ -30,6 +30,7 @@ const APPLICATIONS: &str = "applications";
 const COLLECTIONS: &[Collection] = &[Collection {
     separator: Some(b'/'),
     has_values: true,
+    filters: &[Filter { name: "unhealthy", title: Text::new("Only unhealthy", "仅不健康"), field: None }],
     ..Collection::new(APPLICATIONS, Text::new("Applications", "应用列表"))
 }];
 
@@ -44,6 +45,16 @@ impl Browser for Shared {
 
     fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
         Box::pin(ready(self.auth.login(user, password)))
+    }
+
+    fn readable_subjects<'a>(&'a self, caller: &'a Caller) -> BrowseResult<SubjectTest<'a>> {
+        admit(self, caller, APPLICATIONS)?;
+        // Nacos shares the log, and its other namespaces and groups are not Eureka's.
+        let scope = format!("{}/{}/", self.scope.namespace, self.scope.group);
+        Ok(Box::new(move |subject| {
+            let address = subject.strip_prefix("instance/").or_else(|| subject.strip_prefix("service/"));
+            address.is_none_or(|address| address.starts_with(&scope))
+        }))
     }
 
     fn list(&self, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {

@@ -47,7 +47,7 @@ pub(super) fn list(state: &State, scope: &Scope, query: &Query) -> Listing {
     scan.finish()
 }
 
-/// A search also offers the instances of each application.
+/// A search or a filter also offers the instances of each application.
 fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: &Query) -> ControlFlow<()> {
     let mut in_scope = ServiceName::new(&scope.namespace, &scope.group, "").key();
     // The zero byte behind the empty name.
@@ -64,7 +64,7 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
                 let entries = eureka::each_entry(state, &application).inspect(|entry| work += work_of(entry));
                 application_row(row.kind(RowKind::Parent), &statuses(entries))
             })?;
-            if query.search.is_some() {
+            if query.is_selective() {
                 offer_instances(scan, state, query, &application)?;
             }
         } else {
@@ -153,6 +153,7 @@ fn instance_row(row: Row, entry: &eureka::Entry) -> Row {
         .field("status", standing.status().name())
         .field("override", standing.overridden().map(Status::name))
         .field("host", registration.host_name.as_str())
+        .field("ip", registration.ip.as_str())
         // As a text, so that no page groups its digits.
         .field("port", port(entry).to_string())
         .field("of_other_protocol", *is_foreign)
@@ -167,7 +168,6 @@ fn port(entry: &eureka::Entry) -> i32 {
 fn instance_details(name: String, entry: &eureka::Entry) -> Row {
     instance_row(Row::new(&name), entry)
         .subject(name)
-        .field("ip", entry.registration.ip.as_str())
         .field("lease_seconds", (!entry.is_foreign).then(|| entry.registration.lease_seconds()))
 }
 

@@ -58,6 +58,23 @@ async fn status(member: &Member) -> Value {
 }
 
 #[tokio::test]
+async fn the_filter_keeps_failing_instances_with_their_applications_and_a_search_finds_an_address() {
+    let member = Member::alone(&[]).await;
+    for (application, id, status, ip) in
+        [("A", "1", "UP", "10.0.0.1"), ("A", "2", "DOWN", "10.0.0.2"), ("B", "1", "UP", "10.0.0.3")]
+    {
+        let mut instance = instance(application, id);
+        (instance["status"], instance["ipAddr"]) = (json!(status), json!(ip));
+        member.register(&instance).await;
+    }
+    let filter = member.view.browser().unwrap().collections()[0].filters.first().copied();
+    assert_eq!(names(&member, Query { filter, ..Query::default() }), ["A", "A/2"]);
+    assert_eq!(names(&member, Query { filter, folder: "A/".into(), ..Query::default() }), ["A/2"]);
+    let search = Some(Search { text: "10.0.0.3".into(), in_values: false });
+    assert_eq!(names(&member, Query { search, searches_fields: true, ..Query::default() }), ["B/1"]);
+}
+
+#[tokio::test]
 async fn applications_are_the_folders_of_their_instances_and_metadata_are_values() {
     let member = Member::alone(&[]).await;
     for (application, id) in [("A", "1"), ("A", "2/x"), ("A-B", "1"), ("C", "0")] {
