@@ -1,5 +1,6 @@
-//! Replica sets in the console, and the planned failover as an action. Knows no page, and shows no password.
+//! Replica sets in the console, and the planned failover as a task. Knows no page, and shows no password.
 
+mod failover;
 pub(crate) mod labels;
 
 use std::future::ready;
@@ -7,13 +8,14 @@ use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    Action, BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Listing, Login, Query, Row,
-    Scan, Table, newest_state, readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Input, Listing, Login, Preview, Query, Row,
+    Scan, Table, TaskRequest, TaskResult, newest_state, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Severity, Text};
 use node::{Handle, View};
 use resp::Password;
 
+use self::failover::FAILOVER;
 pub(crate) use self::labels::LABELS;
 use crate::command::Kind;
 use crate::controller::{Mode, Phase, Topology};
@@ -22,9 +24,8 @@ use crate::serve::submit;
 use crate::tables::{self, ReplicaSet};
 use crate::view;
 
-const SETS: Collection = Collection::new("sets", Text::new("Replica sets", "主从组"));
-
-const FAILOVER: &str = "failover";
+const SETS: Collection =
+    Collection { tasks: &[FAILOVER], ..Collection::new("sets", Text::new("Replica sets", "主从组")) };
 
 /// The browser of one member.
 pub(crate) struct SentinelBrowser {
@@ -69,8 +70,7 @@ impl Browser for SentinelBrowser {
         let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
         let (ReplicaSet { topology, options, changed_unix_milliseconds }, observed) =
             (set, self.observations.of_set(name));
-        let entry =
-            Entry { actions: failover_action(&topology).into_iter().collect(), ..Entry::of(set_row(name, &topology)) };
+        let entry = Entry { tasks: vec![(&FAILOVER).into()], ..Entry::of(set_row(name, &topology)) };
         let entry = entry
             .field("changed_unix_milliseconds", changed_unix_milliseconds)
             .field("down_after_milliseconds", options.down_after_milliseconds)
@@ -84,21 +84,29 @@ impl Browser for SentinelBrowser {
         Ok(entry.table(connections(&observed)).field("obstacle", observed.obstacle))
     }
 
-    fn change<'a>(
+    fn inputs(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        topology_of(&*self.admit(caller, collection)?, request).map(|_| Vec::new())
+    }
+
+    fn preview(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
+        let topology = topology_of(&*self.admit(caller, collection)?, request)?;
+        Ok(failover::preview(&topology, self.observations.of_set(request.name()).as_ref()))
+    }
+
+    fn run<'a>(
         &'a self,
         caller: &'a Caller,
         collection: &'a str,
-        change: Change,
-    ) -> BoxFuture<'a, BrowseResult<()>> {
+        request: TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<TaskResult>> {
         Box::pin(async move {
             self.admit(caller, collection)?;
-            match change {
-                Change::Act { name, action, argument, .. } if action == FAILOVER => {
-                    self.fail_over(&name, &argument).await
-                }
-                Change::Act { .. } => Err(BrowseError::not_found("action")),
-                _ => Err(BrowseError::unsupported("this change")),
-            }
+            let topology = topology_of(&*newest_state(&self.member).await?, &request)?;
+            request.check_token(&failover::token(&topology))?;
+            let reply = submit(&self.member, request.name(), Kind::Failover(())).await?;
+            reply
+                .as_error()
+                .map_or(Ok(TaskResult::default()), |error| Err(BrowseError::new(BrowseErrorKind::Conflict, error)))
         })
     }
 }
@@ -110,30 +118,14 @@ impl SentinelBrowser {
         caller.check_certificate(self.demands_certificates)?;
         if collection == SETS.name { readable_state(&self.member) } else { Err(BrowseError::not_found("collection")) }
     }
-
-    /// `epoch` is the one that the user saw, so a form that is sent again starts no second failover.
-    async fn fail_over(&self, name: &[u8], epoch: &[u8]) -> BrowseResult<()> {
-        let view = newest_state(&self.member).await?;
-        let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
-        drop(view);
-        if set.topology.epoch.to_string().as_bytes() != epoch {
-            let message = format!("the set has the master {} by now", set.topology.master.address);
-            return Err(BrowseError::new(BrowseErrorKind::Conflict, message));
-        }
-        let reply = submit(&self.member, name, Kind::Failover(())).await?;
-        reply.as_error().map_or(Ok(()), |error| Err(BrowseError::new(BrowseErrorKind::Conflict, error)))
-    }
 }
 
-/// The action, if the leader would accept it now.
-fn failover_action(topology: &Topology) -> Option<Action> {
-    topology.clone().request_failover().ok()?;
-    let effect = Text::new(
-        "Writes wait until a replica has all data. That replica becomes the master, and clients connect again.",
-        "写入将暂停，直到某个从节点拥有全部数据。该从节点随后成为主节点，客户端会重新连接。",
-    );
-    let action = Action::new(FAILOVER, Text::new("Fail over", "故障转移"), effect);
-    Some(Action { argument: topology.epoch.to_string().into(), ..action })
+/// The set of a failover.
+fn topology_of(view: &View, request: &TaskRequest) -> BrowseResult<Topology> {
+    if request.task != FAILOVER.name {
+        return Err(BrowseError::not_found("task"));
+    }
+    Ok(tables::replica_set(view, request.name()).ok_or_else(|| BrowseError::not_found("replica set"))?.topology)
 }
 
 fn set_row(name: &[u8], topology: &Topology) -> Row {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Address, Controller, Failover, Info, Link, Phase, Reason, Server};
 
 /// Redis's default of `replica-priority`. A master does not report its own.
-const DEFAULT_PRIORITY: u32 = 100;
+pub(crate) const DEFAULT_PRIORITY: u32 = 100;
 /// A server that rejected its promotion is passed over for this time.
 const REJECTED_FOR: Duration = Duration::from_secs(30);
 

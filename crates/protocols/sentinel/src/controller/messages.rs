@@ -137,12 +137,12 @@ impl Info {
         self.upstream.as_ref().is_some_and(|upstream| upstream.master == *master)
     }
 
-    pub(super) fn is_linked(&self) -> bool {
+    pub(crate) fn is_linked(&self) -> bool {
         self.upstream.as_ref().is_some_and(|upstream| upstream.link == Link::Up)
     }
 
     /// The offset up to which the server has applied writes.
-    pub(super) fn applied_offset(&self) -> u64 {
+    pub(crate) fn applied_offset(&self) -> u64 {
         self.upstream.as_ref().map_or(self.offset, |upstream| upstream.offset)
     }
 }

@@ -42,6 +42,7 @@ use std::time::Duration;
 
 use self::diagnosis::Fault;
 use self::following::Sentinels;
+pub(crate) use self::candidates::DEFAULT_PRIORITY;
 pub(crate) use self::messages::*;
 use self::observed::{Done, Observed, Sample};
 use self::quorum::Quorum;

@@ -1,7 +1,7 @@
 //! The view, the metrics, `conclave why`, the console's browser, and the sets of a translated file.
 
 use conclave_sentinel::FRONT_END;
-use frontend::view::browser::{BrowseErrorKind, Caller, Change, Query, Search};
+use frontend::view::browser::{BrowseErrorKind, Caller, Query, Search, TaskRequest};
 use frontend::view::{Severity, Value};
 use frontend::{CommandAction, MetricsPage, UnknownSubject};
 use settings::translation::ClientPort;
@@ -78,17 +78,24 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
     let search = Some(Search { text: b"hidden".to_vec(), in_values: true });
     assert_eq!(browser.list(&caller, "sets", &Query { search, limit: 9, ..Query::default() }).unwrap().rows, []);
 
-    let action = &entry.actions[0];
-    let change = Change::Act {
-        name: b"m".to_vec(),
-        action: action.name.to_owned(),
-        argument: action.argument.clone(),
-        inputs: Vec::new(),
-    };
-    let act = async || browser.change(&caller, "sets", change.clone()).await.map_err(|error| error.kind);
+    let request = TaskRequest { task: entry.tasks[0].task, names: vec![b"m".to_vec()], ..TaskRequest::default() };
+    let preview = || browser.preview(&caller, "sets", &request).unwrap();
+    let first = preview();
+    assert!(
+        first.refusal.is_none() && first.notices[0].sentence.english.contains("is expected to replace"),
+        "{first:?}"
+    );
+    let mut fields = first.tables[0].rows.iter().flat_map(|row| row.fields.iter());
+    assert!(fields.all(|(name, _)| FRONT_END.labels.field(name).is_some()));
+    let confirmed = TaskRequest { token: first.token.clone(), ..request.clone() };
+    let act = async || browser.run(&caller, "sets", confirmed.clone()).await.map(drop).map_err(|error| error.kind);
+    member.edit("m", |topology| topology.master.is_down = true).await;
+    assert_eq!(act().await, Err(BrowseErrorKind::Conflict), "the user has not confirmed a loss of data");
+    assert_eq!(preview().notices[0].severity, Some(Severity::Warning));
+    member.edit("m", |topology| topology.master.is_down = false).await;
     assert_eq!(act().await, Ok(()));
     assert!(why(&member, "m").unwrap().contains("A failover is under way, because a client sent SENTINEL FAILOVER."));
-    assert_eq!(browser.read(&caller, "sets", b"m").unwrap().actions, []);
+    assert!(preview().refusal.unwrap().english.contains("under way"));
     assert_eq!(act().await, Err(BrowseErrorKind::Conflict));
     member.switch("m").await;
     assert_eq!(act().await, Err(BrowseErrorKind::Conflict));
