@@ -43,9 +43,12 @@ frontend::labels! {
         adding_replicas: "Replicas being added", "正在添加的副本";
         broker: "Broker", "Broker";
         brokers: "Brokers", "Broker";
+        cause: "Cause", "原因";
         disk_used: "Disk used", "磁盘使用率";
+        draining: "Draining", "排空中";
         eligible_leader_replicas: "Eligible leader replicas", "可当选 Leader 的副本";
         epoch: "Epoch", "Epoch";
+        from: "From", "迁出";
         heal: "Healing", "自动修复";
         id: "ID", "ID";
         in_sync: "In sync", "已同步";
@@ -62,8 +65,12 @@ frontend::labels! {
         rebalance: "Rebalancing", "自动均衡";
         removing_replicas: "Replicas being removed", "正在移除的副本";
         replicas: "Replicas", "副本";
+        replicas_after: "Replicas afterwards", "之后的副本数";
         replication_factor: "Replication factor", "副本因子";
+        size_after_bytes: "Size afterwards", "之后的大小";
+        size_bytes: "Size", "大小";
         state: "State", "状态";
+        to: "To", "迁入";
         topics: "Topics", "主题";
     }
 }

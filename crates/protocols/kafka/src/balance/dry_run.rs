@@ -15,6 +15,7 @@ use super::status::{WAITING_LISTED, note_on_bytes, note_on_racks, notes_on_sizes
 use super::text::counted;
 use crate::records::RegisterBrokerRecord;
 use crate::tables::Tables;
+use crate::tables::balance::Balance;
 
 /// The moves that a plan lists. With the longest names they take 4 MB.
 const MOVES_LISTED: usize = 10_000;
@@ -25,10 +26,20 @@ const MOST_NEW_BROKERS: usize = 1000;
 /// # Errors
 /// A sentence that names the broker that cannot be added or removed.
 pub(super) fn plan(tables: Tables<'_>, observed: &Observed, request: &PlanRequest) -> Result<Plan, String> {
-    let now = observed.now_milliseconds;
     let mut balance = tables.balance();
-    balance.run_since_unix_milliseconds = now.max(1);
+    balance.run_since_unix_milliseconds = observed.now_milliseconds.max(1);
     balance.is_stopped = false;
+    plan_for(tables, observed, balance, request)
+}
+
+/// The same for other orders than a run.
+pub(super) fn plan_for(
+    tables: Tables<'_>,
+    observed: &Observed,
+    mut balance: Balance,
+    request: &PlanRequest,
+) -> Result<Plan, String> {
+    let now = observed.now_milliseconds;
     balance.draining.extend(&request.remove);
     balance.draining.sort_unstable();
     let brokers = with_new_brokers(tables.brokers(), &request.add)?;

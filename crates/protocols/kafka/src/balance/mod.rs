@@ -22,6 +22,7 @@ mod poll;
 mod routes;
 mod sizes;
 mod status;
+pub(crate) mod tasks;
 #[cfg(test)]
 mod tests;
 mod text;

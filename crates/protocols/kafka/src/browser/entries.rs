@@ -158,5 +158,6 @@ fn partition(tables: Tables<'_>, rights: &Rights<'_>, name: &str) -> BrowseResul
 
 fn broker(tables: Tables<'_>, name: &str) -> BrowseResult<Entry> {
     let broker = name.parse().ok().and_then(|id| tables.broker(id)).ok_or_else(|| BrowseError::not_found("broker"))?;
-    Ok(Entry::of(broker_row(&broker)).field("log_directories", broker.log_dirs.len()))
+    let entry = Entry::of(broker_row(&broker)).field("log_directories", broker.log_dirs.len());
+    Ok(entry.field("draining", tables.balance().is_draining(broker.broker_id)))
 }

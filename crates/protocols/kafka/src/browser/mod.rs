@@ -1,4 +1,4 @@
-//! Browsing of topics, partitions, brokers and their placement for the console, with the users and ACLs of the port. Changes nothing.
+//! Browsing of topics, partitions, brokers and their placement for the console, with the users and ACLs of the port. Operators drain brokers.
 
 pub(crate) mod entries;
 pub(crate) mod grid;
@@ -9,10 +9,12 @@ use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Login, Query, readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Input, Listing, Login, Preview, Query,
+    TaskRequest, TaskResult, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Text};
 
+use crate::balance::tasks;
 use crate::prepare::{Operation, Rights};
 use crate::serve::Shared;
 use crate::tables::Tables;
@@ -31,7 +33,7 @@ const COLLECTIONS: &[Collection] = &[
     Collection::new(PARTITIONS, Text::new("Partitions", "分区")),
     Collection::new(OFFLINE, Text::new("Offline partitions", "离线分区")),
     Collection::new(OUT_OF_SYNC, Text::new("Under-replicated partitions", "副本未同步的分区")),
-    Collection::new(BROKERS, Text::new("Brokers", "Broker")),
+    Collection { tasks: tasks::TASKS, ..Collection::new(BROKERS, Text::new("Brokers", "Broker")) },
     Collection::new(PLACEMENT, Text::new("Placement", "副本分布")),
 ];
 
@@ -83,7 +85,49 @@ impl Browser for KafkaBrowser {
             PLACEMENT => Some(grid::of_cluster(tables, &rights, &observed())),
             _ => None,
         };
-        Ok(Entry { grid, ..entry })
+        let offer = (collection == BROKERS && caller.is_operator).then(|| tasks::offer(tables, name)).flatten();
+        Ok(Entry { grid, tasks: offer.into_iter().collect(), ..entry })
+    }
+
+    fn ending_effect(&self) -> Option<Text> {
+        Some(Text::new(
+            "A running broker keeps its session and its partitions, and connects again.",
+            "运行中的 Broker 会保留其会话和分区，并重新连接。",
+        ))
+    }
+
+    fn inputs(&self, caller: &Caller, collection: &str, _: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        self.admit_task(caller, collection).map(|()| Vec::new())
+    }
+
+    fn preview(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
+        self.admit_task(caller, collection)?;
+        tasks::preview(&self.0, request)
+    }
+
+    fn run<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        request: TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<TaskResult>> {
+        Box::pin(async move {
+            self.admit_task(caller, collection)?;
+            tasks::run(&self.0, &request).await
+        })
+    }
+}
+
+impl KafkaBrowser {
+    /// A drain is an order of the admin address, so no ACL replaces the role.
+    fn admit_task(&self, caller: &Caller, collection: &str) -> BrowseResult<()> {
+        if collection != BROKERS {
+            return Err(BrowseError::not_found("task"));
+        }
+        let view = readable_state(&self.0.member)?;
+        require_cluster(&login::rights(&self.0, Tables(&view), caller)?)?;
+        let message = "draining a broker needs the role operator: use the link of `conclave console`";
+        if caller.is_operator { Ok(()) } else { Err(BrowseError::new(BrowseErrorKind::NotAllowed, message)) }
     }
 }
 

@@ -4,6 +4,7 @@
 mod bounds;
 mod client;
 mod describe;
+mod drain;
 mod fast_fencing;
 mod following;
 mod guards;
