@@ -38,6 +38,7 @@ frontend::labels! {
         epoch: "Epoch", "Epoch";
         error: "Error in the spec", "规格错误";
         failed_replicas: "Failed replicas", "失败的副本";
+        from: "From", "迁出";
         grid_limit: "No grid, because the replicas exceed", "副本数超过此上限，不显示网格";
         groups: "Groups", "组";
         health: "Health", "健康状态";
@@ -47,12 +48,17 @@ frontend::labels! {
         moves: "Moves under way", "进行中的迁移";
         planned_copies: "Planned copies", "计划中的复制";
         primaries: "Primaries", "主副本";
+        primaries_after: "Primaries afterwards", "之后的主副本数";
         primary: "Primary", "主副本";
+        reason: "Cause", "原因";
         releasing: "Primary that is stopping", "正在卸任的主副本";
         replicas: "Replicas", "副本";
+        replicas_after: "Replicas afterwards", "之后的副本数";
         settled: "Settled", "已稳定";
         shards: "Shards", "分片";
+        size_bytes: "Size", "大小";
         state: "State", "状态";
+        to: "To", "迁入";
         weight: "Weight", "权重";
         workers: "Workers", "工作节点";
         zone: "Zone", "可用区";

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use frontend::BaseBrowser;
-use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult, Caller, readable_state};
+use frontend::view::browser::{
+    BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Entry, readable_state,
+};
 use node::{Handle, View};
 use settings::Section;
 
@@ -31,6 +33,27 @@ impl Rights {
     #[must_use]
     pub fn has_login(&self) -> bool {
         (self.browser)().is_some_and(|browser| browser.has_login())
+    }
+
+    fn own_browser(&self) -> BrowseResult<Arc<dyn Browser>> {
+        let message = "this member does not serve etcd now: open a member that does";
+        (self.browser)().ok_or_else(|| BrowseError::new(BrowseErrorKind::Unavailable, message))
+    }
+
+    /// One key, as etcd's own browser shows it to the caller.
+    ///
+    /// # Errors
+    /// The key does not exist, or the caller may not read it.
+    pub fn read(&self, caller: &Caller, key: &[u8]) -> BrowseResult<Entry> {
+        self.own_browser()?.read(caller, KEYS, key)
+    }
+
+    /// Changes a key as the caller.
+    ///
+    /// # Errors
+    /// Those of [`Browser::change`].
+    pub async fn change(&self, caller: &Caller, change: Change) -> BrowseResult<()> {
+        self.own_browser()?.change(caller, KEYS, change).await
     }
 
     /// The member's state, if the caller may read all keys with this prefix.

@@ -1,13 +1,18 @@
-//! Browsing of groups and shards for the console. A caller sees a group if etcd lets it read all keys of that group. Changes nothing.
+//! Browsing of groups and shards for the console. A caller sees a group if etcd lets it read all keys of that group.
 
+mod drain;
 mod grid;
 mod items;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Mutex;
+
 use etcd::local::Rights;
+use frontend::BoxFuture;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Listing, Query, readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Input, Listing, Preview, Query, TaskRequest,
+    TaskResult, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Text};
 use node::Handle;
@@ -21,7 +26,7 @@ const SHARDS: &str = "shards";
 const SEPARATOR: u8 = b'/';
 
 const COLLECTIONS: &[Collection] = &[
-    Collection { has_values: true, ..Collection::new(GROUPS, Text::new("Groups", "组")) },
+    Collection { has_values: true, tasks: drain::TASKS, ..Collection::new(GROUPS, Text::new("Groups", "组")) },
     Collection { separator: Some(SEPARATOR), ..Collection::new(SHARDS, Text::new("Shards", "分片")) },
 ];
 
@@ -30,11 +35,13 @@ pub(crate) struct PlacementBrowser {
     member: Handle,
     rights: Rights,
     grids: Grids,
+    /// Held while a task has a whole group in memory.
+    planning: Mutex<()>,
 }
 
 impl PlacementBrowser {
     pub(crate) fn new(member: Handle, rights: Rights) -> PlacementBrowser {
-        PlacementBrowser { member, rights, grids: Grids::default() }
+        PlacementBrowser { member, rights, grids: Grids::default(), planning: Mutex::default() }
     }
 }
 
@@ -61,6 +68,23 @@ impl Browser for PlacementBrowser {
         }
     }
 
+    fn inputs(&self, caller: &Caller, _: &str, request: &TaskRequest) -> BrowseResult<Vec<Input>> {
+        self.drain_inputs(caller, request)
+    }
+
+    fn preview(&self, caller: &Caller, _: &str, request: &TaskRequest) -> BrowseResult<Preview> {
+        self.preview_drain(caller, request)
+    }
+
+    fn run<'a>(
+        &'a self,
+        caller: &'a Caller,
+        _: &'a str,
+        request: TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<TaskResult>> {
+        Box::pin(async move { self.run_drain(caller, &request).await })
+    }
+
     fn kinds(&self) -> &'static [ResourceKind] {
         &[ResourceKind { name: "groups", about: "groups of workers, with their health" }]
     }
@@ -80,7 +104,7 @@ impl Browser for PlacementBrowser {
                 if store::is_too_large_to_load(&state, &name) {
                     return Ok(entry.field("grid_limit", store::LOADED_REPLICAS));
                 }
-                Ok(Entry { grid: self.grids.of(&state, &name), ..entry })
+                Ok(Entry { grid: self.grids.of(&state, &name), tasks: self.offers(caller, &name), ..entry })
             }
             (SHARDS, Some((group, shard))) => {
                 items::shard(&*readable(group)?, group, shard).ok_or_else(|| BrowseError::not_found("shard"))

@@ -123,6 +123,17 @@ pub(super) fn undrain(draft: &mut Draft, worker: &str) -> Change {
     note(format!("{worker} takes replicas again."), Goal::Green)
 }
 
+/// The stored spec after [`drain`] or [`undrain`], for the console.
+pub(crate) fn with_drain(stored: &[u8], survey: &Survey<'_>, worker: &str, drains: bool) -> anyhow::Result<Vec<u8>> {
+    let mut draft = Draft::of(stored, survey.group)?;
+    if drains {
+        drain(&mut draft, survey, worker)?;
+    } else {
+        undrain(&mut draft, worker);
+    }
+    draft.finish()
+}
+
 /// Pins a shard to its present workers, with `to` in the place of `from`.
 pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str, to: &str) -> anyhow::Result<Change> {
     let (shard, group) = (find_shard(survey, name)?, survey.group.name());

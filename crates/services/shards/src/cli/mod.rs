@@ -28,6 +28,7 @@ use serde::Serialize;
 
 use self::change::{Change, Goal, Patience};
 use self::edit::Draft;
+pub(crate) use self::edit::with_drain;
 use self::remote::Remote;
 use crate::driver::unix_milliseconds;
 use crate::group::{Group, ShardView, WhatIf, WorkerView};
