@@ -6,7 +6,7 @@ const POLL_MILLISECONDS = 5000;
 const GRACE_MILLISECONDS = 4000;
 /** The time for the second key of a shortcut. */
 const SHORTCUT_MILLISECONDS = 1500;
-const FIELDS = "input, select, textarea";
+const FIELDS = "input, select, textarea, c-editor";
 
 /** Tells whether a new node is a later state of an old one. */
 const isSame = (/** @type {Node} */ old, /** @type {Node} */ fresh) =>
@@ -226,7 +226,7 @@ class Connection {
     const regions = [...document.querySelectorAll("c-live")];
     const isPaused = regions.filter((region) => region instanceof Region && !region.update()).length > 0;
     const isStale = Date.now() > this.deadline;
-    const time = new Date(this.updated).toISOString().slice(11, 19);
+    const time = new Date(this.updated + 60000 * Number(document.getElementById("zones")?.dataset.zone)).toISOString().slice(11, 19);
     document.body.classList.toggle("stale", isStale);
     this.badge.dataset.tone = isPaused ? "unknown" : "well";
     setText(this.badge, isStale ? "" : this.badge.dataset[isPaused ? "paused" : "live"]);
@@ -286,6 +286,20 @@ function runShortcut(/** @type {KeyboardEvent} */ event) {
   event.preventDefault();
 }
 
+/** Removes the drafts of `editor.js`: all at a logout, and otherwise the one that the page before has saved. */
+function dropDrafts(/** @type {boolean} */ isLogout) {
+  try {
+    const saved = document.querySelector("#done, #result [role=status]") && sessionStorage.getItem("conclave-saving");
+    sessionStorage.removeItem("conclave-saving");
+    for (const key of Object.keys(localStorage)) {
+      if (isLogout ? key.startsWith("conclave-draft ") : key === saved) localStorage.removeItem(key);
+    }
+    if (isLogout) localStorage.setItem("conclave-logout", String(Date.now()));
+  } catch {
+    // A browser without storage has no drafts.
+  }
+}
+
 customElements.define("c-live", Region);
 customElements.define("c-ago", Age);
 customElements.define("c-chart", Chart);
@@ -295,10 +309,16 @@ document.addEventListener("click", ({ target }) => {
   const button = target instanceof Element && target.closest("button");
   if (button && "copy" in button.dataset) copy(button);
   if (button && button.id === "show-shortcuts") showShortcuts();
+  if (button && button.id === "log-out") dropDrafts(true);
 });
+dropDrafts(false);
 setInterval(() => {
   for (const age of document.querySelectorAll("c-ago")) if (age instanceof Age) age.tick();
 }, 1000);
+
+const local = document.getElementById("local-time");
+local?.setAttribute("href", `${local.getAttribute("href")}${-new Date().getTimezoneOffset()}`);
+local?.removeAttribute("hidden");
 
 const [badge, warning] = [document.getElementById("live"), document.getElementById("stale")];
 if (badge && warning) new Connection(badge, warning);

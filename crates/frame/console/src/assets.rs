@@ -20,6 +20,12 @@ pub(crate) static STYLE: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("console.css", "text/css; charset=utf-8", &compact(STYLE_SOURCE)));
 pub(crate) static SCRIPT: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")));
+/// Only pages with an editor load these two.
+pub(crate) static EDITOR: LazyLock<Asset> =
+    LazyLock::new(|| Asset::new("editor.js", "text/javascript; charset=utf-8", include_str!("../assets/editor.js")));
+pub(crate) static CODEMIRROR: LazyLock<Asset> = LazyLock::new(|| {
+    Asset::verbatim("codemirror.js", "text/javascript; charset=utf-8", include_str!("../assets/codemirror.js").into())
+});
 pub(crate) static ICON: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")));
 
@@ -38,7 +44,10 @@ impl Asset {
         let is_comment =
             |line: &str| line.starts_with("//") || (line.starts_with("/*") && line.find("*/") == Some(line.len() - 2));
         let lines = source.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line));
-        let content: String = lines.flat_map(|line| [line, "\n"]).collect();
+        Asset::verbatim(name, content_type, lines.flat_map(|line| [line, "\n"]).collect())
+    }
+
+    fn verbatim(name: &'static str, content_type: &'static str, content: String) -> Asset {
         let mut hasher = DefaultHasher::new();
         hasher.write(content.as_bytes());
         Asset { name, content_type, content, version: format!("{:016x}", hasher.finish()) }
@@ -65,7 +74,7 @@ fn compact(style: &str) -> String {
 
 /// The routes of all files. They need no role.
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    [&*STYLE, &*SCRIPT, &*ICON].into_iter().fold(Router::new(), |router, asset| {
+    [&*STYLE, &*SCRIPT, &*EDITOR, &*CODEMIRROR, &*ICON].into_iter().fold(Router::new(), |router, asset| {
         router.route(&format!("/{}", asset.name), get(move |uri: Uri| async move { asset.respond(&uri) }))
     })
 }

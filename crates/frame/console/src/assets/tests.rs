@@ -18,6 +18,11 @@ fn the_files_stay_small() {
 }
 
 #[test]
+fn the_editor_stays_small() {
+    assert!(EDITOR.content.len() + CODEMIRROR.content.len() <= 400 * KIB);
+}
+
+#[test]
 fn the_files_load_no_others() {
     for (asset, words) in [(&*STYLE, ["url(", "@import"]), (&*SCRIPT, ["://", "import"])] {
         for word in words {

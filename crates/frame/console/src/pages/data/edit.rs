@@ -1,6 +1,6 @@
 //! Editor of a value: the form, the preview of its differences, and the write with compare-and-set.
 //!
-//! The server keeps no draft. Each form carries the value, and the version that it replaces.
+//! The server keeps no draft: the browser does. Each form carries the value, and the version that it replaces.
 //! A refused draft returns in its editor with the status 200, because a proxy may replace the body of an error.
 
 use axum::http::StatusCode;
@@ -9,13 +9,19 @@ use maud::{Markup, html};
 
 use super::encoding::{Draft, Format};
 use super::place::{Done, NAME_BYTES_MAX, Place};
-use super::value;
+use super::syntax::{self, ANYWAY_FIELD, Syntax};
+use super::{editor, notation, value};
 use crate::html::{self, Tone};
 use crate::query::Link;
-use crate::words::{Text, data as words};
+use crate::words::login::LOG_IN;
+use crate::words::{Text, data as words, editor as editor_words};
 use crate::{Answer, Context, Refusal};
 
+/// The choice of a syntax that turns the check off.
+const PLAIN: &str = "text";
+
 /// The item of an editor.
+#[derive(Clone)]
 struct Editor<'a> {
     place: &'a Place,
     name: Vec<u8>,
@@ -23,6 +29,8 @@ struct Editor<'a> {
     expected: Option<String>,
     /// The folder of a new item. The user can change the rest of its name.
     folder: Option<&'a [u8]>,
+    /// The name of the chosen syntax, or [`PLAIN`]. If it is empty, the item decides.
+    syntax: &'a str,
 }
 
 pub(super) async fn edit(context: Context) -> Answer {
@@ -32,10 +40,12 @@ pub(super) async fn edit(context: Context) -> Answer {
     if !entry.can_put {
         return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(words::NOT_EDITABLE)));
     }
-    let value = entry.value.unwrap_or_default();
-    check_size(&place, &value).map_err(|error| place.refusal(&error))?;
-    let editor = Editor { place: &place, name: name.to_vec(), expected: Some(entry.version), folder: None };
-    editor.page(words::EDIT, &editor.form(&Draft::of(&value)))
+    let value = entry.value.as_deref().unwrap_or_default();
+    check_size(&place, value).map_err(|error| place.refusal(&error))?;
+    let holds_json = || notation::indented_json(value).is_some();
+    let syntax = syntax_name(syntax_of(name, &entry).or_else(|| holds_json().then_some(Syntax::Json)));
+    let editor = Editor { place: &place, name: name.to_vec(), expected: Some(entry.version), folder: None, syntax };
+    editor.page(words::EDIT, &html! { (place.notices(&entry.notices)) (editor.form(&Draft::of(value))) })
 }
 
 pub(super) async fn create(context: Context) -> Answer {
@@ -45,7 +55,7 @@ pub(super) async fn create(context: Context) -> Answer {
         return Err(place.refusal(&BrowseError::unsupported("creating an item")));
     }
     let folder = place.folder()?;
-    let editor = Editor { place: &place, name: folder.to_vec(), expected: None, folder: Some(folder) };
+    let editor = Editor { place: &place, name: folder.to_vec(), expected: None, folder: Some(folder), syntax: "" };
     editor.page(words::CREATE, &editor.form(&Draft::of(b"")))
 }
 
@@ -65,6 +75,16 @@ pub(super) async fn save(context: Context) -> Answer {
     let (editor, caller) = (Editor::of(&place)?, place.changing_caller()?);
     let value = place.context().form.required("value")?;
     check_size(&place, value).and_then(|()| editor.check_name()).map_err(|error| place.refusal(&error))?;
+    if place.context().form.bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {
+        let draft = Draft::of(value);
+        match syntax::warning(&place, editor.syntax(&Entry::default()), value).await {
+            Ok(None) => {}
+            Ok(Some(_)) => {
+                return editor.preview(&caller, &draft).await.unwrap_or_else(|error| editor.refused(&error, &draft));
+            }
+            Err(error) => return editor.refused(&error, &draft),
+        }
+    }
     let action = if editor.expected.is_some() { "edit" } else { "create" };
     let change = Change::Put { name: editor.name.clone(), value: value.to_vec(), expected: editor.expected.clone() };
     let Err(error) = place.change(caller.clone(), action, &editor.name, change).await else {
@@ -82,6 +102,15 @@ pub(super) async fn save(context: Context) -> Answer {
         }
     }
     editor.refused(&error, &draft)
+}
+
+/// The syntax of an item's type, or else that of its name.
+fn syntax_of(name: &[u8], entry: &Entry) -> Option<Syntax> {
+    entry.value_type.as_deref().and_then(Syntax::named).or_else(|| Syntax::of_name(name))
+}
+
+fn syntax_name(syntax: Option<Syntax>) -> &'static str {
+    syntax.map_or(PLAIN, |syntax| syntax.texts().0)
 }
 
 fn check_size(place: &Place, value: &[u8]) -> Result<(), BrowseError> {
@@ -102,12 +131,17 @@ pub(super) fn expected(place: &Place) -> Option<String> {
 impl<'a> Editor<'a> {
     /// The editor that has sent a form. Its query names the item, or the folder of a new item.
     fn of(place: &'a Place) -> Result<Editor<'a>, Refusal> {
+        let syntax = place.context().form.text("syntax").unwrap_or_default();
         if let Some(name) = place.context().query.bytes("name") {
-            return Ok(Editor { place, name: name.to_vec(), expected: expected(place), folder: None });
+            return Ok(Editor { place, name: name.to_vec(), expected: expected(place), folder: None, syntax });
         }
         let folder = place.folder()?;
         let name = [folder, place.context().form.required("name")?].concat();
-        Ok(Editor { place, name, expected: None, folder: Some(folder) })
+        Ok(Editor { place, name, expected: None, folder: Some(folder), syntax })
+    }
+
+    fn syntax(&self, entry: &Entry) -> Option<Syntax> {
+        if self.syntax.is_empty() { syntax_of(&self.name, entry) } else { Syntax::named(self.syntax) }
     }
 
     fn expects(&self, current: Option<&Entry>) -> bool {
@@ -140,7 +174,7 @@ impl<'a> Editor<'a> {
     }
 
     fn page(&self, title: Text, content: &Markup) -> Answer {
-        let title = html! { (self.place.say(title)) @if !self.name.is_empty() { " " (html::name(&self.name)) } };
+        let title = html! { (self.place.say(title)) @if !self.name.is_empty() { " " (self.place.title(&self.name)) } };
         let body = html! { (html::heading(title, html! {})) (content) };
         // A name that is too long for a link must not get into the links of its path.
         self.place.context().show(self.place.page(&self.name[..self.name.len().min(NAME_BYTES_MAX)], &body))
@@ -158,10 +192,12 @@ impl<'a> Editor<'a> {
                 @if let Some(hint) = place.collection.create_hint { p.note { (place.say(hint)) } }
             }
         };
-        // A browser drops the first line end in a `textarea`. It must not restore an older draft beside a newer version.
-        let area = html! {
-            textarea id="editor" name="value" rows="18" wrap="off" spellcheck="false" autocapitalize="off" autocomplete="off" {
-                "\n" (draft.text)
+        let syntaxes = html! {
+            select id="syntax" name="syntax" {
+                @if self.folder.is_some() { option value="" { (place.say(editor_words::BY_NAME)) } }
+                @for (name, title) in [(PLAIN, place.say(editor_words::PLAIN))].into_iter().chain(Syntax::ALL.map(Syntax::texts)) {
+                    option value=(name) selected[name == self.syntax] { (title) }
+                }
             }
         };
         let formats = html! {
@@ -172,8 +208,12 @@ impl<'a> Editor<'a> {
             }
         };
         let controls = html! {
-            (html::field(place.say(words::VALUE), area))
-            (html::field(place.say(words::FORMAT), formats))
+            (editor::draft_notices(place, self.cancel_link()))
+            (editor::area(place, place.say(words::VALUE), "editor", "value", &draft.text, None))
+            div.row.choices {
+                (html::field(place.say(words::FORMAT), formats))
+                (html::field(place.say(editor_words::SYNTAX), syntaxes))
+            }
             @if draft.format == Format::Escapes { p.note id="escapes" { (place.say(words::ESCAPES_HELP)) } }
             div.row {
                 button.primary id="preview" type="submit" { (place.say(words::PREVIEW)) }
@@ -198,20 +238,28 @@ impl<'a> Editor<'a> {
         if !self.expects(current.as_ref()) {
             return self.conflict(current, &value, draft).await;
         }
-        let old = current.and_then(|entry| entry.value).unwrap_or_default();
-        let differences = value::differences(place, &old, &value).await?;
+        let entry = match current {
+            Some(entry) => entry,
+            None => place.new_item(caller, &self.name).await?,
+        };
+        let differences = value::differences(place, entry.value.as_deref().unwrap_or_default(), &value).await?;
+        let syntax = self.syntax(&entry);
+        let warning = syntax::warning(place, syntax, &value).await?;
         let controls = html! {
             (html::hidden("value", &value))
+            (html::hidden("syntax", syntax_name(syntax)))
+            @if let Some(warning) = &warning { (warning) }
+            p.quiet { (place.say(if self.expected.is_some() { words::SAVE_IF_SAME } else { words::SAVE_IF_NEW })) }
+            (differences)
             div.row {
                 button.primary id="save" type="submit" { (place.say(words::SAVE)) }
-                a.button href=(self.cancel_link()) { (place.say(words::CANCEL)) }
+                a.button id="cancel-preview" href=(self.cancel_link()) { (place.say(words::CANCEL)) }
             }
         };
         let content = html! {
-            p.quiet { (place.say(if self.expected.is_some() { words::SAVE_IF_SAME } else { words::SAVE_IF_NEW })) }
-            (differences)
+            (place.notices(&entry.notices))
             (self.post("save", |name| html::hidden("name", name), &controls))
-            details id="edit-again" { summary { (place.say(words::EDIT_AGAIN)) } (self.form(draft)) }
+            details id="edit-again" open[warning.is_some()] { summary { (place.say(words::EDIT_AGAIN)) } (self.form(draft)) }
         };
         Ok(self.page(words::PREVIEW, &content))
     }
@@ -224,6 +272,7 @@ impl<'a> Editor<'a> {
             (Some(_), None) => words::EXISTS_ALREADY,
             (Some(_), Some(_)) => words::CHANGED_MEANWHILE,
         };
+        let notices = current.as_ref().map(|entry| place.notices(&entry.notices)).unwrap_or_default();
         let (expected, theirs) = current.map(|entry| (entry.version, entry.value.unwrap_or_default())).unzip();
         let differences = value::differences(place, theirs.as_deref().unwrap_or_default(), value).await?;
         let theirs = match theirs {
@@ -232,9 +281,10 @@ impl<'a> Editor<'a> {
         };
         // A new item keeps its field for the name, and never replaces the item that has this name.
         let expected = expected.filter(|_| self.folder.is_none());
-        let editor = Editor { place, name: self.name.clone(), expected, folder: self.folder };
+        let editor = Editor { expected, ..self.clone() };
         let content = html! {
             (html::notice(Tone::Warning, html! { p id="conflict" role="alert" { (place.say(sentence)) } }))
+            (notices)
             div.columns {
                 (html::section("theirs", place.say(words::CURRENT_VALUE), theirs))
                 (html::section("yours", place.say(words::YOUR_VALUE), editor.form(draft)))
@@ -249,7 +299,10 @@ impl<'a> Editor<'a> {
         let place = self.place;
         let reason = html! {
             p id="error" role="alert" { (html::text(place.sentence(error))) }
-            @if place.needs_login(error) { p { (place.say(words::COPY_DRAFT)) } }
+            @if place.needs_login(error) {
+                noscript { p { (place.say(words::COPY_DRAFT)) } }
+                p { (place.button("login-link", &place.context().login_link(Some(place.protocol.base().name)), LOG_IN)) }
+            }
         };
         let title = if self.folder.is_some() { words::CREATE } else { words::EDIT };
         self.page(title, &html! { (html::notice(Tone::Failure, reason)) (self.form(draft)) })
