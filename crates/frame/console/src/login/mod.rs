@@ -3,12 +3,14 @@
 //! | module | job |
 //! |---|---|
 //! | `sessions` | the open sessions and their rights |
+//! | `open_sessions` | their list for an operator, and the end of one |
 //! | `link` | the link of `conclave console`, which opens an operator's session |
 //! | `page` | the login with a password, and the logout |
 //! | `proxy` | the user that a trusted proxy names |
 //! | `secret` | random secrets and their digests |
 
 mod link;
+mod open_sessions;
 mod page;
 mod proxy;
 mod secret;
@@ -25,6 +27,7 @@ use frontend::credentials::Attempts;
 
 pub(crate) use link::link_route;
 pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
+pub(crate) use open_sessions::OpenSession;
 pub(crate) use proxy::check as check_proxy_login;
 pub(crate) use sessions::{Session, Staff};
 
@@ -108,13 +111,19 @@ impl Console {
 }
 
 /// Opens `session` in place of the request's, and sends the browser to `next`. A secret from before the login is worthless then.
-fn open(context: &Context, session: Session, next: &Link) -> Answer {
+fn open(context: &Context, mut session: Session, next: &Link) -> Answer {
+    session.address = Some(context.client.address.ip());
     let (logins, limit) = (&context.console.logins, context.console.settings.sessions);
     let secret = lock(&logins.sessions).open(session, context.session.as_ref(), Instant::now());
     let full = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, words::too_many_sessions(context.language, limit));
     let mut response = redirect(next);
     logins.set_cookie(&context.client, Some(&secret.ok_or_else(full)?), &mut response);
     Ok(response)
+}
+
+/// A password for a line in a file of accounts.
+pub(crate) fn random_password() -> String {
+    secret::generate()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
