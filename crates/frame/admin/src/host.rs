@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use node::{Diary, Handle, Histogram};
 use serde::{Deserialize, Serialize};
@@ -63,6 +63,8 @@ pub struct HostReport {
     pub log_sync_p99_microseconds: Option<u64>,
     /// The median round trip to each connected member in the last minute.
     pub round_trip_microseconds: BTreeMap<String, u64>,
+    /// The CPU time of the process in about the last minute, in thousandths of a core.
+    pub cpu_millicores: Option<u64>,
     /// Free bytes on the file system of the data folder.
     pub disk_free_bytes: Option<u64>,
     /// The size of that file system.
@@ -100,6 +102,8 @@ struct Measured {
 struct Reading {
     log_writes: Histogram,
     round_trips: BTreeMap<String, Histogram>,
+    /// The time of the reading, and the CPU time of the process until then.
+    cpu: Option<(Instant, Duration)>,
 }
 
 impl Reading {
@@ -107,8 +111,23 @@ impl Reading {
         let status = member.status();
         let connected = status.members.iter().filter(|peer| peer.connected);
         let round_trips = connected.map(|peer| (peer.name.clone(), peer.round_trips)).collect();
-        Reading { log_writes: member.log_writes(), round_trips }
+        Reading { log_writes: member.log_writes(), round_trips, cpu: cpu_time().map(|used| (Instant::now(), used)) }
     }
+
+    /// `None` for less than a second, because the system counts in steps of 10 ms.
+    fn millicores_since(&self, before: &Reading) -> Option<u64> {
+        let ((now, used), (then, used_then)) = self.cpu.zip(before.cpu)?;
+        let span = Some(now.duration_since(then)).filter(|span| span.as_secs() > 0)?;
+        u64::try_from(used.saturating_sub(used_then).as_micros() / span.as_millis()).ok()
+    }
+}
+
+/// The time of all threads, in user and in system mode.
+fn cpu_time() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // The program's name comes before them, and may hold blanks. Linux reports 100 ticks a second.
+    let ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2).map(|field| field.parse::<u64>().ok());
+    Some(Duration::from_millis(ticks.sum::<Option<u64>>()?.saturating_mul(10)))
 }
 
 impl Host {
@@ -140,6 +159,7 @@ impl Host {
             started_unix_milliseconds: self.started_unix_milliseconds,
             log_sync_p99_microseconds: now.log_writes.since(&before.log_writes).percentile_microseconds(99),
             round_trip_microseconds: now.round_trips.iter().filter_map(median).collect(),
+            cpu_millicores: measured.readings.front().and_then(|oldest| now.millicores_since(oldest)),
             zones: self.options.zones.clone(),
             take_over: self.take_over().clone(),
             ..measured.files.clone()
@@ -246,7 +266,19 @@ mod tests {
         for took in microseconds {
             histogram.note(took * 1000);
         }
-        Reading { log_writes: histogram, round_trips: [("m2".to_owned(), histogram)].into() }
+        Reading { log_writes: histogram, round_trips: [("m2".to_owned(), histogram)].into(), cpu: None }
+    }
+
+    #[test]
+    fn cpu_time_becomes_cores() {
+        let (host, start) = (Host::new(HostOptions::default()), Instant::now());
+        let at = |milliseconds, used| Reading {
+            cpu: Some((start + Duration::from_millis(milliseconds), Duration::from_millis(used))),
+            ..Reading::default()
+        };
+        host.keep(at(0, 7000));
+        assert_eq!([at(0, 7000), at(10_000, 22_000)].map(|now| host.report(&now).cpu_millicores), [None, Some(1500)]);
+        assert_eq!(cpu_time().is_some(), cfg!(target_os = "linux"));
     }
 
     #[test]

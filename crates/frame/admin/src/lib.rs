@@ -22,7 +22,7 @@
 //! | `join` | `/members/join`, and the requests of an empty member to it |
 //! | `zones`, `take_over` | zones that the quorum depends on; fencing of a replaced cluster |
 //! | `shell` | words of commands to paste |
-//! | `members`, `upgrade`, `snapshot`, `diary`, `import`, `load` | the routes of these names |
+//! | `members`, `upgrade`, `snapshot`, `audit`, `diary`, `import`, `load` | the routes of these names |
 //!
 //! It knows no protocol and no configuration file.
 
@@ -32,6 +32,7 @@ mod access;
 mod accounts;
 pub mod activity;
 pub mod archive;
+mod audit;
 mod caller;
 pub mod client;
 mod clients;
@@ -87,7 +88,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 pub use access::Role;
-pub use accounts::{Account, AccountFiles, Accounts};
+pub use accounts::{Account, AccountFileReport, AccountFiles, Accounts, AccountsReport};
+pub use audit::AuditReport;
 pub use caller::Caller;
 pub use findings::FindingReport;
 pub use footprint::{MemoryReport, size};

@@ -107,6 +107,11 @@ impl DecisionLog {
         self.newest(state, 1, |decision| decision.subject == ALL_DATA && decision.action == REPLACED_BY_BACKUP).pop()
     }
 
+    /// All decisions, the newest first, each behind the leader's time in milliseconds since 1970 and its term.
+    pub fn all(self, state: &State) -> impl Iterator<Item = (u64, u64, Decision<'_>)> {
+        state.decisions(self.0).filter_map(|(queue, record)| decode(queue, record))
+    }
+
     /// The newest `limit` records that `wanted` accepts, the oldest first. It scans the log, so `prepare` must not call it.
     pub fn newest(
         self,
@@ -114,8 +119,7 @@ impl DecisionLog {
         limit: usize,
         mut wanted: impl FnMut(&Decision<'_>) -> bool,
     ) -> Vec<DecisionRecord> {
-        let all = state.decisions(self.0).filter_map(|(queue, record)| decode(queue, record));
-        let found = all.filter(|(.., decision)| wanted(decision)).take(limit);
+        let found = self.all(state).filter(|(.., decision)| wanted(decision)).take(limit);
         let record = |(unix_milliseconds, term, decision): (u64, u64, Decision<'_>)| DecisionRecord {
             unix_milliseconds,
             term,

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `record` | one line, and its JSON |
 //! | `queue` | the lines that wait, with a bound for each protocol and kind |
+//! | `recent` | the newest administrative lines, for the console |
 //! | `writer` | the thread that writes them, and the rotation of the file |
 //!
 //! A line never holds a value or a secret. No client waits for the log. Until [`start`], and for the member's own work, nothing is recorded.
 
 mod queue;
+mod recent;
 mod record;
 mod writer;
 
@@ -17,9 +19,10 @@ use std::time::SystemTime;
 
 use node::{Failure, Handle, Meter, Operation, Reply};
 
+pub use self::recent::{AdminLine, RecentLines};
 use self::record::Record;
 use self::writer::LOG;
-pub use self::writer::{FAILING, Running, Settings, problem, start};
+pub use self::writer::{FAILING, Running, Settings, problem, recent, start};
 use crate::Scope;
 
 /// The lines that are recorded. Each level includes the one before it.

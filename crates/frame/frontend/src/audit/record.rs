@@ -80,7 +80,7 @@ impl Record {
         size_of::<Record>() + texts.map(|text| size_of::<String>() + text.len()).sum::<usize>()
     }
 
-    fn words(&self) -> (&'static str, &'static str) {
+    pub(super) fn words(&self) -> (&'static str, &'static str) {
         let kind = match self.kind {
             Kind::Login => "login",
             Kind::Refusal => "refusal",

@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use super::Level;
 use super::queue::{COUNT_INTERVAL, Queue};
+use super::recent::{Recent, RecentLines};
 use super::record::Record;
+use super::{Kind, Level};
 use crate::view::Problem;
 
 /// The names of standard output in `audit.file`.
@@ -67,6 +68,7 @@ pub(super) struct Log {
     pub(super) level: Level,
     /// The queue, and the start of the write under way.
     state: Mutex<(Queue, Option<Instant>)>,
+    recent: Mutex<Recent>,
     changed: Condvar,
     has_failed: AtomicBool,
 }
@@ -98,8 +100,8 @@ pub fn start(settings: &Settings, base: &Path, member: &str) -> Result<Running, 
     let mut queue = Queue::default();
     queue.limits_all = settings.file.is_none();
     let (state, member) = (Mutex::new((queue, None)), member.to_owned());
-    let log =
-        LOG.get_or_init(|| Log { level: settings.level, state, changed: Condvar::new(), has_failed: false.into() });
+    let (level, recent) = (settings.level, Mutex::default());
+    let log = LOG.get_or_init(|| Log { level, state, recent, changed: Condvar::new(), has_failed: false.into() });
     let started = std::thread::Builder::new().name("audit".to_owned()).spawn(move || log.serve(&output, &member));
     started.map(|_| Running(())).map_err(|error| format!("cannot start the thread of the audit log: {error}"))
 }
@@ -113,8 +115,18 @@ pub fn problem() -> Problem {
     Problem::warning(FAILING, "members that cannot write their audit log", advice).with_count(is_failing.into()).local()
 }
 
+/// The newest administrative lines of this member. `None` if the audit log is off.
+#[must_use]
+pub fn recent() -> Option<RecentLines> {
+    LOG.get().map(|log| log.recent.lock().unwrap_or_else(PoisonError::into_inner).lines())
+}
+
 impl Log {
     pub(super) fn push(&self, record: Record) {
+        // A write of data does not wait for a reader of that memory.
+        if record.kind == Kind::Admin {
+            self.recent.lock().unwrap_or_else(PoisonError::into_inner).keep(&record);
+        }
         let (queue, writing) = &mut *self.lock();
         queue.push(record, Instant::now());
         if writing.is_none() {
