@@ -25,6 +25,8 @@ pub(crate) struct Console {
     pub(crate) logins: Logins,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) load: crate::pages::load::Reports,
+    pub(crate) accounts: crate::pages::accounts::AccountAnswers,
+    pub(crate) audit: crate::pages::timeline::AuditAnswers,
     pub(crate) archives: crate::pages::backups::Archives,
     pub(crate) item_clients: crate::pages::data::ItemAnswers,
     /// Permits for searches and for comparisons of values.
@@ -56,6 +58,8 @@ impl Console {
             logins: Logins::new(&admin, &settings),
             cluster: Cluster::new(Arc::clone(&admin)),
             load: crate::pages::load::Reports::default(),
+            accounts: crate::pages::accounts::AccountAnswers::default(),
+            audit: crate::pages::timeline::AuditAnswers::default(),
             archives: crate::pages::backups::Archives::default(),
             item_clients: crate::pages::data::ItemAnswers::default(),
             scans: Arc::new(Semaphore::new(settings.scans.min(Semaphore::MAX_PERMITS))),

@@ -30,6 +30,7 @@ mod refusal;
 mod router;
 mod settings;
 mod words;
+mod zone;
 
 use console::Console;
 pub use console::start;

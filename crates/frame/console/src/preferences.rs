@@ -1,4 +1,4 @@
-//! Language and theme of a request: from its query, its cookies, or the browser's languages.
+//! Language, theme and time zone of a request: from its query, its cookies, or the browser's languages.
 
 #[cfg(test)]
 mod tests;
@@ -8,11 +8,14 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::query::Query;
 use crate::words::Language;
+use crate::zone::Zone;
 
 /// The name of the language in a query.
 pub(crate) const LANGUAGE: &str = "lang";
 /// The name of the theme in a query.
 pub(crate) const THEME: &str = "theme";
+/// The name of the time zone in a query.
+pub(crate) const ZONE: &str = "zone";
 /// The start of the name of a cookie. The name in the query follows.
 const COOKIE_PREFIX: &str = "conclave_";
 const COOKIE_SECONDS: u32 = 365 * 24 * 3600;
@@ -58,11 +61,18 @@ impl Preferences {
     }
 }
 
+/// The query wins over the cookie.
+pub(crate) fn zone(query: &Query, headers: &HeaderMap) -> Zone {
+    query.text(ZONE).into_iter().chain(cookie(headers, ZONE)).find_map(Zone::parse).unwrap_or_default()
+}
+
 /// Adds a cookie to a response for each choice in the query. It has no `Path`, so it holds behind a proxy at any path.
 pub(crate) fn remember(query: &Query, response: &mut HeaderMap) {
+    let zone = query.text(ZONE).and_then(Zone::parse).map(Zone::code);
     let choices = [
         (LANGUAGE, query.text(LANGUAGE).and_then(language).map(Language::code)),
         (THEME, query.text(THEME).and_then(theme).map(Theme::code)),
+        (ZONE, zone.as_deref()),
     ];
     for (name, code) in choices {
         let Some(code) = code else { continue };

@@ -10,12 +10,11 @@ mod series;
 #[cfg(test)]
 mod tests;
 
-use admin::time_format::date;
 use maud::{Markup, html};
 
 pub(crate) use self::lanes::{Lanes, member_class};
 pub(crate) use self::series::{charts, merged, revisions_per_second};
-use crate::html::clock;
+use crate::html::{clock, date};
 
 /// The time of day, with its date unless that is the date of `now`.
 pub(crate) fn moment(unix_milliseconds: u64, now: u64) -> String {

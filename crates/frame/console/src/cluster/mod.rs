@@ -91,6 +91,8 @@ pub(crate) struct MemberState {
     pub(crate) is_starting: bool,
     /// The error of the last request for its diary.
     pub(crate) diary_error: Option<String>,
+    /// The end of that request, in milliseconds since 1970.
+    pub(crate) diary_asked: u64,
     /// The time since which this member has no connection to it, in milliseconds since 1970.
     pub(crate) disconnected_since: Option<u64>,
 }
@@ -99,6 +101,11 @@ impl MemberState {
     /// Its status, unless that is outdated.
     pub(crate) fn current(&self, now: u64) -> Option<&Report> {
         self.report.as_ref().filter(|_| self.silence.is_none() && now.abs_diff(self.answered) <= CURRENT_MILLISECONDS)
+    }
+
+    /// Whether the last request for its diary has ended recently, with or without success.
+    pub(crate) fn is_diary_asked(&self, now: u64) -> bool {
+        now.abs_diff(self.diary_asked) <= CURRENT_MILLISECONDS
     }
 
     fn answer(&self, now: u64) -> Answer {
@@ -156,6 +163,19 @@ impl Cluster {
         drop(state);
         let front_ends: Vec<_> = self.admin.front_ends().collect();
         Snapshot { timeline, samples, ..Snapshot::new(now, own, members, &front_ends) }
+    }
+
+    /// The same for a page that is not live. After a pause, it waits up to a second for the diaries.
+    pub(crate) async fn look_with_diaries(&self) -> Snapshot {
+        let deadline = Instant::now() + 10 * FIRST_WAIT;
+        loop {
+            let snapshot = self.look().await;
+            let is_settled = |member: &MemberState| member.is_diary_asked(snapshot.now) || member.diary_error.is_some();
+            if snapshot.members.iter().all(is_settled) || Instant::now() >= deadline {
+                return snapshot;
+            }
+            tokio::time::sleep(FIRST_WAIT).await;
+        }
     }
 
     /// Wakes a live page at a change of leadership, and at a new entry of a diary.

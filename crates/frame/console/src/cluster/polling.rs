@@ -121,7 +121,7 @@ async fn ask(cluster: Arc<Cluster>, source: Source, topic: Topic) {
         }
         Topic::Diary => {
             let error = ask_diary(&cluster, &source, is_own).await.err().map(|error| format!("{error:#}"));
-            update(&cluster, &source, |member| member.diary_error = error);
+            update(&cluster, &source, |member| (member.diary_error, member.diary_asked) = (error, time_format::now()));
         }
     }
 }

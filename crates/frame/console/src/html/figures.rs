@@ -1,4 +1,4 @@
-//! Numbers, sizes and times for people. Times are UTC. Figures are rounded down, so none shows a limit that is not reached.
+//! Numbers, sizes and times for people. Times are in the user's zone. Figures are rounded down, so none shows a limit that is not reached.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use maud::{Markup, html};
 
 use super::text;
 use crate::words::{Language, shell as words};
+use crate::zone::Zone;
 
 const MINUTE_SECONDS: u64 = 60;
 const HOUR_SECONDS: u64 = 3600;
@@ -30,6 +31,11 @@ pub(crate) fn size(bytes: u64) -> String {
     let power = bytes.max(1).ilog2() / 10;
     let unit = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][power as usize];
     format!("{} {unit}", quotient(bytes.into(), 1 << (10 * power)))
+}
+
+/// CPU time for each second, from thousandths of a core: "0.04".
+pub(crate) fn cores(millicores: u64) -> String {
+    quotient(millicores.into(), 1000)
 }
 
 /// A share: "71 %".
@@ -90,16 +96,21 @@ pub(super) fn age_patterns(language: Language) -> String {
     spans.map(|span| words::ago(language, span)).join("|")
 }
 
+/// The date: "2026-03-02".
+pub(crate) fn date(unix_milliseconds: u64) -> String {
+    time_format::date(Zone::current().shift(unix_milliseconds))
+}
+
 /// The time of day: "03:12:07".
 pub(crate) fn clock(unix_milliseconds: u64) -> String {
-    let mut shown = time_format::time_of_day(unix_milliseconds);
+    let mut shown = time_format::time_of_day(Zone::current().shift(unix_milliseconds));
     shown.truncate("00:00:00".len());
     shown
 }
 
 /// The date and the time of day: "2026-03-02 03:12:07".
 pub(crate) fn time(unix_milliseconds: u64) -> Markup {
-    html! { time { (time_format::date(unix_milliseconds)) " " (clock(unix_milliseconds)) } }
+    html! { time { (date(unix_milliseconds)) " " (clock(unix_milliseconds)) } }
 }
 
 /// A field of a protocol. A number may be an ID or a port, so its digits are not grouped.

@@ -47,7 +47,7 @@ super::words! {
 
     RESTORE: "Restore to a point in time", "恢复到指定时刻";
     SOURCE: "Backup of", "备份所在节点";
-    MOMENT: "Revision, or time in UTC; empty for the newest", "修订版本或 UTC 时间；留空表示最新";
+    moment(zone): "Revision, or time in {zone}; empty for the newest", "修订版本或 {zone} 时间；留空表示最新";
     SHOW_COMMAND: "Show the command", "生成命令";
     invalid_moment(text):
         "Invalid moment {text}: use a revision, or a time as in 2026-03-01 12:30:00.",

@@ -16,13 +16,13 @@ super::words! {
     REFUSALS: "Refusals", "拒绝次数";
     WATCHES: "Watches", "监听数";
     SLOWEST: "Slowest", "最慢请求";
-    THREAD_TIME: "Thread time", "线程耗时";
-    LEADER_WORK: "Leader's work", "领导者工作量";
+    THREAD_TIME: "CPU cores", "CPU 核数";
+    LEADER_WORK: "Leader's work/s", "领导者工作量/秒";
     MEMORY: "Memory", "内存";
     QUOTA: "Quota", "配额";
     SHARES_NOTE:
-        "Time and work are shares of all protocols. Memory is that of the fullest member (limits.client_memory_bytes).",
-        "线程耗时和领导者工作量为在所有协议中的占比。内存取最高的节点（limits.client_memory_bytes）。";
+        "CPU is the busy time of a protocol's threads on all members. Memory is that of the fullest member (limits.client_memory_bytes).",
+        "CPU 为该协议的线程在所有节点上的繁忙时间。内存取最高的节点（limits.client_memory_bytes）。";
     of_limit(used, limit): "{used} of {limit}", "{used} / {limit}";
     GROUPING: "Group by", "分组方式";
     BY_ADDRESS: "By address", "按地址";

@@ -29,6 +29,8 @@ super::words! {
         "本节点 {member} 与领导者失联或落后过多，其数据截至修订版本 {revision}。";
 
     TO_DO: "To do", "待处理";
+    OF_USERS: "Problems of applications and their data", "应用及其数据的问题";
+    AFFECTED: "Affected:", "涉及：";
     DETAILS: "Details", "详情";
     cases(problem, count): "{problem}: {count}", "{problem}：{count}";
     of_protocol(protocol, problem): "{protocol}: {problem}", "{protocol}：{problem}";
@@ -146,6 +148,8 @@ super::words! {
     BEHIND: "Entries behind", "落后条目";
     ROUND_TRIP: "Round trip", "往返时间";
     SYNC: "Log sync p99", "日志同步 p99";
+    CPU: "CPU cores", "CPU 核数";
+    RESIDENT: "Memory", "常驻内存";
     DISK_FREE: "Disk free", "磁盘可用";
     CERTIFICATE: "Certificate", "证书有效期";
     VERSION: "Version", "版本";

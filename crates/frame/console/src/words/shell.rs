@@ -21,9 +21,11 @@ super::words! {
     SYSTEM: "System", "跟随系统";
     LIGHT: "Light", "浅色";
     DARK: "Dark", "深色";
-    served_by(version, member):
-        "Conclave {version} on member {member}. All times are UTC.",
-        "Conclave {version}，节点 {member}。所有时间均为 UTC。";
+    ZONE: "Time zone", "时区";
+    LOCAL_TIME: "Local time", "本地时间";
+    served_by(version, member, zone):
+        "Conclave {version} on member {member}. All times are {zone}.",
+        "Conclave {version}，节点 {member}。所有时间均为 {zone}。";
 
     LIVE: "Live", "实时";
     PAUSED: "Paused", "已暂停";

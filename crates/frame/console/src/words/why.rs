@@ -18,9 +18,7 @@ super::words! {
     OLDER: "Older events", "更早的事件";
     NEWEST: "Newest events", "最新的事件";
     NO_EVENTS: "The diaries have no such event.", "事件日志中没有符合条件的事件。";
-    DECISIONS:
-        "The decisions of a protocol are on the page of each item, under Data. The command conclave why PROTOCOL lists the last ones.",
-        "协议的决策记录见“数据”中各条目的页面。命令 conclave why PROTOCOL 会列出最近的决策。";
+    DECISIONS: "The timeline also has the decisions of the protocols.", "各协议的决策记录见时间线。";
     TERM: "Term", "任期";
     DIARY_LINE: "Diary", "日志原文";
     VOTES: "Votes", "投票";

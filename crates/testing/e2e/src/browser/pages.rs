@@ -49,6 +49,7 @@ const TYPING: Step = Step::Append("#editor", "retries: 3\n");
 pub const PAGES: &[Page] = &[
     always("overview", "overview"),
     always("why", "why"),
+    always("timeline", "timeline"),
     always("data", "data"),
     always("clients", "clients"),
     always("slow", "slow"),
@@ -58,6 +59,8 @@ pub const PAGES: &[Page] = &[
     always("member-preview", "member-preview?order=remove&member=m3"),
     always("backups", "backups"),
     of_sample("backups-command", "backups?member=m1&at=", &[]),
+    always("accounts", "accounts"),
+    always("account-add", "account-add?name=ada&role=operator"),
     always("login", "login"),
     always("etcd-keys", "data?protocol=etcd&collection=keys"),
     always("etcd-leases", LEASES),

@@ -9,6 +9,7 @@ use maud::{Markup, html};
 use crate::html::{Tone, button, command, field, notice, section, text, time, visible};
 use crate::query::{Link, Query};
 use crate::words::{Language, backups as words};
+use crate::zone::Zone;
 
 /// The moment that a user asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +25,7 @@ impl Wanted {
         if text.is_empty() {
             return Some(Wanted::Newest);
         }
-        let time = text.replacen(' ', "T", 1);
-        let time = ["", "Z", ":00Z"].into_iter().find_map(|end| time_format::parse(&format!("{time}{end}")));
+        let time = Zone::current().read(text);
         text.parse().ok().map(Wanted::Revision).or(time.map(Wanted::UnixMilliseconds))
     }
 
@@ -79,7 +79,7 @@ pub(super) fn form(language: Language, query: &Query, archives: &[(&str, &Archiv
     let form = html! {
         form.row action=(Link::to("backups")) {
             (field(language.of(words::SOURCE), members))
-            (field(language.of(words::MOMENT), at))
+            (field(&words::moment(language, Zone::current()), at))
             (button(language.of(words::SHOW_COMMAND)))
         }
     };

@@ -41,8 +41,9 @@ pub(super) struct ProtocolSum<'a> {
     pub(super) name: &'a str,
     pub(super) title: &'a str,
     pub(super) load: Load,
-    pub(super) busy_microseconds: u64,
-    pub(super) work: u64,
+    /// The busy time of its threads, in thousandths of a core.
+    pub(super) millicores: u64,
+    pub(super) work_per_second: u64,
     /// The bytes and the limit of the member that holds most.
     pub(super) memory: (u64, u64),
     /// The bytes and their limit. All members have the same data.
@@ -60,8 +61,10 @@ pub(super) fn protocols<'a>(reports: &[&'a TalkersReport]) -> Vec<ProtocolSum<'a
             });
             let sum = &mut sums[place];
             sum.load.add(share.totals, report.window_microseconds);
-            sum.busy_microseconds = sum.busy_microseconds.saturating_add(share.busy_microseconds);
-            sum.work = sum.work.saturating_add(share.work);
+            let window_milliseconds = report.window_microseconds.max(SECOND_MICROSECONDS) / 1000;
+            sum.millicores = sum.millicores.saturating_add(share.busy_microseconds.div_ceil(window_milliseconds));
+            let work = share.work.saturating_mul(1000) / window_milliseconds;
+            sum.work_per_second = sum.work_per_second.saturating_add(work);
             sum.memory = sum.memory.max((share.memory_bytes, report.memory_limit_bytes));
             sum.quota = sum.quota.max((share.data_bytes, share.quota_bytes.unwrap_or(report.quota_hard_bytes)));
         }

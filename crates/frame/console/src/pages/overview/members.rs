@@ -9,13 +9,21 @@ use super::to_do::CERTIFICATE_WARNING;
 use super::{Input, NONE};
 use crate::charts::{member_class, moment};
 use crate::cluster::MemberState;
-use crate::html::{Table, Tone, ago, badge, count, duration, percent, size, text};
+use crate::html::{Table, Tone, ago, badge, cores, count, duration, percent, size, text};
 use crate::words::{Language, overview as words};
 
 pub(super) fn markup(input: &Input<'_>) -> Markup {
     let Input { language, snapshot, .. } = *input;
     let mut table = Table::new("members").column(language.of(words::MEMBER)).column(language.of(words::ROLE));
-    for title in [words::BEHIND, words::ROUND_TRIP, words::SYNC, words::DISK_FREE, words::CERTIFICATE] {
+    for title in [
+        words::BEHIND,
+        words::ROUND_TRIP,
+        words::SYNC,
+        words::CPU,
+        words::RESIDENT,
+        words::DISK_FREE,
+        words::CERTIFICATE,
+    ] {
         table = table.number_column(language.of(title));
     }
     table = table.column(language.of(words::VERSION)).column(language.of(words::UP_SINCE));
@@ -33,7 +41,7 @@ pub(super) fn markup(input: &Input<'_>) -> Markup {
     }
 }
 
-fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 9] {
+fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 11] {
     let Input { language, snapshot, .. } = *input;
     let (report, name) = (member.report.as_ref(), &member.name);
     let host = report.and_then(|report| report.host.as_ref());
@@ -52,6 +60,8 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 9] {
         snapshot.entries_behind(name).map(|entries| html! { (count(entries)) }),
         span(round_trip.copied()),
         span(host.and_then(|host| host.log_sync_p99_microseconds)),
+        host.and_then(|host| host.cpu_millicores).map(|millicores| html! { (cores(millicores)) }),
+        report.and_then(|report| report.memory?.resident_bytes).map(|bytes| html! { (size(bytes)) }),
         report.and_then(|report| disk(language, report)),
         host.and_then(|host| certificate(language, host, snapshot.now)),
         report.map(|report| text(&report.version)),

@@ -108,6 +108,28 @@ fn the_most_urgent_problem_comes_first() {
 }
 
 #[test]
+fn a_problem_of_an_application_leaves_the_verdict_green_and_has_its_own_list() {
+    let problem = Problem::critical("lost", "shards without a primary", "Start the workers.").with_count(6);
+    let (name, title, summary) =
+        ("sets".to_owned(), "Sets".to_owned(), Summary::default().figure("sets", 1_u64).problem(problem));
+    let protocols =
+        vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
+    let mut members = [1, 2, 3].map(|id| answering(report(id, &[1, 2, 3])));
+    members[1].view = Some(ViewReport { member: "m2".to_owned(), problems: Vec::new(), protocols, ports: Vec::new() });
+    let apart = r#"primary: 6</bdi><div class="quiet"><bdi>Start the workers."#;
+    assert_shows(&snapshot(members.into(), entries()), &[r#"id="verdict" data-tone="well""#, "of-users", apart]);
+}
+
+#[test]
+fn a_member_has_its_cores_and_its_resident_memory() {
+    let busy = connected(|leader| {
+        leader.host.as_mut().unwrap().cpu_millicores = Some(1540);
+        leader.memory = Some(admin::MemoryReport { resident_bytes: Some(300 << 20), ..admin::MemoryReport::default() });
+    });
+    assert_shows(&busy, &[r#""CPU cores">1.5<"#, r#""Memory">300 MiB<"#]);
+}
+
+#[test]
 fn an_admin_address_is_judged_by_the_address_at_which_it_listens() {
     for (address, count) in [("127.0.0.1:7281", 0), ("0.0.0.0:7281", 1)] {
         let mut snapshot = connected(|_| {});

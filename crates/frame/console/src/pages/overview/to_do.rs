@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 
 use admin::overview::OpenProblem;
 use admin::preview::Progress;
-use admin::time_format::date;
 use admin::{ADMIN, MIXED_VERSIONS, Report, Role};
 use frontend::view::Severity;
 use maud::{Markup, html};
 
 use super::Input;
 use crate::charts::moment;
-use crate::html::{Tone, count, name, text};
+use crate::html::{Tone, count, date, name, section, text};
+use crate::pages::timeline;
 use crate::query::Link;
 use crate::words::{Language, Text, members, overview as words, why};
 
@@ -23,6 +23,8 @@ pub(super) const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
 /// One problem.
 pub(super) struct Task {
     pub(super) tone: Tone,
+    /// It concerns the applications, brokers or workers that use the cluster, so it does not change the verdict.
+    pub(super) is_of_users: bool,
     /// Requests of clients fail because of it.
     pub(super) fails_requests: bool,
     /// It may hold the texts of other members.
@@ -30,13 +32,14 @@ pub(super) struct Task {
     advice: String,
     /// The page that helps.
     page: Option<Link>,
-    /// The names of some of its cases.
-    subjects: Vec<String>,
+    /// The names of some of its cases, each with the link to its causes.
+    subjects: Vec<(String, Link)>,
 }
 
 impl Task {
     fn new(tone: Tone, sentence: String, advice: &str) -> Task {
-        Task { tone, fails_requests: false, sentence, advice: advice.to_owned(), page: None, subjects: Vec::new() }
+        let advice = advice.to_owned();
+        Task { tone, is_of_users: false, fails_requests: false, sentence, advice, page: None, subjects: Vec::new() }
     }
 
     fn at(self, page: &'static str) -> Task {
@@ -71,7 +74,8 @@ fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
         task.sentence = words::of_protocol(language, input.title(protocol), task.sentence);
     }
     // A member that is cut off has no quorum, while the others serve all clients.
-    task.fails_requests = problem.severity == Severity::Critical && (open.protocol.is_some() || !problem.is_local);
+    task.fails_requests =
+        !task.is_of_users && problem.severity == Severity::Critical && (open.protocol.is_some() || !problem.is_local);
     Some(task)
 }
 
@@ -134,8 +138,10 @@ fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
         sentence = words::on_members(language, sentence, open.members.join(language.of(why::COMMA)));
     }
     let mut task = Task::new(problem.severity.into(), sentence, advice);
+    task.is_of_users = open.protocol.is_some();
     if let Some(component) = component.filter(|_| input.shows_names) {
-        task.subjects.clone_from(&problem.subjects);
+        let linked = |subject: &String| (subject.clone(), timeline::link(component.name, subject));
+        task.subjects = problem.subjects.iter().map(linked).collect();
         task.page = Some(Link::to("data").with("protocol", component.name));
     }
     task
@@ -217,19 +223,34 @@ fn open_admin_address(input: &Input<'_>) -> Option<Task> {
     (input.anonymous_role == Role::Operator && !is_local).then_some(task)
 }
 
+/// The problems of the cluster, and below a heading those of its users.
 pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
     let language = input.language;
+    let (of_users, of_cluster): (Vec<&Task>, Vec<&Task>) = tasks.iter().partition(|task| task.is_of_users);
     html! {
-        @if !tasks.is_empty() {
-            ul.plain id="to-do" aria-label=(language.of(words::TO_DO)) {
-                @for task in tasks {
-                    li data-tone=(task.tone.class()) {
-                        (text(&task.sentence)) " "
-                        span.quiet { (text(&task.advice)) }
-                        @for subject in &task.subjects { " " (name(subject)) }
-                        @if let Some(page) = &task.page { " " a href=(page) { (language.of(words::DETAILS)) } }
-                    }
+        @if !of_cluster.is_empty() {
+            ul.plain id="to-do" aria-label=(language.of(words::TO_DO)) { @for task in of_cluster { (item(language, task)) } }
+        }
+        @if !of_users.is_empty() {
+            (section("of-users", language.of(words::OF_USERS), html! { ul.plain { @for task in of_users { (item(language, task)) } } }))
+        }
+    }
+}
+
+/// The problem, its subjects and the advice each have a line.
+fn item(language: Language, task: &Task) -> Markup {
+    html! {
+        li data-tone=(task.tone.class()) {
+            (text(&task.sentence))
+            @if !task.subjects.is_empty() {
+                div.row {
+                    span.quiet { (language.of(words::AFFECTED)) }
+                    @for (subject, link) in &task.subjects { a href=(link) { (name(subject)) } }
                 }
+            }
+            div.quiet {
+                (text(&task.advice))
+                @if let Some(page) = &task.page { " " a href=(page) { (language.of(words::DETAILS)) } }
             }
         }
     }

@@ -31,7 +31,7 @@ pub(super) fn markup(input: &Input<'_>, tasks: &[Task]) -> Markup {
 
 fn sentence(language: Language, current: &Report, tasks: &[Task]) -> (Tone, String) {
     let (voters, connected) = voters(current);
-    let has_tasks = if tasks.is_empty() { Tone::Well } else { Tone::Warning };
+    let has_tasks = if tasks.iter().all(|task| task.is_of_users) { Tone::Well } else { Tone::Warning };
     // As on the page Members, a voter that is far behind or has a full disk replaces no other one.
     let names = current.members.iter().filter(|member| member.voter).map(|voter| voter.name.as_str());
     let has_stall = names.clone().any(|name| current.is_stalled(name));

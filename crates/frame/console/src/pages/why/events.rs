@@ -1,15 +1,16 @@
 //! List of the diaries' entries: its filter, its pages and its rows.
 
-use admin::time_format::{date, date_and_time, time_of_day};
+use admin::time_format::{date_and_time, time_of_day};
 use admin::why::{EventGroup, group};
 use maud::{Markup, html};
 use node::{DiaryEntry, DiaryKind};
 
 use super::sentences;
 use crate::cluster::Snapshot;
-use crate::html::{Tone, badge, button, empty, facts, field, search_form, text, visible};
+use crate::html::{Tone, badge, button, date, empty, facts, field, search_form, text, visible};
 use crate::query::{Link, Query};
 use crate::words::{Language, why as words};
+use crate::zone::Zone;
 
 /// The entries of one page.
 const ENTRIES: usize = 50;
@@ -140,7 +141,7 @@ fn row(language: Language, group: &EventGroup) -> Markup {
     let listed = html! { @for condition in &conditions { div { (text(condition)) } } };
     details.extend((!conditions.is_empty()).then_some((words::CONDITIONS, listed)));
     let line = html! {
-        time { (time_of_day(entry.unix_milliseconds)) }
+        time { (time_of_day(Zone::current().shift(entry.unix_milliseconds))) }
         (text(group.members.join(", ")))
         @if let Some(tone) = tone(entry.kind) { (badge(tone, kind)) } @else { span.quiet { (kind) } }
         (text(&told))
@@ -153,7 +154,7 @@ fn row(language: Language, group: &EventGroup) -> Markup {
     html! { details { summary.event { (line) } (facts(details)) } }
 }
 
-fn tone(kind: DiaryKind) -> Option<Tone> {
+pub(crate) fn tone(kind: DiaryKind) -> Option<Tone> {
     use DiaryKind as Kind;
     match kind {
         Kind::Leader => Some(Tone::Well),

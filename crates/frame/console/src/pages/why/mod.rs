@@ -11,6 +11,7 @@ use admin::why::{answer, statements};
 use maud::{Markup, html};
 
 use self::events::Filter;
+pub(crate) use self::events::tone;
 use crate::charts::Lanes;
 use crate::cluster::Snapshot;
 use crate::html::{
@@ -80,7 +81,7 @@ fn body(language: Language, snapshot: &Snapshot, query: &Query) -> Markup {
                 (filter.paging(language, &events, &here))
             }))
         }))
-        p.note { (language.of(words::DECISIONS)) }
+        p.note { a href=(Link::to("timeline")) { (language.of(words::DECISIONS)) } }
     }
 }
 

@@ -102,7 +102,7 @@ fn stated(language: Language, facts: &Facts) -> String {
 }
 
 /// An entry in one phrase. In English that is the diary's own text, which has more details.
-pub(super) fn entry(language: Language, entry: &DiaryEntry) -> String {
+pub(crate) fn entry(language: Language, entry: &DiaryEntry) -> String {
     let Some(told) = language.pick(None, Some(entry)).and_then(|entry| from_facts(language, entry)) else {
         return entry.text.clone();
     };
