@@ -96,6 +96,9 @@ pub(crate) struct Write {
     /// The variant must exist.
     #[prost(bool, tag = "4")]
     pub(crate) must_exist: bool,
+    /// An empty application or empty labels replace the old ones. An older leader keeps those.
+    #[prost(bool, tag = "5")]
+    pub(crate) clears_details: bool,
 }
 
 /// The treatment of a variant that exists already.

@@ -81,11 +81,20 @@ pub(crate) struct ReadRights(Vec<String>);
 impl ReadRights {
     /// `name` is `None` only while authentication is off.
     pub(crate) fn of(state: &State, name: Option<&str>) -> ReadRights {
+        ReadRights::with_letter(state, name, 'r')
+    }
+
+    /// The same for the resources that a user may write. A page offers its buttons by them, without a refusal in the audit log.
+    pub(crate) fn for_writing(state: &State, name: Option<&str>) -> ReadRights {
+        ReadRights::with_letter(state, name, 'w')
+    }
+
+    fn with_letter(state: &State, name: Option<&str>, letter: char) -> ReadRights {
         let Some(name) = name.filter(|name| *name != ADMINISTRATOR) else { return ReadRights(vec!["*".to_owned()]) };
         let roles = accounts::user(state, name).map(|user| user.roles).unwrap_or_default();
         let permissions = roles.iter().flat_map(|role| accounts::role(state, role).permissions);
-        let reading = permissions.filter(|permission| permission.action.contains('r'));
-        ReadRights(reading.map(|permission| permission.resource).collect())
+        let granted = permissions.filter(|permission| permission.action.contains(letter));
+        ReadRights(granted.map(|permission| permission.resource).collect())
     }
 
     pub(crate) fn allows(&self, resource: Resource<'_>) -> bool {

@@ -268,7 +268,7 @@ async fn replace(run: &Run, key: &ConfigKey, present: Option<Config>, found: Opt
     let change = if let Some(config) = found {
         let must_exist = !cas_md5.is_empty();
         let policy = if must_exist { Policy::Overwrite } else { Policy::Abort }.into();
-        let writes = vec![Write { key: key.encode(), config, cas_md5, must_exist }];
+        let writes = vec![Write { key: key.encode(), config, cas_md5, must_exist, ..Write::default() }];
         Change::Publish(Publish { writes, policy, retention, max_variants })
     } else {
         let author = Author { user: String::new(), address: "the old servers".to_owned() };
@@ -431,7 +431,7 @@ mod tests {
         let (mut state, key) = (bridged(), ConfigKey::new("", "G", "a").encode());
         let publish = |policy: Policy, cas_md5: &str, md5: &str| {
             let config = Config { md5: md5.to_owned(), ..Config::default() };
-            let writes = vec![Write { key: key.clone(), config, cas_md5: cas_md5.to_owned(), must_exist: false }];
+            let writes = vec![Write { key: key.clone(), config, cas_md5: cas_md5.to_owned(), ..Write::default() }];
             Change::Publish(Publish { writes, policy: policy.into(), ..Publish::default() })
         };
         let remove =

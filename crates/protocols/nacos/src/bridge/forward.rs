@@ -68,7 +68,7 @@ pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Erro
 
 async fn publish(shared: &Shared, source: &Source, publish: Publish) -> Result<Publish, Error> {
     let is_creation = publish.policy() != Policy::Overwrite;
-    let [Write { key, config, cas_md5, must_exist }] = &publish.writes[..] else {
+    let [Write { key, config, cas_md5, must_exist, .. }] = &publish.writes[..] else {
         return Err(not_forwarded("imports and clones"));
     };
     let key = formal_key(key, &config.variant)?;

@@ -1,6 +1,7 @@
 //! Configurations in the console: the list, one configuration with its listeners, and its changes. Decides nothing.
 //!
 //! A name is `NAMESPACE/GROUP/DATAID`. A beta or tagged variant adds `@beta` or `@tag_TAG`. The version token is the MD5.
+//! The name of a namespace may stand in place of its ID.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +15,8 @@ use node::View;
 use state::State;
 
 use super::tree::Tree;
-use super::{CONFIGURATIONS, history, optional, split};
-use crate::auth::Action;
+use super::{CONFIGURATIONS, history, namespaces, optional, split, tasks};
+use crate::auth::{Action, ReadRights, Resource};
 use crate::error::Error;
 use crate::serve::config::{self, Config, ConfigKey, Details, Listener, Publication, Variant, admit};
 use crate::serve::{Caller, Shared};
@@ -24,9 +25,22 @@ use crate::tables::namespaces::shown_id;
 use crate::tables::{CHECKSUMS, CONFIGS, decode};
 
 /// The author of a change while authentication is off.
-const AUTHOR: &str = "console";
+pub(super) const AUTHOR: &str = "console";
 
+/// The rows keep the namespace as the folder has it.
 pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
+    let Some((typed, rest)) = std::str::from_utf8(&query.folder).ok().and_then(|folder| folder.split_once('/')) else {
+        return list_by_id(view, user, query);
+    };
+    let id = namespaces::resolve(view, typed);
+    let mut listing = list_by_id(view, user, &Query { folder: format!("{id}/{rest}").into(), ..query.clone() });
+    for row in &mut listing.rows {
+        row.name = [typed.as_bytes(), &row.name[id.len()..]].concat();
+    }
+    listing
+}
+
+fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
     let in_values = query.searches_values();
     Tree::Configurations.list(view, user, query, |scan, found| {
         if found.is_deleted {
@@ -39,11 +53,17 @@ pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
         let flow = scan.offer_at(found.cursor, found.name, content.as_bytes(), |row| {
             is_decoded = true;
             let checksums: Checksums = view.get(CHECKSUMS, found.key).map(decode).unwrap_or_default();
-            let row = describe(row, stored.map(decode::<Config>).as_ref());
+            let config = stored.map(decode::<Config>);
             if !query.is_for_view {
-                return row.field("variants", others(&checksums).count());
+                let details = config.as_ref().map(|config| &config.details);
+                let row = row
+                    .field("description", details.and_then(|details| optional(&details.description)))
+                    .field("tags", details.and_then(|details| optional(&details.config_tags)));
+                let variants = Some(others(&checksums).count()).filter(|count| *count > 0);
+                return describe(row, config.as_ref()).field("variants", variants);
             }
-            row.subject(ConfigKey::decode(found.key).map(|key| key.subject()))
+            describe(row, config.as_ref())
+                .subject(ConfigKey::decode(found.key).map(|key| key.subject()))
                 .field("md5", checksums.named("").map(|checksum| checksum.md5.as_str()))
                 .field("variants", others(&checksums).map(|checksum| checksum.variant.as_str()).collect::<Vec<_>>())
         });
@@ -65,13 +85,26 @@ fn others(checksums: &Checksums) -> impl Iterator<Item = &Checksum> {
     checksums.variants.iter().filter(|checksum| !checksum.variant.is_empty())
 }
 
-fn parse(name: &[u8]) -> Option<(ConfigKey, Variant)> {
+fn parse(state: &State, name: &[u8]) -> Option<(ConfigKey, Variant)> {
     let [namespace, group, rest] = split(name)?;
     let (data_id, variant) = match rest.split_once('@') {
         Some((data_id, variant)) => (data_id, Variant::named(variant)?),
         None => (rest, Variant::Formal),
     };
-    Some((ConfigKey::new(namespace, group, data_id), variant))
+    Some((ConfigKey::new(&namespaces::resolve(state, namespace), group, data_id), variant))
+}
+
+/// The name of a formal variant.
+pub(super) fn name_of(key: &ConfigKey) -> String {
+    format!("{}/{}/{}", shown_id(&key.namespace), key.group, key.data_id)
+}
+
+/// The type and the notices of a configuration that does not exist yet.
+pub(super) fn new_item(state: &State, name: &[u8]) -> Entry {
+    let text = String::from_utf8_lossy(name);
+    let notices = text.split_once('/').map(|(typed, _)| namespaces::notices(state, typed)).unwrap_or_default();
+    let value_type = parse(state, name).map(|(key, _)| config::stored_kind(kind_of(&key.data_id)).to_owned());
+    Entry { notices, value_type, ..Entry::default() }
 }
 
 fn not_found() -> BrowseError {
@@ -80,7 +113,7 @@ fn not_found() -> BrowseError {
 
 /// The variant with this name, if the caller may read it. It need not exist.
 pub(super) fn readable(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<(ConfigKey, Variant)> {
-    let (key, variant) = parse(name).ok_or_else(not_found)?;
+    let (key, variant) = parse(&caller.member.view(), name).ok_or_else(not_found)?;
     match admit(shared, caller, Action::Read, &key) {
         Ok(()) => Ok((key, variant)),
         Err(Error::Missing(_) | Error::Invalid(_)) => Err(not_found()),
@@ -95,7 +128,12 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
         return Err(not_found());
     }
     let mut entry = Entry::of(describe(Row::new(name), config.as_ref()));
-    entry.can_put = admit(shared, caller, Action::Write, &key).is_ok();
+    let resource = Resource::Config { namespace: &key.namespace, group: &key.group, name: &key.data_id };
+    entry.can_put = ReadRights::for_writing(&view, caller.user.as_deref()).allows(resource);
+    entry.notices = [new_item(&view, name).notices, tasks::variant_notices(&variant, &checksums)].concat();
+    if entry.can_put {
+        entry.tasks = tasks::offers(&variant, config.as_ref(), &checksums);
+    }
     if let Some(config) = config {
         entry = with_details(entry, &config);
         entry.value_type = optional(&config.details.kind).map(str::to_owned);
@@ -124,12 +162,12 @@ fn with_details(entry: Entry, config: &Config) -> Entry {
     if config.is_beta() { entry.field("beta_addresses", beta_addresses.as_str()) } else { entry }
 }
 
-fn is_encrypted(config: &Config) -> bool {
+pub(super) fn is_encrypted(config: &Config) -> bool {
     !config.details.encrypted_data_key.is_empty()
 }
 
 fn variant_row(key: &ConfigKey, checksum: &Checksum) -> Row {
-    let name = format!("{}/{}/{}@{}", shown_id(&key.namespace), key.group, key.data_id, checksum.variant);
+    let name = format!("{}@{}", name_of(key), checksum.variant);
     Row::new(&checksum.variant)
         .link(CONFIGURATIONS, name)
         .field("md5", checksum.md5.as_str())
@@ -138,7 +176,8 @@ fn variant_row(key: &ConfigKey, checksum: &Checksum) -> Row {
 
 /// This member's listeners of a configuration, each with the version that it has.
 pub(super) fn listeners(shared: &Shared, name: &[u8]) -> Option<ItemClients> {
-    let ((key, variant), view) = (parse(name)?, shared.member.view());
+    let view = shared.member.view();
+    let (key, variant) = parse(&view, name)?;
     config::check_key(&key).ok()?;
     let mut listeners = shared.configs.listeners_of_key(&view, &key);
     listeners.sort_by(|one, other| one.address.cmp(&other.address));
@@ -193,7 +232,7 @@ struct Target {
 impl Target {
     /// Refuses unless the variant has the MD5 `expected`, or is absent for `None`. The leader compares again.
     async fn checked(shared: &Shared, caller: &Caller, name: &[u8], expected: Option<&str>) -> BrowseResult<Target> {
-        let (key, variant) = parse(name).ok_or_else(invalid_name)?;
+        let (key, variant) = parse(&caller.member.view(), name).ok_or_else(invalid_name)?;
         admit(shared, caller, Action::Write, &key)?;
         let view = newest_state(&caller.member).await?;
         let current = rows::config(&view, &key, &variant);
@@ -244,7 +283,7 @@ pub(super) async fn put(
         Variant::Tag(tag) => tag,
         // Without addresses, the publication would reach all clients.
         Variant::Beta if beta_addresses.trim().is_empty() => {
-            return Err(invalid("a new beta variant needs addresses: publish it with the header betaIps"));
+            return Err(invalid("a new beta variant needs addresses: start a gray release"));
         }
         Variant::Beta | Variant::Formal => String::new(),
     };
@@ -254,7 +293,7 @@ pub(super) async fn put(
 }
 
 /// The type that the end of a data ID suggests. An unknown type becomes `text`.
-fn kind_of(data_id: &str) -> &str {
+pub(super) fn kind_of(data_id: &str) -> &str {
     match data_id.rsplit_once('.') {
         Some((_, "yml")) => "yaml",
         Some((_, extension)) => extension,
@@ -264,6 +303,6 @@ fn kind_of(data_id: &str) -> &str {
 
 /// Deletes one variant. The others stay.
 pub(super) async fn delete(shared: &Shared, caller: &Caller, name: &[u8], expected: &str) -> BrowseResult<()> {
-    let (key, variant) = parse(name).ok_or_else(invalid_name)?;
+    let (key, variant) = parse(&caller.member.view(), name).ok_or_else(invalid_name)?;
     Ok(config::remove_if_unchanged(shared, caller, &key, &variant, expected).await?)
 }

@@ -2,12 +2,16 @@
 //!
 //! Changes go through the operations of `serve`, so they have the checks and limits of the ports.
 
+mod accounts;
 mod configs;
 mod history;
 mod labels;
 mod locks;
 mod namespaces;
 mod naming;
+mod naming_tasks;
+mod subjects;
+mod tasks;
 mod tree;
 
 use frontend::BoxFuture;
@@ -17,6 +21,7 @@ use frontend::view::browser::{
 };
 use frontend::view::{Browser, ResourceKind, Text};
 
+use self::accounts::{ROLES, USERS};
 pub(crate) use self::labels::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
 pub(crate) use self::labels::{CONNECTION_LIMIT, INSTANCES_HELD, LABELS, LISTENERS_REFUSED, TOKENS_REFUSED};
 use crate::auth;
@@ -38,17 +43,35 @@ const COLLECTIONS: &[Collection] = &[
             "NAMESPACE/GROUP/DATAID, such as public/DEFAULT_GROUP/app.yaml",
             "命名空间/分组/Data ID，例如 public/DEFAULT_GROUP/app.yaml",
         )),
+        filters: &[browser::Filter {
+            name: "gray",
+            title: Text::new("Only gray releases", "仅灰度中"),
+            field: Some("variants"),
+        }],
+        time_field: Some("modified_unix_milliseconds"),
+        tasks: tasks::OF_CONFIGURATIONS,
         ..in_folders(CONFIGURATIONS, Text::new("Configurations", "配置列表"))
     },
-    in_folders(SERVICES, Text::new("Services", "服务列表")),
-    in_folders(INSTANCES, Text::new("Instances", "实例列表")),
-    Collection::new(NAMESPACES, Text::new("Namespaces", "命名空间")),
+    Collection {
+        filters: naming::FILTERS,
+        tasks: &[naming_tasks::EDIT_SERVICE, naming_tasks::EDIT_INSTANCE],
+        ..in_folders(SERVICES, Text::new("Services", "服务列表"))
+    },
+    Collection {
+        filters: naming::FILTERS,
+        tasks: &[naming_tasks::EDIT_INSTANCE],
+        ..in_folders(INSTANCES, Text::new("Instances", "实例列表"))
+    },
+    Collection { tasks: tasks::OF_NAMESPACES, ..Collection::new(NAMESPACES, Text::new("Namespaces", "命名空间")) },
     Collection::new(LOCKS, Text::new("Locks", "锁")),
+    accounts::USER_LIST,
+    accounts::ROLE_LIST,
 ];
 
 /// A collection whose folders are namespaces and groups.
 const fn in_folders(name: &'static str, title: Text) -> Collection {
-    Collection { separator: Some(b'/'), has_values: true, ..Collection::new(name, title) }
+    let top_folders = Some(Text::new("Namespace", "命名空间"));
+    Collection { separator: Some(b'/'), has_values: true, top_folders, ..Collection::new(name, title) }
 }
 
 impl Browser for Shared {
@@ -80,6 +103,10 @@ impl Browser for Shared {
         })
     }
 
+    fn readable_subjects<'a>(&'a self, caller: &'a browser::Caller) -> BrowseResult<browser::SubjectTest<'a>> {
+        Ok(subjects::readable(&identify(self, caller)?))
+    }
+
     fn list(&self, caller: &browser::Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         let caller = identify(self, caller)?;
         let (view, user) = (caller.member.view(), caller.user.as_deref());
@@ -89,6 +116,7 @@ impl Browser for Shared {
             INSTANCES => Ok(naming::list_instances(&view, user, query)),
             NAMESPACES => namespaces::list(self, &caller, query),
             LOCKS => locks::list(self, &caller, query),
+            USERS | ROLES => accounts::list(self, &caller, collection, query),
             _ => Err(BrowseError::not_found("collection")),
         }
     }
@@ -123,8 +151,20 @@ impl Browser for Shared {
             INSTANCES => naming::read_instance(self, &caller, name),
             NAMESPACES => namespaces::read(self, &caller, name),
             LOCKS => locks::read(self, &caller, name),
+            USERS | ROLES => accounts::read(self, &caller, collection, name),
             _ => Err(BrowseError::not_found("collection")),
         }
+    }
+
+    fn new_item(&self, caller: &browser::Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
+        let is_known = collection == CONFIGURATIONS && identify(self, caller).is_ok();
+        let entry = if is_known { configs::new_item(&self.member.view(), name) } else { Entry::default() };
+        Ok(Entry { subject: subjects::of_item(collection, name), ..entry })
+    }
+
+    fn display_name(&self, caller: &browser::Caller, _collection: &str, folder: &[u8]) -> Option<String> {
+        let id = std::str::from_utf8(folder).ok()?.strip_suffix('/')?;
+        namespaces::display_name(&identify(self, caller).ok()?.member.view(), id)
     }
 
     fn clients_of(&self, collection: &str, name: &[u8]) -> ItemClients {
@@ -136,6 +176,14 @@ impl Browser for Shared {
         clients.unwrap_or_default()
     }
 
+    fn ending_effect(&self) -> Option<Text> {
+        Some(naming::ENDING_EFFECT)
+    }
+
+    fn held_by(&self, connection: &node::Meter) -> frontend::view::Fields {
+        naming::held_by_connection(self, connection.id)
+    }
+
     fn history(&self, caller: &browser::Caller, collection: &str, query: &HistoryQuery) -> BrowseResult<History> {
         let caller = identify(self, caller)?;
         if collection != CONFIGURATIONS {
@@ -143,6 +191,71 @@ impl Browser for Shared {
         }
         let (key, variant) = configs::readable(self, &caller, &query.name)?;
         history::page(&caller.member.view(), &key, &variant, query)
+    }
+
+    fn may_open(&self, caller: &browser::Caller, collection: &str) -> bool {
+        collection != ROLES || identify(self, caller).is_ok_and(|caller| accounts::limited_user(&caller).is_none())
+    }
+
+    fn folder(&self, caller: &browser::Caller, collection: &str, folder: &[u8]) -> BrowseResult<browser::Folder> {
+        let caller = identify(self, caller)?;
+        match collection {
+            CONFIGURATIONS | NAMESPACES => Ok(tasks::folder(&caller.member.view(), &caller, collection, folder)),
+            SERVICES | INSTANCES => {
+                let id = std::str::from_utf8(folder).ok().and_then(|folder| folder.split('/').next());
+                let notices = namespaces::unknown_notices(&caller.member.view(), id.unwrap_or_default());
+                Ok(browser::Folder { notices, ..browser::Folder::default() })
+            }
+            USERS | ROLES => Ok(accounts::folder(&caller, collection)),
+            _ => Ok(browser::Folder::default()),
+        }
+    }
+
+    fn inputs(
+        &self,
+        caller: &browser::Caller,
+        collection: &str,
+        request: &browser::TaskRequest,
+    ) -> BrowseResult<Vec<browser::Input>> {
+        let caller = identify(self, caller)?;
+        match collection {
+            CONFIGURATIONS | NAMESPACES => tasks::inputs(self, &caller, request),
+            SERVICES | INSTANCES => naming_tasks::inputs(self, &caller, collection, request),
+            USERS | ROLES => accounts::inputs(self, &caller, collection, request),
+            _ => Err(BrowseError::not_found("task")),
+        }
+    }
+
+    fn preview(
+        &self,
+        caller: &browser::Caller,
+        collection: &str,
+        request: &browser::TaskRequest,
+    ) -> BrowseResult<browser::Preview> {
+        let caller = identify(self, caller)?;
+        match collection {
+            CONFIGURATIONS | NAMESPACES => tasks::preview(self, &caller, request),
+            SERVICES | INSTANCES => naming_tasks::preview(self, &caller, collection, request),
+            USERS | ROLES => accounts::preview(self, &caller, collection, request),
+            _ => Err(BrowseError::not_found("task")),
+        }
+    }
+
+    fn run<'a>(
+        &'a self,
+        caller: &'a browser::Caller,
+        collection: &'a str,
+        request: browser::TaskRequest,
+    ) -> BoxFuture<'a, BrowseResult<browser::TaskResult>> {
+        Box::pin(async move {
+            let caller = identify(self, caller)?;
+            match collection {
+                CONFIGURATIONS | NAMESPACES => tasks::run(self, &caller, request).await,
+                SERVICES | INSTANCES => naming_tasks::run(self, &caller, collection, &request).await,
+                USERS | ROLES => accounts::run(self, &caller, collection, &request).await,
+                _ => Err(BrowseError::not_found("task")),
+            }
+        })
     }
 
     fn change<'a>(

@@ -11,6 +11,7 @@ use frontend::view::browser::{Listing, Query, Row, RowKind, Scan};
 use registry::{Address, ServiceName};
 use state::{State, TableId};
 
+use super::{namespaces, optional};
 use crate::auth::{ReadRights, Resource};
 use crate::tables::configs::ConfigKey;
 use crate::tables::namespaces::{Description, PUBLIC, shown_id};
@@ -145,17 +146,30 @@ impl Tree {
         let walk =
             Walk { tree: self, state, query, rights, prefix: scan.prefix().to_vec(), readable_rows: Cell::new(0) };
         let key_prefix = self.key_prefix(&walk.prefix);
+        let lists_namespaces = query.has_folders() && !walk.prefix.contains(&b'/');
         let first_of = |table: u8| Cursor { table, anchor: key_prefix.clone(), position: 0 };
         let start = if query.start.is_empty() { Some(first_of(0)) } else { Cursor::decode(&query.start) };
         // A cursor of another list gives no rows.
         let mut next = start.filter(|cursor| cursor.anchor >= key_prefix);
         while let Some(cursor) = next.take() {
             let place = cursor.table;
-            let Some(table) = self.tables(query).get(usize::from(place)) else { break };
+            let Some(table) = self.tables(query).get(usize::from(place)) else {
+                if lists_namespaces && usize::from(place) == self.tables(query).len() {
+                    _ = walk.empty_namespaces(&mut scan, &cursor, &key_prefix);
+                }
+                break;
+            };
             next = walk.table(&mut scan, *table, cursor, &mut offer).is_continue().then(|| first_of(place + 1));
         }
         let total = walk.count(&walk.prefix).filter(|_| !query.with_deleted);
-        Listing { total, rows_read: walk.readable_rows.get(), ..scan.finish() }
+        let mut listing = Listing { total, rows_read: walk.readable_rows.get(), ..scan.finish() };
+        if lists_namespaces {
+            listing.rows.sort_by_cached_key(|row| {
+                let name = row.display_name.as_ref().map_or(&row.name[..], String::as_bytes);
+                (row.name != b"public/", name.to_ascii_lowercase())
+            });
+        }
+        listing
     }
 }
 
@@ -210,11 +224,41 @@ impl Walk<'_> {
         ControlFlow::Continue(())
     }
 
+    /// The namespaces without items that the caller's rights reach. They follow all tables. The public one has no row.
+    fn empty_namespaces(&self, scan: &mut Scan<'_>, start: &Cursor, key_prefix: &[u8]) -> ControlFlow<()> {
+        let mut offer = |stored: &[u8]| {
+            let cursor = Cursor { table: start.table, anchor: [key_prefix, stored].concat(), position: 0 }.encode();
+            let id = String::from_utf8_lossy(stored);
+            let name = format!("{}/", shown_id(&id));
+            let keys = self.tree.key_prefix(name.as_bytes());
+            let has_items = |table: &TableId| self.state.prefix(*table, &keys).next().is_some();
+            if self.rights.reaches(&id) && !self.tree.tables(self.query).iter().any(has_items) {
+                scan.offer_at(&cursor, name.as_bytes(), &[], |row| self.folder(row))?;
+            } else {
+                scan.skip(&cursor)?;
+            }
+            scan.charge(ROW_BYTES + PATTERN_BYTES * self.rights.pattern_count());
+            ControlFlow::Continue(())
+        };
+        offer(&[])?;
+        let from = start.anchor.strip_prefix(key_prefix).unwrap_or_default();
+        let mut rows = self.state.range(NAMESPACES, Included(from), Unbounded);
+        while let Some((id, _)) = rows.next() {
+            offer(id)?;
+        }
+        ControlFlow::Continue(())
+    }
+
     /// Describes a folder. Every user may know the names of all namespaces, as on the ports.
     fn folder(&self, row: Row) -> Row {
-        let namespace = row.name.strip_suffix(b"/").and_then(|id| self.state.get(NAMESPACES, id));
-        let display_name = namespace.map(|stored| decode::<Description>(stored).name).filter(|name| !name.is_empty());
-        let row = Row { display_name, ..row.kind(RowKind::Folder) };
+        let (id, mut row) =
+            (String::from_utf8_lossy(&row.name[..row.name.len() - 1]).into_owned(), row.kind(RowKind::Folder));
+        if !id.contains('/') {
+            let texts: Description = self.state.get(NAMESPACES, id.as_bytes()).map(decode).unwrap_or_default();
+            row = Row { display_name: namespaces::display_name(self.state, &id), ..row }
+                .field("description", optional(&texts.description))
+                .field("unknown_namespace", (!namespaces::exists(self.state, &id)).then_some(true));
+        }
         match self.count(&row.name) {
             Some(count) => row.field("items", count),
             None => row,
@@ -233,7 +277,7 @@ impl Walk<'_> {
             (outermost(&|folder| !self.prefix.starts_with(folder)), false)
         } else if !self.rights.allows(self.tree.resource(namespace, group, own_name)) {
             (path.folders.get(2).copied().unwrap_or(path.item), false)
-        } else if self.query.search.is_some() || self.query.is_for_view {
+        } else if !self.query.has_folders() {
             (path.item, true)
         } else {
             (outermost(&|folder| folder.len() > self.prefix.len()), true)

@@ -53,11 +53,11 @@ fn check(state: &State, write: &Write, max_variants: u64) -> Result<bool, Verdic
 }
 
 fn put(context: &Context, transaction: &mut Transaction<'_>, write: Write, retention: Retention) {
-    let Write { key, mut config, .. } = write;
+    let Write { key, mut config, clears_details, .. } = write;
     let (table, row_key) = place(&key, &config.variant);
     config.modified_milliseconds = transaction.time_milliseconds();
     if let Some(old) = transaction.state().get(table, &row_key).map(decode::<Config>) {
-        inherit(&mut config, &old);
+        inherit(&mut config, &old, clears_details);
         history::add(transaction, &key, "U", &config.author, old, retention);
     } else {
         config.id = history::next_id(transaction);
@@ -75,14 +75,14 @@ fn put(context: &Context, transaction: &mut Transaction<'_>, write: Write, reten
 }
 
 /// As in Nacos, a publication without an application or labels keeps the old ones. It replaces all other details.
-fn inherit(config: &mut Config, old: &Config) {
+fn inherit(config: &mut Config, old: &Config, clears_details: bool) {
     config.id = old.id;
     config.creator.clone_from(&old.creator);
     config.created_milliseconds = old.created_milliseconds;
-    if config.details.app_name.is_empty() {
+    if config.details.app_name.is_empty() && !clears_details {
         config.details.app_name.clone_from(&old.details.app_name);
     }
-    if config.details.config_tags.is_empty() {
+    if config.details.config_tags.is_empty() && !clears_details {
         config.details.config_tags.clone_from(&old.details.config_tags);
     }
 }

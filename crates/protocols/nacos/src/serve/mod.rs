@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     pub(crate) sessions: Sessions,
     transit: Transit,
     /// A random number, by which other members notice a restart.
-    run: u64,
+    pub(crate) run: u64,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) counters: Counters,
     pub(crate) configs: config::Configs,

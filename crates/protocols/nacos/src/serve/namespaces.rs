@@ -94,7 +94,14 @@ pub(crate) async fn remove(shared: &Shared, caller: &Caller, id: &str) -> Result
     Ok(())
 }
 
-fn checked(shared: &Shared, caller: &Caller, id: &str, name: &str, description: &str) -> Result<PutNamespace, Error> {
+/// Checks the right, the ID and the texts.
+pub(crate) fn checked(
+    shared: &Shared,
+    caller: &Caller,
+    id: &str,
+    name: &str,
+    description: &str,
+) -> Result<PutNamespace, Error> {
     authorize(shared, caller, Action::Write, Resource::Admin)?;
     check_namespace(id)?;
     if name.trim().is_empty() {

@@ -1,5 +1,7 @@
 //! The browser for the console: lists, history, changes and rights, compared with what clients of the ports see.
 
+mod tasks;
+
 use std::sync::Arc;
 
 use conclave_nacos::FRONT_END;
@@ -141,8 +143,8 @@ async fn configurations_are_listed_by_namespace_and_group_and_found_by_content()
     assert_eq!(console.names(CONFIGS, folder("public/")), ["public/G/", "public/G-2/"]);
     assert_eq!(console.names(CONFIGS, folder("public/G/")), ["public/G/a", "public/G/b"]);
     assert_eq!(console.names(CONFIGS, search("G-2", false)), ["public/G-2/a"]);
-    assert_eq!(console.names(CONFIGS, search("DEV/", true)), ["dev/G/a"]);
-    assert!(console.names(CONFIGS, search("DEV/", false)).is_empty());
+    assert_eq!(console.names(CONFIGS, search("of DEV/", true)), ["dev/G/a"]);
+    assert!(console.names(CONFIGS, search("of DEV/", false)).is_empty());
     let with_deleted = |name: &str| console.names(CONFIGS, Query { with_deleted: true, ..folder(name) });
     assert_eq!(with_deleted(""), ["public/", "dev/", "publicity/", "old/"]);
     assert_eq!(with_deleted("dev/G/"), ["dev/G/a", "dev/G/gone"]);

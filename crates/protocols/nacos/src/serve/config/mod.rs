@@ -23,11 +23,11 @@ pub(crate) use self::history::{history, previous_version, version};
 pub(crate) use self::listen::{Listen, closed, listen, listeners_at, listeners_of, long_poll, run, unlisten};
 pub(crate) use self::listeners::Listener;
 pub(crate) use self::names::{check_key, check_namespace};
-pub(crate) use self::read::{by_ids, count, detail, query};
+pub(crate) use self::read::{by_ids, count, detail, load, query};
 pub(crate) use self::search::{Found, Paging, Search, search};
 pub(crate) use self::write::{
-    Imported, Publication, check_publication, import, publish, publish_if_unchanged, remove, remove_by_ids,
-    remove_if_unchanged, retention, retention_within,
+    Imported, KINDS, Publication, check_publication, import, publish, publish_if_unchanged, remove, remove_by_ids,
+    remove_if_unchanged, retention, retention_within, stored_kind,
 };
 use super::{Caller, Refusals, Shared};
 use crate::auth::{Action, Resource, authorize};

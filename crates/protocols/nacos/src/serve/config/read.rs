@@ -104,7 +104,7 @@ pub(super) fn keys_of(state: &State, ids: &[u64]) -> Vec<ConfigKey> {
 }
 
 /// The formal variants of these configurations. Refuses before it copies them if the connection's share has no room.
-pub(super) fn load(state: &State, caller: &Caller, keys: Vec<ConfigKey>) -> Result<Vec<(ConfigKey, Config)>, Error> {
+pub(crate) fn load(state: &State, caller: &Caller, keys: Vec<ConfigKey>) -> Result<Vec<(ConfigKey, Config)>, Error> {
     let rows: Vec<_> =
         keys.into_iter().filter_map(|key| state.get(CONFIGS, &key.encode()).map(|row| (key, row))).collect();
     let (bytes, limit) = (rows.iter().map(|(_, row)| row.value().len()).sum::<usize>(), caller.member.share().limit());

@@ -18,7 +18,7 @@ use crate::tables::configs::{Author, md5_of};
 use crate::tables::{CONFIGS, NAMESPACES};
 
 /// The types of content. Any other becomes the first.
-const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+pub(crate) const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
 
 /// Room for all but the writes in a request to the leader, and for the tag and the length of one write.
 const FRAME_BYTES: usize = 16 << 10;
@@ -66,6 +66,7 @@ pub(crate) async fn publish(shared: &Shared, caller: &Caller, publication: Publi
 }
 
 /// Writes one variant that must have [`Publication::cas_md5`]. If that is empty, the variant must not exist.
+/// Its details replace all old ones.
 pub(crate) async fn publish_if_unchanged(
     shared: &Shared,
     caller: &Caller,
@@ -74,7 +75,8 @@ pub(crate) async fn publish_if_unchanged(
     let write = checked(shared, caller, publication)?;
     let must_exist = !write.cas_md5.is_empty();
     let policy = if must_exist { Policy::Overwrite } else { Policy::Abort };
-    if write_all(shared, caller, vec![Write { must_exist, ..write }], policy).await?.verdict() != Verdict::Done {
+    let write = Write { must_exist, clears_details: true, ..write };
+    if write_all(shared, caller, vec![write], policy).await?.verdict() != Verdict::Done {
         return Err(Error::Conflict("the configuration exists already".to_owned()));
     }
     shared.configs.publications.fetch_add(1, Ordering::Relaxed);
@@ -194,13 +196,17 @@ pub(crate) fn check_publication(settings: &ConfigSettings, publication: &Publica
     Ok(())
 }
 
+/// The type that a publication with this one gets.
+pub(crate) fn stored_kind(given: &str) -> &'static str {
+    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(given)).unwrap_or(KINDS[0])
+}
+
 fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result<Write, Error> {
     admit(shared, caller, Action::Write, &publication.key)?;
     check_publication(&shared.settings.config, &publication)?;
     let variant = publication.variant();
     let Publication { key, content, mut details, beta_addresses, cas_md5, source_user, .. } = publication;
-    details.kind =
-        KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&details.kind)).unwrap_or(KINDS[0]).to_owned();
+    details.kind = stored_kind(&details.kind).to_owned();
     let config = Config {
         md5: md5_of(&content),
         content,
@@ -210,7 +216,7 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
         beta_addresses,
         ..Config::default()
     };
-    Ok(Write { key: key.encode(), config, cas_md5: cas_md5.trim().to_owned(), must_exist: false })
+    Ok(Write { key: key.encode(), config, cas_md5: cas_md5.trim().to_owned(), ..Write::default() })
 }
 
 async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {

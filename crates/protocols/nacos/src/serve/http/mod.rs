@@ -28,6 +28,7 @@ use grpc::budget::{Account, SMALL_BYTES, with_guard};
 use serde::Serialize;
 
 pub(super) use self::cluster::{own_address, serving};
+pub(crate) use self::config::transfer;
 use self::parameters::Parameters;
 use self::response::{Refusal, Reply, Response};
 use super::{Caller, Shared};

@@ -8,7 +8,7 @@ mod listeners;
 mod long_poll;
 mod manifest;
 mod shapes;
-mod transfer;
+pub(crate) mod transfer;
 
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, PRAGMA};
 use axum::http::{HeaderName, HeaderValue};

@@ -15,6 +15,7 @@ use crate::serve::config::{self, Config, ConfigKey, Details, Policy, Publication
 use crate::serve::http::response::{self, Refusal, Reply, Response, excerpt, timestamp};
 use crate::serve::http::{Call, Version};
 use crate::serve::now_milliseconds;
+use crate::settings::Settings;
 use crate::wire::lenient;
 
 const PARSING_FAILED: i32 = 100_004;
@@ -34,21 +35,35 @@ pub(super) async fn export(call: &Call) -> Reply {
         config::by_ids(&call.shared, &call.caller, &ids).await.map_err(without_names)?
     };
     let charge = call.account.charge(configs.iter().map(|(_, config)| 2 * config.content.len()).sum());
-    // A repeated ID gives one entry.
-    let configs: BTreeMap<ConfigKey, Config> = configs.into_iter().collect();
-    let items: Vec<_> = configs.into_iter().map(|(key, config)| item(key, config)).collect();
     let is_old = call.parameters.text("export") == "true";
     let packed = call.shared.passes.run(move || {
         let _charge = charge;
-        archive::write(&manifest::to_entries(items, is_old))
+        pack(configs, is_old)
     });
-    let packed = packed.await?.map_err(|error| {
-        Error::Invalid(format!("cannot write the zip file: {error}; export one namespace at a time"))
-    })?;
-    let mut response = response::bytes("application/zip", packed);
-    let time: String = timestamp(now_milliseconds()).chars().filter(char::is_ascii_digit).take(14).collect();
-    set_header(&mut response, "content-disposition", &format!("attachment;filename=nacos_config_export_{time}.zip"))?;
+    let mut response = response::bytes("application/zip", packed.await??);
+    set_header(&mut response, "content-disposition", &format!("attachment;filename={}", file_name()))?;
     Ok(response)
+}
+
+/// The zip file of an export. `is_old` selects the older form of its manifest.
+pub(crate) fn pack(configs: Vec<(ConfigKey, Config)>, is_old: bool) -> Result<Vec<u8>, Error> {
+    // A repeated ID gives one entry.
+    let configs: BTreeMap<ConfigKey, Config> = configs.into_iter().collect();
+    let items = configs.into_iter().map(|(key, config)| item(key, config)).collect();
+    archive::write(&manifest::to_entries(items, is_old))
+        .map_err(|error| Error::Invalid(format!("cannot write the zip file: {error}; export one namespace at a time")))
+}
+
+/// The name that Nacos gives an export.
+pub(crate) fn file_name() -> String {
+    let time: String = timestamp(now_milliseconds()).chars().filter(char::is_ascii_digit).take(14).collect();
+    format!("nacos_config_export_{time}.zip")
+}
+
+/// The publication that clones a configuration to this name.
+pub(crate) fn copy(key: ConfigKey, config: Config, source_user: &str) -> Publication {
+    let namespace = key.namespace.clone();
+    publication(source_user, &namespace, item(key, config))
 }
 
 fn item(key: ConfigKey, config: Config) -> Item {
@@ -66,7 +81,7 @@ fn item(key: ConfigKey, config: Config) -> Item {
     }
 }
 
-fn publication(call: &Call, namespace: &str, item: Item) -> Publication {
+fn publication(source_user: &str, namespace: &str, item: Item) -> Publication {
     let Item { group, data_id, content, content_type, description, app_name, tags, encrypted_data_key } = item;
     Publication {
         key: ConfigKey::new(namespace, &group, &data_id),
@@ -79,7 +94,7 @@ fn publication(call: &Call, namespace: &str, item: Item) -> Publication {
             encrypted_data_key,
             ..Details::default()
         },
-        source_user: source_user(call),
+        source_user: source_user.to_owned(),
         ..Publication::default()
     }
 }
@@ -91,39 +106,51 @@ pub(super) async fn import(call: &Call) -> Reply {
     if call.body.is_empty() {
         return Ok(failure(DATA_EMPTY, "the request has no zip file: send it as the multipart field `file`"));
     }
-    let settings = &call.shared.settings;
-    let limits = Limits { entries: settings.http.max_zip_entries, bytes: settings.http.max_zip_bytes };
-    let (packed, account) = (call.body.clone(), Arc::clone(&call.account));
+    let (packed, account, shared) = (call.body.clone(), Arc::clone(&call.account), Arc::clone(&call.shared));
+    let (namespace, source_user) = (namespace.to_owned(), source_user(call));
     let unpacked = call.shared.passes.run(move || {
         // The call holds the memory of its body, so it may not wait for more. The number of passes bounds these charges.
-        let mut charge = account.charge(2 * limits.bytes + DIRECTORY_FACTOR * packed.len());
-        let contents = unpack(&packed, limits);
-        let items = contents.iter().flat_map(|contents| &contents.items);
-        charge.resize(items.map(|item| 2 * item.content.len() + ITEM_BYTES).sum());
+        let mut charge = account.charge(unpacking_bytes(&shared.settings, &packed));
+        let contents = unpack(&shared.settings, &packed, &namespace, &source_user);
+        let publications = contents.iter().flat_map(|(publications, _)| publications);
+        charge.resize(publications.map(|publication| 2 * publication.content.len() + ITEM_BYTES).sum());
         (contents, charge)
     });
     let (contents, _charge) = unpacked.await?;
-    let Contents { items, unrecognized } = match contents {
-        Ok(contents) if contents.items.is_empty() => {
-            return Ok(failure(DATA_EMPTY, "the zip file has no configuration: name its entries GROUP/DATA_ID"));
-        }
+    let (publications, unrecognized) = match contents {
         Ok(contents) => contents,
-        Err(problem) => return Ok(failure(PARSING_FAILED, &problem)),
+        Err((code, problem)) => return Ok(failure(code, &problem)),
     };
-    let mut publications = Vec::with_capacity(items.len());
-    for item in items {
-        let (name, publication) = (item.name(), publication(call, namespace, item));
-        if let Err(error) = config::check_publication(&settings.config, &publication) {
-            return Ok(failure(PARSING_FAILED, &format!("zip entry {:?} is invalid: {error}", excerpt(&name))));
-        }
-        publications.push(publication);
-    }
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
     Ok(call.wrapped(Some("import success"), &Report::new(&imported, &unrecognized)))
 }
 
-fn unpack(packed: &[u8], limits: Limits) -> Result<Contents, String> {
-    manifest::from_entries(archive::read(packed, limits)?, limits.entries)
+/// The most memory that [`unpack`] needs.
+pub(crate) fn unpacking_bytes(settings: &Settings, packed: &[u8]) -> usize {
+    2 * settings.http.max_zip_bytes + DIRECTORY_FACTOR * packed.len()
+}
+
+/// The checked publications in a zip file, at least one, and its other entries. An error has the code of the API and its text.
+pub(crate) fn unpack(
+    settings: &Settings,
+    packed: &[u8],
+    namespace: &str,
+    source_user: &str,
+) -> Result<(Vec<Publication>, Vec<String>), (i32, String)> {
+    let limits = Limits { entries: settings.http.max_zip_entries, bytes: settings.http.max_zip_bytes };
+    let contents = archive::read(packed, limits).and_then(|entries| manifest::from_entries(entries, limits.entries));
+    let Contents { items, unrecognized } = contents.map_err(|problem| (PARSING_FAILED, problem))?;
+    if items.is_empty() {
+        return Err((DATA_EMPTY, "the zip file has no configuration: name its entries GROUP/DATA_ID".to_owned()));
+    }
+    let mut publications = Vec::with_capacity(items.len());
+    for item in items {
+        let (name, publication) = (item.name(), publication(source_user, namespace, item));
+        config::check_publication(&settings.config, &publication)
+            .map_err(|error| (PARSING_FAILED, format!("zip entry {:?} is invalid: {error}", excerpt(&name))))?;
+        publications.push(publication);
+    }
+    Ok((publications, unrecognized))
 }
 
 /// A configuration to clone. Its copy keeps the names that are empty here.
@@ -163,7 +190,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
             }
         }
         // Each publication has a copy of the call's parameters, so an oversized one ends the loop.
-        let (name, publication) = (item.name(), publication(call, namespace(call), item));
+        let (name, publication) = (item.name(), publication(&source_user(call), namespace(call), item));
         if let Err(error) = config::check_publication(&call.shared.settings.config, &publication) {
             return Err(Refusal::invalid(format!("cannot clone to {:?}: {error}", excerpt(&name))));
         }
