@@ -33,8 +33,8 @@ fn unreached(browser: &Browser) -> Vec<String> {
         window.unreached = new Set([...controls].filter((e) => e.checkVisibility() && !e.matches(':disabled, [type=radio]:not(:checked)')));
         addEventListener('focusin', (event) => unreached.delete(event.target));
         document.querySelector('a.skip').focus();
-        return unreached.size + document.querySelectorAll('pre, table, [tabindex], [type^=date]').length";
-    // Parts that scroll take the focus too.
+        return unreached.size + document.querySelectorAll('pre, table, [tabindex]').length + 8 * document.querySelectorAll('[type^=date]').length";
+    // Parts that scroll take the focus too, and so does each part of a time.
     let stops = browser.run(watch, &[]).unwrap().as_u64().unwrap();
     browser.press(&TAB.repeat(usize::try_from(stops).unwrap())).unwrap();
     texts(&browser.run("return [...unreached].map((e) => `Tab does not reach ${e.outerHTML}`)", &[]).unwrap())
