@@ -112,6 +112,7 @@ async fn a_reader_lists_resources_in_pages_sees_a_problem_of_a_protocol_and_chan
         ("/view/etcd/clients?limit=1001", 400, "use 1 to 1000"),
         ("/view/etcd/clients?start=x", 400, "invalid start"),
         ("/snapshot", 403, "needs the role operator"),
+        ("/clients/connection?id=1", 403, "needs the role operator"),
         ("/commands/stat_reset", 403, "needs the role operator"),
         ("/commands/dump", 200, "dump"),
         ("/", 200, "/metrics/kafka"),
@@ -119,7 +120,7 @@ async fn a_reader_lists_resources_in_pages_sees_a_problem_of_a_protocol_and_chan
         let answer = get(&member.admin, path).unwrap();
         assert!(answer.0 == code && answer.1.contains(reason), "{path}: {answer:?}");
     }
-    assert_eq!(post(&member.admin, "/members", "{}").unwrap().0, 403);
+    assert_eq!(["/members", "/clients/end"].map(|path| post(&member.admin, path, "{}").unwrap().0), [403; 2]);
 
     etcd.put("large", vec![7; 95_000], None).await.unwrap();
     let mut number = 0;
