@@ -37,7 +37,7 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// The console's pages with a million keys and 100,000 partitions, and the time until it shows a new leader
+    /// The console's pages with a million keys, 100,000 partitions and 100,000 configurations, and the time until it shows a new leader
     Console {
         /// What the benchmark is told
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

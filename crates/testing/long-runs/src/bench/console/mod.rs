@@ -1,5 +1,7 @@
-//! `cargo xtask bench console`: the time of the console's pages with many keys and partitions, the waits of a client meanwhile, and the
-//! time until Chromium shows a new leader.
+//! `cargo xtask bench console`: the time of the console's pages with many keys, partitions and configurations, the waits of a client
+//! meanwhile, and the time until Chromium shows a new leader.
+
+mod configurations;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,6 +12,7 @@ use conclave_e2e::browser::pages::{KEYS, wait_for_leader};
 use conclave_e2e::browser::{Browser, sample};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::fill::{Fill, fill_named};
+use conclave_e2e::nacos::http::FORM;
 use conclave_e2e::statistics::median;
 use serde_json::json;
 use tokio::runtime::Runtime;
@@ -26,6 +29,20 @@ const PARTITIONS: u64 = 5000;
 /// The time for which each page is loaded again and again.
 const ROUND: Duration = Duration::from_secs(1);
 
+/// A page, or the answer to a form.
+struct Page {
+    title: &'static str,
+    path: String,
+    /// The encoded fields, without the session's token.
+    form: Option<String>,
+}
+
+impl Page {
+    fn link((title, path): (&'static str, String)) -> Page {
+        Page { title, path, form: None }
+    }
+}
+
 /// Half of the keys lie in one folder, the others in folders of 100 keys.
 fn key(number: usize) -> String {
     if number.is_multiple_of(2) {
@@ -35,7 +52,7 @@ fn key(number: usize) -> String {
     }
 }
 
-fn pages() -> Vec<(&'static str, String)> {
+fn pages() -> Vec<Page> {
     let (item, kafka) = (format!("{KEYS}&name={}", key(0)), "protocol=kafka&collection");
     let plain =
         ["overview", "why", "data", "clients", "slow", "members", "backups"].map(|page| (page, page.to_owned()));
@@ -61,11 +78,37 @@ fn pages() -> Vec<(&'static str, String)> {
         ("brokers", format!("data?{kafka}=brokers")),
         ("broker", format!("item?{kafka}=brokers&name=1")),
     ];
-    plain.into_iter().chain(data).collect()
+    plain.into_iter().chain(data).map(Page::link).collect()
 }
 
 pub(crate) fn main() -> anyhow::Result<()> {
-    let [keys, partitions, kills] = numbers([("--keys", 1_000_000), ("--partitions", 100_000), ("--kills", 3)])?;
+    let known = [("--keys", 1_000_000), ("--partitions", 100_000), ("--kills", 3), ("--configurations", 100_000)];
+    let [keys, partitions, kills, configurations] = numbers(known)?;
+    let (mut slow, failover) = if keys > 0 { with_keys(keys, partitions, kills)? } else { Default::default() };
+    if configurations > 0 {
+        slow.extend(with_configurations(configurations)?);
+    }
+    ensure!(slow.is_empty(), "pages that took {PAGE_TIME_MAX:?} or more: {}", slow.join("; "));
+    ensure!(
+        failover < FAILOVER_TIME_MAX,
+        "the new leader showed after {failover:.2?}, the limit is {FAILOVER_TIME_MAX:?}"
+    );
+    Ok(())
+}
+
+/// Returns the slow pages.
+fn with_configurations(count: u64) -> anyhow::Result<Vec<&'static str>> {
+    let (ensemble, begin) = (Ensemble::start_as_shipped(3, &[])?, Instant::now());
+    let viewed = ensemble.member("m1");
+    configurations::write(&viewed.nacos, count)?;
+    say(&format!("{count} configurations in one namespace on three members, loaded in {:.0?}\n", begin.elapsed()))?;
+    let mut browser = Browser::start()?;
+    browser.log_in(viewed, None)?;
+    measure_pages(&browser, &Runtime::new()?, &viewed.etcd, configurations::pages(&viewed.nacos)?)
+}
+
+/// Returns the slow pages, and the longest time until a new leader shows.
+fn with_keys(keys: u64, partitions: u64, kills: u64) -> anyhow::Result<(Vec<&'static str>, Duration)> {
     let (mut ensemble, runtime) = (Ensemble::start_as_shipped(3, &sample::SETTINGS)?, Runtime::new()?);
     let (viewed, begin) = (ensemble.member("m1").clone(), Instant::now());
     runtime.block_on(fill_named(&viewed.etcd, Fill { keys: usize::try_from(keys)?, value: 64 }, PUTS, key))?;
@@ -78,17 +121,16 @@ pub(crate) fn main() -> anyhow::Result<()> {
 
     let mut browser = Browser::start()?;
     browser.log_in(&viewed, None)?;
-    let slow = measure_pages(&browser, &runtime, &viewed.etcd)?;
+    let slow = measure_pages(&browser, &runtime, &viewed.etcd, pages())?;
     let mut failover = Duration::ZERO;
     for _ in 0..kills {
         failover = failover.max(measure_failover(&browser, &mut ensemble)?);
     }
-    ensure!(slow.is_empty(), "pages that took {PAGE_TIME_MAX:?} or more: {}", slow.join("; "));
-    ensure!(
-        failover < FAILOVER_TIME_MAX,
-        "the new leader showed after {failover:.2?}, the limit is {FAILOVER_TIME_MAX:?}"
-    );
-    Ok(())
+    Ok((slow, failover))
+}
+
+fn agent() -> Agent {
+    Agent::config_builder().timeout_global(Some(WAIT_TIMEOUT)).proxy(None).build().into()
 }
 
 fn milliseconds(time: Duration) -> f64 {
@@ -96,14 +138,21 @@ fn milliseconds(time: Duration) -> f64 {
 }
 
 /// Prints a row for each page, and returns the slow ones. Chromium only lends its session: its drawing would take the client's core.
-fn measure_pages(browser: &Browser, runtime: &Runtime, etcd: &str) -> anyhow::Result<Vec<&'static str>> {
+fn measure_pages(
+    browser: &Browser,
+    runtime: &Runtime,
+    etcd: &str,
+    pages: Vec<Page>,
+) -> anyhow::Result<Vec<&'static str>> {
+    let token = browser.run("return encodeURIComponent(document.querySelector('[name=token]').value)", &[])?;
+    let token = token.as_str().context("the page has no form")?;
     let cookies = browser.devtools("Network.getCookies", &json!({}))?;
     browser.go_to("about:blank")?;
     let cookies = cookies["cookies"].as_array().context("the browser has no cookies")?.iter();
     let cookies =
         cookies.filter_map(|cookie| Some(format!("{}={}", cookie["name"].as_str()?, cookie["value"].as_str()?)));
     let cookies = cookies.collect::<Vec<_>>().join("; ");
-    let agent: Agent = Agent::config_builder().timeout_global(Some(WAIT_TIMEOUT)).proxy(None).build().into();
+    let agent = agent();
 
     say("| page | size | median | slowest | longest put | longest get |\n|---|---|---|---|---|---|")?;
     let ((), [put, get]) = beside_a_client(runtime, etcd, || {
@@ -112,15 +161,24 @@ fn measure_pages(browser: &Browser, runtime: &Runtime, etcd: &str) -> anyhow::Re
     })?;
     say(&format!("| none | – | – | – | {put:.1} ms | {get:.1} ms |"))?;
     let mut slow = Vec::new();
-    for (title, path) in pages() {
+    for Page { title, path, form } in pages {
+        let form = form.map(|fields| format!("token={token}&{fields}"));
         let (url, mut bytes) = (format!("{}{path}", browser.base()), 0);
         let (times, [put, get]) = beside_a_client(runtime, etcd, || {
             let (mut times, end) = (Vec::new(), Instant::now() + ROUND);
             while times.len() < 3 || Instant::now() < end {
                 let begin = Instant::now();
-                let mut response = agent.get(&url).header("Cookie", &cookies).call().with_context(|| url.clone())?;
-                bytes = response.body_mut().read_to_vec()?.len();
+                let response = match &form {
+                    None => agent.get(&url).header("Cookie", &cookies).call(),
+                    Some(form) => {
+                        let request = agent.post(&url).header("Cookie", &cookies).header(FORM.0, FORM.1);
+                        request.header("Sec-Fetch-Site", "same-origin").send(form)
+                    }
+                };
+                let page = response.with_context(|| url.clone())?.body_mut().read_to_string()?;
                 times.push(milliseconds(begin.elapsed()));
+                ensure!(!page.contains("id=\"refusal\""), "{url} is refused: {page}");
+                bytes = page.len();
             }
             Ok(times)
         })?;
