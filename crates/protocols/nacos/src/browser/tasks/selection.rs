@@ -29,7 +29,7 @@ pub(super) const EXPORT: Task = Task {
 };
 pub(super) const DELETE: Task = Task {
     name: "delete_selection",
-    title: Text::new("Delete", "删除"),
+    title: Text::new("Delete the selection", "批量删除"),
     effect: Text::new(
         "Deletes the selected configurations. Their history can restore them.",
         "删除选中的配置，之后可从历史版本恢复。",
