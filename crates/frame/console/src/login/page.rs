@@ -70,10 +70,16 @@ fn credentials(context: &Context) -> Result<(String, String), Refusal> {
     Ok((user, password))
 }
 
-fn take_attempt(context: &Context) -> Result<(), Refusal> {
+/// Counts a guess of a password against `console.login_attempts`.
+pub(crate) fn take_attempt(context: &Context) -> Result<(), Refusal> {
     lock(&context.console.logins.attempts).take(context.client.address.ip(), Instant::now()).map_err(|wait| {
         Refusal::new(StatusCode::TOO_MANY_REQUESTS, words::too_many_attempts(context.language, wait.as_secs() + 1))
     })
+}
+
+/// The attempt was no wrong guess.
+pub(crate) fn give_back_attempt(context: &Context) {
+    lock(&context.console.logins.attempts).give_back(context.client.address.ip());
 }
 
 /// A protocol does not tell whether its user exists, so the line names only accounts.
@@ -93,13 +99,12 @@ fn check_account(context: &Context) -> Result<Account, Refusal> {
         note_failure(context, ACCOUNTS, accounts.known(&user));
         return Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::WRONG_ACCOUNT)));
     };
-    lock(&context.console.logins.attempts).give_back(context.client.address.ip());
+    give_back_attempt(context);
     Ok(account)
 }
 
 async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refusal> {
-    let (language, client, attempts) =
-        (context.language, context.client.address.ip(), &context.console.logins.attempts);
+    let (language, client) = (context.language, context.client.address.ip());
     let (user, password) = credentials(context)?;
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
@@ -107,7 +112,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
     let caller = context.login_caller(protocol);
     match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
         Ok(login) if login.is_verified => {
-            lock(attempts).give_back(client);
+            give_back_attempt(context);
             Ok(login)
         }
         // The attempt stays counted: the data that it opens tell whether the guess was right.
@@ -125,7 +130,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
             };
             if status == StatusCode::SERVICE_UNAVAILABLE {
                 // The password was not judged. Retries during an outage must not lock the user out afterwards.
-                lock(attempts).give_back(client);
+                give_back_attempt(context);
             } else {
                 warn!(%client, protocol, error = html::visible(&error.message), "console login failed");
                 note_failure(context, protocol, None);

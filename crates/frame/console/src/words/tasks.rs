@@ -9,6 +9,8 @@ super::words! {
     OUTSIDE_FOLDER: "A selected row is not in this folder. Open the list again.", "所选的行不在此目录中。请重新打开列表。";
     CHANGED: "The data has changed since the preview, so nothing is done. Check this new preview.",
         "预览之后数据已有变更，因此未执行任何操作。请核对新的预览。";
+    CHANGED_SINCE_FORM: "The data has changed since you opened the form. Your inputs may undo that change: check the preview.",
+        "打开表单之后数据已有变更，你的输入可能会撤销该变更。请核对预览。";
     FINISHED: "The task has ended.", "操作已结束。";
     COMPARE: "Show differences", "查看差异";
     COMPARISON: "Differences", "差异";

@@ -12,6 +12,7 @@ use axum::http::{Method, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use frontend::audit::{Kind, Outcome};
+use frontend::view::browser::accounts::{CURRENT_PASSWORD, wrong_password};
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, Caller, Input, InputKind, Offer, Preview, SELECTION_MAX, Scope, Task, TaskKind,
     TaskRequest, TaskResult,
@@ -22,7 +23,9 @@ use ring::digest;
 pub(super) use self::pages::compare;
 use super::item;
 use super::place::{Done, NAME_BYTES_MAX, Place};
+use super::syntax::ANYWAY_FIELD;
 use crate::html;
+use crate::login::{give_back_attempt, take_attempt};
 use crate::query::{Link, Query};
 use crate::words::{login, tasks as words};
 use crate::{Answer, Context, Refusal};
@@ -33,6 +36,8 @@ pub(super) const PICK: &str = "pick";
 const FILLED: &str = "filled";
 /// The field with the hash of a preview.
 const PREVIEWED: &str = "previewed";
+/// The parameter with the hash of the values that a form has started with. A draft keeps it, as a part of the form's action.
+const OPENED: &str = "opened";
 /// The changed items in one line of the audit log, which cuts a line after 32 subjects.
 const SUBJECTS_MAX: usize = 30;
 
@@ -103,13 +108,41 @@ async fn run(context: Context, may_change: bool) -> Answer {
     if preview.refusal.is_some() || !is_previewed {
         return step.preview_page(&preview, true).await;
     }
+    if fields(&place).bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {
+        match step.syntax_warnings().await {
+            Ok(warnings) if warnings.is_empty() => {}
+            Ok(_) => return step.preview_page(&preview, false).await,
+            Err(error) => return step.failed(&error),
+        }
+    }
+    let is_guess = step.inputs.iter().any(|input| input.name == CURRENT_PASSWORD);
+    if is_guess {
+        take_attempt(place.context())?;
+    }
     let (caller, request) = (step.caller.clone(), TaskRequest { token: preview.token, ..step.request.clone() });
     let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
+    if result.as_ref().err() == Some(&wrong_password()) {
+        let audit = place.context().audit(Kind::Refusal).operation(step.task.name);
+        audit.subject(place.protocol.name()).subject(step.subject()).end(Outcome::Denied);
+        return step.failed(&wrong_password());
+    }
+    if is_guess {
+        give_back_attempt(place.context());
+    }
     step.log(result.as_ref());
     match result {
         Ok(result) => step.finish(result).await,
         Err(error) => step.failed(&error),
     }
+}
+
+fn hash_of<'a>(parts: impl Iterator<Item = &'a [u8]>) -> String {
+    let mut hash = digest::Context::new(&digest::SHA256);
+    for part in parts {
+        hash.update(&part.len().to_be_bytes());
+        hash.update(part);
+    }
+    URL_SAFE_NO_PAD.encode(hash.finish())
 }
 
 /// The fields that hold the selection and the inputs.
@@ -218,12 +251,19 @@ impl<'a> Step<'a> {
     fn hash(&self, preview: &Preview) -> String {
         let TaskRequest { task, folder, names, argument, inputs, .. } = &self.request;
         let own = [task.as_bytes(), &folder[..], &argument[..], &preview.token[..]];
-        let mut hash = digest::Context::new(&digest::SHA256);
-        for part in own.into_iter().chain(inputs.iter().map(|(_, bytes)| bytes).chain(names).map(Vec::as_slice)) {
-            hash.update(&part.len().to_be_bytes());
-            hash.update(part);
-        }
-        URL_SAFE_NO_PAD.encode(hash.finish())
+        hash_of(own.into_iter().chain(inputs.iter().map(|(_, bytes)| bytes).chain(names).map(Vec::as_slice)))
+    }
+
+    /// The hash of the values that the form would start with now. `None` unless it edits an item.
+    fn present_values(&self) -> Option<String> {
+        let edits = self.task.scope == Scope::Item && !self.has_password();
+        edits.then(|| hash_of(self.inputs.iter().map(|input| input.initial.as_bytes())))
+    }
+
+    /// That hash at the time when the user opened the form which has sent this request.
+    fn opened_values(&self) -> Option<String> {
+        let context = self.place.context();
+        context.query.text(OPENED).filter(|_| context.method == Method::POST).map(str::to_owned)
     }
 
     /// The form keeps the user's inputs, unless the user lacks the right.

@@ -3,7 +3,7 @@
 use frontend::view::browser::{BrowseResult, InputKind, Preview, Row, Scope, Table, TaskKind, TaskResult};
 use maud::{Markup, html};
 
-use super::{FILLED, PICK, PREVIEWED, Step, inputs};
+use super::{FILLED, OPENED, PICK, PREVIEWED, Step, inputs};
 use crate::html::{self, Tone};
 use crate::pages::data::place::{NAME_BYTES_MAX, Place};
 use crate::pages::data::syntax::{self, Syntax};
@@ -22,9 +22,12 @@ pub(super) fn refusal(sentence: &Markup) -> Markup {
 impl Step<'_> {
     fn page(&self, content: &Markup) -> Answer {
         let (place, subject) = (self.place, self.subject());
-        let title = html! { (place.say(self.task.title)) @if !subject.is_empty() { " " (place.title(subject)) } };
+        let title = html! { (place.say(self.task.title)) @if !subject.is_empty() { " · " (place.title(subject)) } };
         let argument = &self.request.argument;
         let title = html! { (title) @if !argument.is_empty() { " › " (html::name(argument)) } };
+        // Without it, the deletion of some rows would read as that of their folder.
+        let rows = self.selection().len();
+        let title = html! { (title) @if rows > 0 { " › " (words::selected(place.language(), rows)) } };
         let body = html! { (html::heading(title, html! {})) (content) };
         place.context().show(place.page(&subject[..subject.len().min(NAME_BYTES_MAX)], &body))
     }
@@ -72,6 +75,7 @@ impl Step<'_> {
         }
         let action = self.step_link(if self.has_password() { "task-confirmed" } else { "task-step" });
         let action = action.with_some(editor::DRAFT, (has_draft && self.selection().is_empty()).then_some("1"));
+        let action = action.with_some(OPENED, self.opened_values().or_else(|| self.present_values()));
         let has_file = self.inputs.iter().any(|input| matches!(input.kind, InputKind::File(_)));
         if has_file {
             html::upload_form(&place.context().viewer(), &action, controls)
@@ -116,7 +120,9 @@ impl Step<'_> {
         let summary = self.inputs.iter().filter_map(|input| {
             Some((place.say(input.title), inputs::summary(place, input, self.request.bytes(input.name))?))
         });
+        let is_stale = self.opened_values().is_some_and(|opened| Some(opened) != self.present_values());
         self.page(&html! {
+            @if is_stale { (html::notice(Tone::Warning, html! { p id="stale" role="alert" { (place.say(words::CHANGED_SINCE_FORM)) } })) }
             @if is_repeated { (html::notice(Tone::Warning, html! { p id="changed" role="alert" { (place.say(words::CHANGED)) } })) }
             (self.effect())
             (html::facts(summary))
@@ -126,11 +132,17 @@ impl Step<'_> {
         })
     }
 
-    async fn syntax_warnings(&self) -> BrowseResult<Vec<Markup>> {
+    pub(super) async fn syntax_warnings(&self) -> BrowseResult<Vec<Markup>> {
+        if !self.inputs.iter().any(|input| matches!(input.kind, InputKind::Value(_))) {
+            return Ok(Vec::new());
+        }
         // The type of a value can depend on another input.
         let (caller, request, mut warnings) = (self.caller.clone(), self.request.clone(), Vec::new());
         for input in self.place.call(move |browser, collection| browser.inputs(&caller, collection, &request)).await? {
-            if let InputKind::Value(Some(value_type)) = &input.kind {
+            // An empty optional input stands for no value.
+            if let InputKind::Value(Some(value_type)) = &input.kind
+                && !self.request.bytes(input.name).trim_ascii().is_empty()
+            {
                 warnings.extend(
                     syntax::warning(self.place, Syntax::named(value_type), self.request.bytes(input.name)).await?,
                 );

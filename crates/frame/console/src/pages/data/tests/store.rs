@@ -158,7 +158,7 @@ impl Browser for Store {
     }
 
     fn run<'a>(&'a self, _: &'a Caller, _: &'a str, request: TaskRequest) -> BoxFuture<'a, BrowseResult<TaskResult>> {
-        Box::pin(ready(Ok(tasks::run(self, &request))))
+        Box::pin(ready(tasks::run(self, &request)))
     }
 
     fn has_login(&self) -> bool {

@@ -4,9 +4,10 @@ use std::sync::atomic::Ordering;
 
 use admin::Role;
 use frontend::view::Text;
+use frontend::view::browser::accounts::{CURRENT_PASSWORD, wrong_password};
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, Collection, Difference, Input, InputKind, Notice, Preview, Row, Scope, Sentence,
-    Table, Task, TaskKind, TaskRequest, TaskResult,
+    BrowseError, BrowseErrorKind, BrowseResult, Collection, Difference, Input, InputKind, Notice, Preview, Row, Scope,
+    Sentence, Table, Task, TaskKind, TaskRequest, TaskResult,
 };
 
 use super::store::{MARKUP, Store};
@@ -30,6 +31,8 @@ pub(super) const COLLECTIONS: &[Collection] = &[
             task("fill", Scope::Selection, TaskKind::Change),
             task("import", Scope::Folder, TaskKind::Change),
             task("password", Scope::Folder, TaskKind::Change),
+            task("guess", Scope::Folder, TaskKind::Change),
+            task("json", Scope::Folder, TaskKind::Change),
             task("export", Scope::SelectionOrFolder, TaskKind::Download),
             task("report", Scope::Folder, TaskKind::Report),
         ],
@@ -44,6 +47,8 @@ pub(super) fn inputs(request: &TaskRequest) -> Vec<Input> {
         "fill" => vec![input(InputKind::Line)],
         "import" => vec![input(InputKind::File(".zip"))],
         "password" => vec![input(InputKind::Password)],
+        "guess" => vec![Input::new(CURRENT_PASSWORD, WORD, InputKind::Password)],
+        "json" => vec![input(InputKind::Value(Some("json".into())))],
         "report" => vec![input(choice)],
         _ => Vec::new(),
     }
@@ -64,14 +69,18 @@ pub(super) fn preview(store: &Store, request: &TaskRequest) -> Preview {
     }
 }
 
-pub(super) fn run(store: &Store, request: &TaskRequest) -> TaskResult {
+pub(super) fn run(store: &Store, request: &TaskRequest) -> BrowseResult<TaskResult> {
     assert_eq!(Some(&request.token), store.value(b"a/k").as_ref());
     if request.task == "export" {
-        return TaskResult { file: Some(("a\"\r\n.zip".to_owned(), request.names.concat())), ..TaskResult::default() };
+        let file = Some(("a\"\r\n.zip".to_owned(), request.names.concat()));
+        return Ok(TaskResult { file, ..TaskResult::default() });
+    }
+    if request.text(CURRENT_PASSWORD) == "wrong" {
+        return Err(wrong_password());
     }
     store.write(b"a/k", Some(request.bytes("text")));
     let failure = (request.names.len() > 1).then(|| BrowseError::new(BrowseErrorKind::NoLeader, MARKUP));
-    TaskResult { failure, ..TaskResult::default() }
+    Ok(TaskResult { failure, ..TaskResult::default() })
 }
 
 async fn start(mode: Mode) -> Visitor {
@@ -148,6 +157,28 @@ async fn a_password_never_returns_and_needs_a_confidential_connection() {
     visitor.address = [10, 0, 0, 9];
     assert_eq!(visitor.submit(&form, "task-confirmed", &[("input-text", "in plain")]).await.status, 403);
     assert_eq!((visitor.get(&page).await.status, stored(&visitor)), (403, b"secret".to_vec()));
+}
+
+#[tokio::test]
+async fn wrong_current_passwords_count_as_failed_logins() {
+    let visitor = start(Mode::Change).await;
+    let form = visitor.get(format!("task?{LIST}&task=guess")).await;
+    let guess = async |text| visitor.submit(&form, "task-confirmed", &[("input-current_password", text)]).await;
+    for _ in 0..Settings::default().login_attempts {
+        assert_eq!(guess("right").await.status, 303);
+        assert_shows(&guess("wrong").await, "refusal");
+    }
+    assert_eq!(guess("right").await.status, 429);
+}
+
+#[tokio::test]
+async fn a_task_saves_a_faulty_value_only_after_the_user_accepts_the_warning() {
+    let visitor = start(Mode::Change).await;
+    let preview = visitor.post(&format!("task-step?{LIST}&task=json"), "filled=1&input-text=[1").await;
+    assert_shows(&visitor.submit(&preview, "task-confirmed", &[]).await, "syntax-error");
+    assert_eq!(stored(&visitor), b"a/k");
+    assert_eq!(visitor.submit(&preview, "task-confirmed", &[("anyway", "on")]).await.status, 303);
+    assert_eq!(stored(&visitor), b"[1");
 }
 
 #[tokio::test]
