@@ -73,15 +73,17 @@ pub(super) async fn add(context: Context) -> Answer {
 pub(super) async fn revoke(context: Context) -> Answer {
     let (language, name) = (context.language, String::from_utf8_lossy(context.query.required("name")?));
     let (answers, title) = (ask(&context).await?, words::revoke(language, html::visible(&*name)));
+    let is_complete = answers.iter().all(|answer| answer.failure.is_none());
     let body = html! {
         (html::heading(&title, html! {}))
-        (html::live("remaining", html! { (silent(language, &answers)) (remaining(language, &reports(&answers), &name)) }))
+        (html::live("remaining", html! { (silent(language, &answers)) (remaining(language, &reports(&answers), &name, is_complete)) }))
         p { a href=(PAGE) { (language.of(words::BACK)) } }
     };
     context.show(Page::new(Section::Accounts, title, body).live(REFRESH))
 }
 
-pub(super) fn remaining(language: Language, reports: &[&AccountsReport], name: &str) -> Markup {
+/// Without `is_complete`, a member has not answered, and the account may still work there.
+pub(super) fn remaining(language: Language, reports: &[&AccountsReport], name: &str, is_complete: bool) -> Markup {
     let titles = [words::MEMBER, words::ROLE, words::FILE].map(|title| language.of(title));
     let mut files = titles.into_iter().fold(Table::new("files"), Table::column);
     for report in reports {
@@ -90,7 +92,8 @@ pub(super) fn remaining(language: Language, reports: &[&AccountsReport], name: &
         }
     }
     if files.is_empty() {
-        return html::notice(Tone::Well, html! { p #revoked { (language.of(words::REVOKED)) } });
+        let tone = if is_complete { Tone::Well } else { Tone::Warning };
+        return html::notice(tone, html! { p #revoked { (language.of(words::REVOKED)) } });
     }
     html! { p { (language.of(words::DELETE_LINES)) } (files) }
 }

@@ -19,9 +19,10 @@ fn the_list_shows_where_the_files_of_members_differ() {
     assert!(row(">bo<").contains("the numbers of passwords differ"), "{page}");
     assert!(row("&lt;i&gt;").contains("missing on m2") && !page.contains("<i>"), "{page}");
 
-    let remaining = |name| files::remaining(Language::English, &[&one, &other], name).into_string();
+    let remaining = |name| files::remaining(Language::English, &[&one, &other], name, true).into_string();
     assert!(remaining("<i>").contains("/etc/m1.users") && !remaining("<i>").contains("/etc/m2.users"));
     assert!(remaining("gone").contains("id=\"revoked\""));
+    assert!(files::remaining(Language::English, &[&one], "gone", false).into_string().contains("warning"));
 }
 
 #[test]

@@ -121,6 +121,18 @@ fn a_problem_of_an_application_leaves_the_verdict_green_and_has_its_own_list() {
 }
 
 #[test]
+fn an_alarm_turns_the_verdict_red() {
+    let problem = Problem::critical("alarms", "alarms", "Disarm them.").with_count(1);
+    let summary = Summary::default().figure("keys", 1_u64).problem(problem);
+    let (name, title) = ("keys".to_owned(), "Keys".to_owned());
+    let protocols =
+        vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
+    let mut members = [1, 2, 3].map(|id| answering(report(id, &[1, 2, 3])));
+    members[1].view = Some(ViewReport { member: "m2".to_owned(), problems: Vec::new(), protocols, ports: Vec::new() });
+    assert_shows(&snapshot(members.into(), entries()), &["Serving, but some requests fail."]);
+}
+
+#[test]
 fn a_member_has_its_cores_and_its_resident_memory() {
     let busy = connected(|leader| {
         leader.host.as_mut().unwrap().cpu_millicores = Some(1540);
