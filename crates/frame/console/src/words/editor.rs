@@ -9,6 +9,7 @@ super::words! {
 
     DRAFT_FOUND: "This browser has a draft that you have not saved.", "此浏览器中有你尚未保存的草稿。";
     DRAFT_RESTORED: "Your draft is restored. It is not saved yet.", "已恢复你的草稿，尚未保存。";
+    SAVING_CREATES: "This item does not exist. Saving creates it.", "此条目不存在，保存将创建它。";
     RESTORE_DRAFT: "Restore the draft", "恢复草稿";
     DISCARD_DRAFT: "Discard", "丢弃";
     ASK_DISCARD: "Discard your changes?", "要丢弃你的修改吗？";

@@ -36,7 +36,13 @@ struct Editor<'a> {
 pub(super) async fn edit(context: Context) -> Answer {
     let place = Place::of(context)?;
     let (name, caller) = (place.name()?, place.changing_caller()?);
-    let entry = place.read(&caller, name).await?;
+    let entry = match place.read(&caller, name).await {
+        // The browser may still have a draft of a deleted item.
+        Err(_) if place.collection.create_hint.is_some() && matches!(place.find(&caller, name).await, Ok(None)) => {
+            return edit_missing(&place, &caller, name).await;
+        }
+        read => read?,
+    };
     if !entry.can_put {
         return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(words::NOT_EDITABLE)));
     }
@@ -46,6 +52,14 @@ pub(super) async fn edit(context: Context) -> Answer {
     let syntax = syntax_name(syntax_of(name, &entry).or_else(|| holds_json().then_some(Syntax::Json)));
     let editor = Editor { place: &place, name: name.to_vec(), expected: Some(entry.version), folder: None, syntax };
     editor.page(words::EDIT, &html! { (place.notices(&entry.notices)) (editor.form(&Draft::of(value))) })
+}
+
+async fn edit_missing(place: &Place, caller: &Caller, name: &[u8]) -> Answer {
+    let entry = place.new_item(caller, name).await.map_err(|error| place.refusal(&error))?;
+    let syntax = syntax_name(syntax_of(name, &entry));
+    let editor = Editor { place, name: name.to_vec(), expected: None, folder: None, syntax };
+    let missing = html::notice(Tone::Warning, html! { p id="missing" { (place.say(editor_words::SAVING_CREATES)) } });
+    editor.page(words::EDIT, &html! { (missing) (place.notices(&entry.notices)) (editor.form(&Draft::of(b""))) })
 }
 
 pub(super) async fn create(context: Context) -> Answer {

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use super::jobs::{Jobs, PASSWORD};
-use crate::placement_commands::{self, NO_TIMEOUT};
+use crate::placement_commands;
 
 const SERVICES: &str = "protocol=nacos&collection=services";
 const ORDERS: &str = "public/DEFAULT_GROUP/orders";
@@ -68,6 +68,14 @@ fn edit_a_service(jobs: &Jobs) {
     jobs.confirm();
     assert_eq!([&service()["protectThreshold"], &service()["metadata"]], [&json!(0.5), &json!({"team": "shop"})]);
     jobs.audited("edit_service", &[ORDERS]);
+
+    jobs.follow("[data-task=edit_service]");
+    jobs.fill(&[("protect_threshold", "0.75"), ("metadata", "")]);
+    assert!(jobs.has("#confirm") && !jobs.has("#stale") && !jobs.has("#anyway"));
+    jobs.nacos("PUT", "/v1/ns/service?serviceName=orders&protectThreshold=0.5&metadata=team%3Dother");
+    jobs.browser.click("#edit-again summary").unwrap();
+    jobs.fill(&[]);
+    assert!(jobs.has("#stale"), "the form would remove the new metadata");
 }
 
 fn list_the_unhealthy(jobs: &Jobs) {
@@ -153,7 +161,7 @@ fn drain_a_worker(jobs: &Jobs) {
 
 #[test]
 fn services_are_edited_workers_drained_and_connections_ended_only_with_the_right() {
-    let jobs = Jobs::start(&["nacos.health_checks=false", "zookeeper.session_timeout_max=1h", NO_TIMEOUT]);
+    let jobs = Jobs::start(&["nacos.health_checks=false", "zookeeper.session_timeout_max=1h"]);
     register(&jobs, "orders", 1, "metadata=version%3D1");
     register(&jobs, "orders", 2, "healthy=false");
     register(&jobs, "payments", 3, "healthy=true");

@@ -54,7 +54,6 @@ fn type_and_publish(jobs: &Jobs) {
     browser.devtools("Input.insertText", &json!({"text": "订单"})).unwrap();
     browser.wait_until("return document.getElementById('editor').value.endsWith('订单')", &[]).unwrap();
     assert_eq!(run(jobs, "area.value"), format!("{CONTENT}shop:\n  gd?: 订单"));
-    jobs.picture("EDITOR-edit-en", "light");
     browser.append("#editor", "\nserver: 1").unwrap();
     browser.press(&format!("{ESCAPE}{TAB}")).unwrap();
     assert_eq!(run(jobs, "document.activeElement.id"), "format", "Tab leaves after Escape");
@@ -62,7 +61,6 @@ fn type_and_publish(jobs: &Jobs) {
 
     jobs.follow("#preview");
     assert_eq!(jobs.text("#syntax-error"), "Invalid YAML in line 12: Duplicate key \"server\".");
-    jobs.picture("EDITOR-preview-en", "light");
     assert_eq!(run(jobs, "document.getElementById('save').form.checkValidity()"), false);
     browser.click("#anyway").unwrap();
     jobs.follow("#save");
@@ -85,7 +83,6 @@ fn show_a_variant_and_added_blanks(jobs: &Jobs) {
     let style = "getComputedStyle(document.querySelector('#diff .added mark'))";
     assert_eq!(run(jobs, &format!("{style}.textDecorationLine")), "none");
     assert_ne!(run(jobs, &format!("{style}.backgroundColor")), "rgba(0, 0, 0, 0)");
-    jobs.picture("EDITOR-blanks-en", "light");
     run(jobs, "window.confirm = () => true, null");
     jobs.follow("#cancel-preview");
     assert_eq!(drafts(jobs), 0);
@@ -101,11 +98,24 @@ fn keep_the_draft_of_a_task(jobs: &Jobs) {
         .unwrap();
     jobs.browser.devtools("Network.clearBrowserCookies", &json!({})).unwrap();
     log_in_again(jobs, "#next-step");
-    jobs.picture("EDITOR-create-en", "light");
     jobs.fill(&[]);
     jobs.confirm();
     assert_eq!(jobs.nacos("GET", "/v1/cs/configs?dataId=new.json&group=DEFAULT_GROUP"), "{\"a\": [1, true]}");
     assert_eq!(drafts(jobs), 0);
+}
+
+fn keep_the_draft_of_a_deleted_item(jobs: &Jobs) {
+    publish(jobs, CONTENT);
+    jobs.open(&format!("edit?{ITEM}"));
+    jobs.browser.append("#editor", "draft: 1").unwrap();
+    jobs.nacos("DELETE", CONFIGURATION);
+    jobs.browser.devtools("Network.clearBrowserCookies", &json!({})).unwrap();
+    log_in_again(jobs, "#preview");
+    jobs.follow("#preview");
+    assert!(jobs.text("#conflict").contains("was deleted"));
+    jobs.follow("#preview");
+    jobs.follow("#save");
+    assert_eq!((jobs.nacos("GET", CONFIGURATION), drafts(jobs)), (format!("{CONTENT}draft: 1"), 0.into()));
 }
 
 /// Sends a form without a session, and follows the login back to the draft.
@@ -136,15 +146,12 @@ fn keep_a_draft_over_a_restart(jobs: &mut Jobs) {
     assert_eq!(run(jobs, "view.state.doc.toString()"), format!("{CONTENT}draft: [1"));
     jobs.follow("#preview");
     assert!(jobs.has("#conflict"), "the draft replaces only the version from which it was made");
-    jobs.picture("EDITOR-conflict-en", "light");
 
     jobs.open(&format!("edit?{ITEM}&lang=zh"));
     assert!(jobs.has("#draft-found:not([hidden])"));
     jobs.browser.click("#restore-draft").unwrap();
-    jobs.picture("EDITOR-edit-zh", "dark");
     jobs.follow("#preview");
     assert!(jobs.text("#syntax-error").contains("第 10 行"));
-    jobs.picture("EDITOR-preview-zh", "dark");
 }
 
 fn hide_the_draft_from_other_users(jobs: &Jobs) {
@@ -173,6 +180,7 @@ fn the_editor_warns_of_broken_yaml_and_keeps_a_draft_over_a_restart_but_not_a_lo
     type_and_publish(&jobs);
     keep_the_draft_of_a_task(&jobs);
     show_a_variant_and_added_blanks(&jobs);
+    keep_the_draft_of_a_deleted_item(&jobs);
     keep_a_draft_over_a_restart(&mut jobs);
     hide_the_draft_from_other_users(&jobs);
 }

@@ -3,6 +3,20 @@
 use super::*;
 
 #[tokio::test]
+async fn the_editor_of_a_deleted_item_offers_its_draft_and_replaces_nothing() {
+    let visitor = with_key(&[b"old"]).await;
+    let draft_key = |page: &str| page.split("data-key=\"").nth(1).unwrap().split('"').next().unwrap().to_owned();
+    let before = visitor.get(item("edit", "a/k")).await;
+    visitor.store.write(b"a/k", None);
+    let editor = visitor.get(item("edit", "a/k")).await;
+    assert!(editor.has("missing") && draft_key(editor.text()) == draft_key(before.text()));
+    let preview = visitor.submit(&editor, "preview", &[("value", "draft")]).await;
+    visitor.submit(&preview, "save", &[]).await;
+    assert_eq!(stored(&visitor).unwrap(), "draft");
+    assert!(visitor.submit(&editor, "preview", &[("value", "other")]).await.has("conflict"));
+}
+
+#[tokio::test]
 async fn a_faulty_value_is_saved_only_after_the_user_accepts_the_warning() {
     let visitor = with_key(&[b"{}"]).await;
     let editor = visitor.get(item("edit", "a/k")).await;
