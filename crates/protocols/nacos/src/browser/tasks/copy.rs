@@ -11,7 +11,7 @@ use frontend::view::browser::{
 use super::selection::{self, may_have_changed, with_variants};
 use super::{Head, Step, confirmed, conflict, details, invalid, resource, short_name};
 use crate::auth::Action;
-use crate::browser::configs::{AUTHOR, name_of};
+use crate::browser::configs::{AUTHOR, is_encrypted, name_of};
 use crate::browser::{CONFIGURATIONS, namespaces, optional};
 use crate::serve::config::{self, ConfigKey, Details, Policy, Publication, Variant};
 use crate::serve::http::transfer;
@@ -141,6 +141,11 @@ pub(super) fn import_inputs(step: Step<'_>) -> BrowseResult<Vec<Input>> {
     Ok(vec![Input::new("file", Text::new("Zip file", "zip 文件"), InputKind::File(".zip")).required(), policy_input()])
 }
 
+/// The algorithm with which Nacos's clients decrypt a configuration.
+fn cipher(data_id: &str) -> Option<&str> {
+    data_id.strip_prefix("cipher-")?.split('-').next()
+}
+
 fn clones(step: Step<'_>, namespace: &str, token: &mut Vec<u8>) -> BrowseResult<Vec<Copied>> {
     let originals = config::load(step.state, step.caller, selection::keys(step, Action::Read)?)?;
     let copy = |(source, config): (ConfigKey, config::Config)| {
@@ -153,6 +158,11 @@ fn clones(step: Step<'_>, namespace: &str, token: &mut Vec<u8>) -> BrowseResult<
         );
         // Each copy has the typed names, so an oversized one ends the loop.
         config::check_key(&key)?;
+        if is_encrypted(&config) && cipher(&key.data_id) != cipher(&source.data_id) {
+            return Err(invalid(
+                "clients could not decrypt the copy: keep the start `cipher-ALGORITHM-` of its data ID",
+            ));
+        }
         let md5 = config.md5.clone();
         Ok(Copied::new(transfer::copy(key, config, AUTHOR), md5, Some(source)))
     };
@@ -187,7 +197,13 @@ fn decide(step: Step<'_>, copies: &mut [Copied], policy: Policy, token: &mut Vec
             return Err(invalid(&format!("two configurations would become {}: keep their groups", short_name(key))));
         }
         step.note(token, key, &Variant::Formal);
-        let Some(target) = target else { continue };
+        let Some(target) = target else {
+            if policy == Policy::Overwrite {
+                // So the leader refuses to replace another content that is created while the task runs.
+                copy.publication.cas_md5.clone_from(&copy.md5);
+            }
+            continue;
+        };
         copy.is_readable = reading.allows(resource(key));
         copy.fate = match policy {
             Policy::Abort => Fate::Conflict,
@@ -255,6 +271,20 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
         preview.notices.push(Notice::warning(Sentence::new(
             format!("Targets with a gray or tagged content: {gray}. The clients of those contents see no change."),
             format!("{gray} 个目标配置有灰度内容，使用灰度内容的客户端不会收到此次修改。"),
+        )));
+    }
+    let loses_key = |copy: &&Copied| {
+        let Publication { key, details, .. } = &copy.publication;
+        let target = step.state.get(CONFIGS, &key.encode()).map(decode::<Head>).unwrap_or_default();
+        details.encrypted_data_key.is_empty() && !target.details.encrypted_data_key.is_empty()
+    };
+    let decrypted = readable().filter(loses_key).count();
+    if decrypted > 0 {
+        preview.notices.push(Notice::warning(Sentence::new(
+            format!(
+                "Encrypted targets that get a content without encryption: {decrypted}. Publish those with their client."
+            ),
+            format!("{decrypted} 个已加密的目标配置将被未加密的内容覆盖。请使用其客户端发布这些配置。"),
         )));
     }
     if readable().nth(DIFFERENCES_MAX).is_some() {

@@ -158,6 +158,23 @@ async fn a_clone_and_an_import_do_what_their_preview_says_under_each_policy() {
 }
 
 #[tokio::test]
+async fn a_clone_keeps_an_encrypted_content_readable_and_warns_before_it_replaces_one() {
+    let (member, console) = with_prod(&[]).await;
+    ok(&member, "POST /v1/cs/configs?dataId=cipher-aes-a&group=G&content=x&encryptedDataKey=k", &[]).await;
+    console.set("public/G/plain", "1").await;
+    let clone = |from, to| {
+        let inputs = [("namespace", "public"), ("policy", "overwrite"), ("data_id", to)];
+        marking(request("clone", "public/", &inputs), &[from])
+    };
+    for name in ["b", "cipher-sm4-b"] {
+        assert_eq!(console.preview(&clone("public/G/cipher-aes-a", name)), Err(Invalid));
+    }
+    console.perform(clone("public/G/cipher-aes-a", "cipher-aes-b")).await;
+    let notices = console.preview(&clone("public/G/plain", "cipher-aes-b")).unwrap().notices;
+    assert!(notices[1].sentence.english.starts_with("Encrypted targets"), "{notices:?}");
+}
+
+#[tokio::test]
 async fn a_selection_is_bounded_and_a_changed_one_is_not_cloned_or_deleted() {
     let (_member, console) = with_prod(&[("nacos.max_zip_entries", "2")]).await;
     let names = ["public/G/a", "public/H/a", "public/H/b"];
