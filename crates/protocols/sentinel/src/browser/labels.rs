@@ -50,7 +50,7 @@ frontend::labels! {
         fence: "Fence", "写入隔离";
         has_password: "Has a password", "已设置密码";
         lag_bytes: "Lag", "复制延迟";
-        lagging: "Lags for seconds", "已落后数秒";
+        lagging: "Lagging", "复制滞后";
         library: "Library", "客户端库";
         master: "Master", "主节点";
         master_down: "Master is down", "主节点已下线";

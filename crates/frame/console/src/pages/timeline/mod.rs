@@ -3,6 +3,7 @@
 //! | module | job | shown to |
 //! |---|---|---|
 //! | `filter`, `selection` | the query; one page of the events | |
+//! | `folders` | the names of namespaces | users who may open that protocol's data |
 //! | this one | the diaries, and the HTML | everybody |
 //! | `decisions` | the decision logs | the role reader, and in part a protocol's login |
 //! | `audit` | the members' administrative lines | the role operator |
@@ -10,6 +11,7 @@
 mod audit;
 mod decisions;
 mod filter;
+mod folders;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ use node::{DiaryEntry, DiaryKind};
 
 use self::decisions::Access;
 use self::filter::{AUDIT, Filter, MEMBERS};
+use self::folders::TopFolders;
 use self::selection::{Position, Selection};
 use super::load::answers::Answers;
 use super::why::{sentences, tone};
@@ -133,7 +136,7 @@ async fn show(context: Context) -> Answer {
                 }
             }))
         }
-        (results(found, &filter))
+        (results(found, &filter, &TopFolders::of(&context)))
     };
     context.show(Page::new(Section::Timeline, language.of(words::TITLE), body))
 }
@@ -184,7 +187,7 @@ async fn with_decisions(context: &Context, filter: &Filter, mut found: Found) ->
     Ok(tokio::task::spawn_blocking(gather).await.map_err(Unavailable::from)?)
 }
 
-fn results(found: Found, filter: &Filter) -> Markup {
+fn results(found: Found, filter: &Filter, folders: &TopFolders) -> Markup {
     let Found { language, start, events, answer, gaps, mut limits, evicted } = found;
     limits.extend(evicted.into_iter().filter(|(_, oldest)| *oldest >= start).map(|(title, oldest)| {
         words::evicted(language, title, format!("{} {}", html::date(oldest), html::clock(oldest)))
@@ -195,7 +198,7 @@ fn results(found: Found, filter: &Filter) -> Markup {
     for (Position { unix_milliseconds: time, .. }, event) in &events {
         let time =
             html! { time { span.quiet { (html::date(*time)) } " " (time_of_day(Zone::current().shift(*time))) } };
-        table.row([time].into_iter().chain(cells(language, event)));
+        table.row([time].into_iter().chain(cells(language, event, folders)));
     }
     html! {
         @if !gaps.is_empty() {
@@ -218,7 +221,7 @@ fn results(found: Found, filter: &Filter) -> Markup {
 }
 
 /// The source of an event, and its text.
-fn cells(language: Language, event: &Event) -> [Markup; 2] {
+fn cells(language: Language, event: &Event, folders: &TopFolders) -> [Markup; 2] {
     let (source, content) = match event {
         Event::Diary(entry) => {
             let kind = language.of(why::kind(entry.kind));
@@ -230,7 +233,7 @@ fn cells(language: Language, event: &Event) -> [Markup; 2] {
         }
         Event::Decision { source: (name, title), texts: [subject, action, cause, evidence] } => {
             let content = html! {
-                a href=(link(name, subject)) { (html::name(subject)) } " " span lang="en" { (text(action)) }
+                (folders.tag(name, subject)) a href=(link(name, subject)) { (html::name(subject)) } " " span lang="en" { (text(action)) }
                 div.note {
                     (language.of(words::CAUSE)) span lang="en" { (text(cause)) ". " }
                     @if !evidence.is_empty() { (language.of(words::EVIDENCE)) span lang="en" { (text(evidence)) "." } }
@@ -239,12 +242,12 @@ fn cells(language: Language, event: &Event) -> [Markup; 2] {
             (*title, content)
         }
         Event::OfService(title, line) => (*title, html! { span lang="en" { (text(line)) } }),
-        Event::Audit(member, line) => (language.of(words::AUDIT), audit_line(language, member, line)),
+        Event::Audit(member, line) => (language.of(words::AUDIT), audit_line(language, member, line, folders)),
     };
     [html! { span.nowrap { (text(source)) } }, content]
 }
 
-fn audit_line(language: Language, member: &str, line: &AdminLine) -> Markup {
+fn audit_line(language: Language, member: &str, line: &AdminLine, folders: &TopFolders) -> Markup {
     let outcome = match line.outcome.as_str() {
         "ok" => None,
         "partial" => Some(words::PARTIAL),
@@ -258,7 +261,10 @@ fn audit_line(language: Language, member: &str, line: &AdminLine) -> Markup {
     let operation = if line.operation == BACKUP_OPERATION { "save a backup" } else { &line.operation };
     html! {
         span lang="en" { span.quiet { (text(&line.protocol)) } " · " (text(operation)) }
-        @for (number, subject) in line.subjects.iter().enumerate() { (if number == 0 { ": " } else { ", " }) (html::name(subject)) }
+        @for (number, subject) in line.subjects.iter().enumerate() {
+            // A change through the console has its protocol as the first subject.
+            (if number == 0 { ": " } else { ", " }) (folders.tag(&line.subjects[0], subject)) (html::name(subject))
+        }
         @if line.more_subjects > 0 { " " (words::more_subjects(language, line.more_subjects)) }
         @if let Some(outcome) = outcome { " " (html::badge(Tone::Warning, language.of(outcome))) }
         div.note { (text(author)) }

@@ -37,7 +37,7 @@ fn page(language: Language, query: &str) -> String {
     audit::gather(&mut found, &answers, &filter);
     let decision = |()| Event::Decision { source: ("store", "Store"), texts: [HOSTILE; 4].map(str::to_owned) };
     found.events.offer(FIRST_LOG, [(NOON, ())].into_iter(), |()| true, decision);
-    html! { (filter.form(language, &[])) (results(found, &filter)) }.into_string()
+    html! { (filter.form(language, &[])) (results(found, &filter, &TopFolders::default())) }.into_string()
 }
 
 #[test]

@@ -25,9 +25,6 @@ impl Step<'_> {
         let title = html! { (place.say(self.task.title)) @if !subject.is_empty() { " · " (place.title(subject)) } };
         let argument = &self.request.argument;
         let title = html! { (title) @if !argument.is_empty() { " › " (html::name(argument)) } };
-        // Without it, the deletion of some rows would read as that of their folder.
-        let rows = self.selection().len();
-        let title = html! { (title) @if rows > 0 { " › " (words::selected(place.language(), rows)) } };
         let body = html! { (html::heading(title, html! {})) (content) };
         place.context().show(place.page(&subject[..subject.len().min(NAME_BYTES_MAX)], &body))
     }
