@@ -177,10 +177,11 @@ impl Browser {
         self.driver.command("actions", &json!({"actions": [keyboard]})).map(drop)
     }
 
-    /// Ends the live updates of this page, by telling its script that the tab is hidden.
+    /// Ends the live updates of this page, by telling its script that the tab is hidden. An update under way is dropped too.
     pub fn freeze(&self) -> anyhow::Result<()> {
         let script = "Object.defineProperty(document, 'hidden', { value: true, configurable: true });
-            document.dispatchEvent(new Event('visibilitychange'))";
+            document.dispatchEvent(new Event('visibilitychange'));
+            for (const region of document.querySelectorAll('c-live')) region.update = () => true";
         self.run(script, &[]).map(drop)
     }
 

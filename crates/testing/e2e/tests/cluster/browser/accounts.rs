@@ -179,23 +179,21 @@ fn log_in_by_name(jobs: &Jobs, operators: &std::path::Path) {
 
     jobs.log_in("conclave", "ada");
     jobs.audited("login", &["\"ada\""]);
-    jobs.follow("#menu a[href=accounts]");
-    let listed = jobs.text("#accounts");
-    assert!(listed.contains("adaoperatorm1") && listed.contains("ritareaderm1"), "{listed}");
+    assert!(jobs.has("#menu a[href=accounts]"));
+    jobs.page_with("accounts", &["adaoperatorm1", "ritareaderm1"]);
     let mark =
         "[...document.querySelectorAll('#sessions tr')].find((row) => row.cells[0].textContent === 'rita').id = 'rita'";
     jobs.browser.run(mark, &[]).unwrap();
     jobs.follow("#rita button");
     jobs.audited("end a console session", &["\"ada\"", "rita"]);
-    jobs.open("timeline");
-    jobs.browser.wait_for("main", "end a console session").unwrap();
-    jobs.browser.wait_for("main", "grant_permission").unwrap();
+    jobs.page_with("timeline?source=audit", &["end a console session", "grant_permission"]);
 
     jobs.open("accounts");
     jobs.set("#account-name", "bo");
     jobs.set("#account-role", "operator");
     jobs.follow("#account-add");
-    assert!(jobs.text("#files").contains(operators.to_str().unwrap()));
+    let sent = jobs.browser.run("return location.search", &[]).unwrap();
+    jobs.page_with(&format!("account-add{}", sent.as_str().unwrap()), &[operators.to_str().unwrap()]);
     let line = jobs.text("#line pre");
     std::fs::write(operators, format!("ada:{PASSWORD}\n{line}\n")).unwrap();
     wait_until("the new account on the page", || {
@@ -207,8 +205,7 @@ fn log_in_by_name(jobs: &Jobs, operators: &std::path::Path) {
     jobs.open("overview");
     assert!(jobs.has("#log-in"), "the ended session still works");
     jobs.add_login("conclave", "bo", line.strip_prefix("bo:").unwrap());
-    jobs.open("account-revoke?name=bo");
-    assert!(jobs.text("#files").contains(operators.to_str().unwrap()));
+    jobs.page_with("account-revoke?name=bo", &[operators.to_str().unwrap()]);
     std::fs::write(operators, format!("ada:{PASSWORD}\n")).unwrap();
     wait_until("the end of a revoked operator's session", || {
         jobs.open("accounts");
@@ -222,7 +219,7 @@ fn log_in_by_proxy(jobs: &Jobs, address: &str) {
         let headers = json!({"headers": {"X-Forwarded-User": "grace", "X-Forwarded-Groups": groups}});
         jobs.browser.devtools("Network.setExtraHTTPHeaders", &headers).unwrap();
         jobs.browser.go_to(&format!("http://{address}/console/accounts")).unwrap();
-        assert_eq!([jobs.has("#accounts"), jobs.has("#user"), !jobs.has("#login-link")], [is_operator; 3]);
+        assert_eq!([jobs.has("#named"), jobs.has("#user"), !jobs.has("#login-link")], [is_operator; 3]);
     }
 }
 

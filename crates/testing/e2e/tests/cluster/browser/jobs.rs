@@ -10,8 +10,19 @@ use conclave_e2e::nacos;
 use serde_json::{Value, json};
 use test_kit::wait_until;
 
+use crate::placement_commands::NO_TIMEOUT;
+
 /// The password of all users: `nacos` and `root`, and `viewer`, who may only read in both protocols.
 pub(super) const PASSWORD: &str = "Jobs-secret-1";
+
+/// No stall of the machine may end a request, a login or an idle connection.
+const PATIENT: [&str; 5] = [
+    NO_TIMEOUT,
+    "limits.first_byte_timeout=1h",
+    "nacos.receive_timeout=1h",
+    "etcd.token_ttl=1h",
+    "eureka.leader_timeout=1m",
+];
 
 /// The fields end in this order.
 pub(super) struct Jobs {
@@ -38,7 +49,7 @@ impl Jobs {
         let files = [("nacos.admin_password_file", "password"), ("audit.file", "audit")];
         let files = files.map(|(key, file)| format!("{key}={}", folder.path().join(file).display()));
         let own = [&files[0], &files[1], "etcd.bcrypt_cost=4", "nacos.password_cost=4", "console.login_attempts=100"];
-        let ensemble = Ensemble::start_with(1, &[&own[..], settings].concat()).unwrap();
+        let ensemble = Ensemble::start_with(1, &[&own[..], &PATIENT, settings].concat()).unwrap();
         let nacos = nacos::http::Client::new(&ensemble.member("m1").nacos);
         let token = wait_until("a login to Nacos", || nacos.login(PASSWORD).map_err(|error| error.to_string()));
         let mut browser = Browser::start().unwrap();
@@ -47,6 +58,8 @@ impl Jobs {
             base if base.ends_with('/') => browser.use_console(base),
             link => browser.enter(link).unwrap(),
         }
+        // The first page would go on asking the admin address.
+        browser.freeze().unwrap();
         let jobs = Jobs { browser, ensemble, nacos, token, folder };
         jobs.nacos("POST", &format!("/v1/auth/users?username=viewer&password={PASSWORD}"));
         jobs.nacos("POST", "/v1/auth/roles?role=viewers&username=viewer");
@@ -110,6 +123,15 @@ impl Jobs {
     pub(super) fn open(&self, page: &str) {
         self.browser.open(page).unwrap();
         self.browser.freeze().unwrap();
+    }
+
+    /// Loads a page until it has all parts, and returns its text. Members answer in the background, so it may lack them at first.
+    pub(super) fn page_with(&self, page: &str, parts: &[&str]) -> String {
+        wait_until(&format!("{parts:?} on {page}"), || {
+            self.open(page);
+            let text = self.text("main");
+            if parts.iter().all(|part| text.contains(part)) && !self.has("#gaps") { Ok(text) } else { Err(text) }
+        })
     }
 
     /// Clicks a link or a button, and ends the live updates of the next page.
@@ -201,12 +223,5 @@ impl Jobs {
         });
         assert!(!log.contains(PASSWORD), "{log}");
         log
-    }
-
-    /// With `CONCLAVE_PICTURES`, saves the open page in that folder. `theme` is `light` or `dark`.
-    pub(super) fn picture(&self, name: &str, theme: &str) {
-        let Some(folder) = std::env::var_os("CONCLAVE_PICTURES") else { return };
-        self.browser.emulate(1280, theme).unwrap();
-        std::fs::write(PathBuf::from(folder).join(format!("{name}.png")), self.browser.picture(1600).unwrap()).unwrap();
     }
 }

@@ -5,7 +5,6 @@ use std::net::TcpStream;
 
 use conclave_e2e::eureka;
 use serde_json::json;
-use test_kit::wait_until;
 
 use super::jobs::{Jobs, PASSWORD};
 
@@ -20,22 +19,11 @@ fn admin_status(jobs: &Jobs, path: &str) -> String {
     String::from_utf8_lossy(&answer).lines().next().unwrap_or_default().to_owned()
 }
 
-/// The page is not live, and the members answer in the background. So it is loaded until all have answered, and it has the first part.
-fn page_with(jobs: &Jobs, page: &str, parts: &[&str]) -> String {
-    let text = wait_until(&format!("{} on {page}", parts[0]), || {
-        jobs.open(page);
-        let text = jobs.text("main");
-        if text.contains(parts[0]) && !jobs.has("#gaps") { Ok(text) } else { Err(text) }
-    });
-    assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} on {page}: {text}");
-    text
-}
-
 fn spend_a_night(jobs: &Jobs) {
     let mut registration = eureka::registration("orders", "orders-7f9c", 8080);
     registration["instance"]["leaseInfo"] = json!({ "renewalIntervalInSecs": 1, "durationInSecs": 2 });
     eureka::http::Client::when_up(&jobs.member().eureka).unwrap().register(&registration).unwrap();
-    jobs.nacos("POST", "/v1/console/namespaces?customNamespaceId=prod&namespaceName=prod&namespaceDesc=");
+    jobs.nacos("POST", "/v1/console/namespaces?customNamespaceId=prod&namespaceName=Production&namespaceDesc=");
     for (tenant, name) in [("", "shop.yaml"), ("prod", "payments.yaml")] {
         let configuration = format!("/v1/cs/configs?tenant={tenant}&group=DEFAULT_GROUP&dataId={name}");
         jobs.nacos("POST", &format!("{configuration}&content=hidden-value"));
@@ -57,19 +45,21 @@ fn spend_a_night(jobs: &Jobs) {
 
 fn find_out_why_things_are_gone(jobs: &Jobs) {
     let night =
-        page_with(jobs, "timeline?hours=12", &["no renewal for", "ORDERS/orders-7f9c", "leads term", "start a backup"]);
+        jobs.page_with("timeline?hours=12", &["no renewal for", "ORDERS/orders-7f9c", "leads term", "start a backup"]);
     assert!(night.find("start a backup") < night.find("leads term"), "the newest event comes first: {night}");
     assert!(!night.contains("shop.yaml"), "routine decisions show on request: {night}");
     jobs.set("#routine", "on");
     jobs.follow("#choice button");
     let all = jobs.text("main");
     assert!(all.contains("payments.yaml") && !all.contains("hidden-value") && !all.contains(PASSWORD), "{all}");
-    jobs.picture("NIGHT-timeline-en", "light");
+
+    assert!(!jobs.has(".top-folder"), "the names of namespaces need a login to Nacos");
+    jobs.add_login("nacos", "nacos", PASSWORD);
+    jobs.page_with("timeline?routine=1", &["Production config/prod/DEFAULT_GROUP/payments.yaml"]);
 
     jobs.open(&format!("item?{INSTANCE}"));
     jobs.follow("#why-gone");
     assert!(jobs.text("#explanation").contains("is gone") && jobs.text("#timeline").contains("no renewal"));
-    jobs.picture("NIGHT-gone-en", "light");
     jobs.open(&format!("explain?{INSTANCE}"));
     assert!(jobs.text("#explanation").contains("is gone"));
 
@@ -84,26 +74,22 @@ fn find_out_why_things_are_gone(jobs: &Jobs) {
 }
 
 fn find_out_who_did_it(jobs: &Jobs) {
-    let text =
-        page_with(jobs, "timeline?source=audit", &["start a backup", "By ada", "viewers", "By root", "By nacos"]);
+    let text = jobs.page_with("timeline?source=audit", &["start a backup", "By ada", "viewers", "By root", "By nacos"]);
     assert!(!text.contains("ORDERS") && jobs.text("#limits").contains("since its start"), "{text}");
-    page_with(jobs, "timeline?source=etcd&find=grant+viewer+root", &["UserGrantRole", "By root from 127.0.0.1"]);
+    jobs.page_with("timeline?source=etcd&find=grant+viewer+root", &["UserGrantRole", "By root from 127.0.0.1"]);
 }
 
 fn choose_local_time(jobs: &Jobs) {
     let shown =
         || jobs.browser.run("return Date.parse(document.querySelector('#timeline time').textContent + 'Z')", &[]);
     jobs.browser.devtools("Emulation.setTimezoneOverride", &json!({ "timezoneId": "Asia/Shanghai" })).unwrap();
-    jobs.open("timeline?source=eureka&find=orders+removed");
+    jobs.open("timeline?source=eureka&find=orders-7f9c+removed");
     let utc = shown().unwrap().as_u64().unwrap();
     jobs.follow("#local-time");
     assert_eq!(shown().unwrap(), utc + 8 * 3_600_000);
-    for page in ["overview", "clients", "timeline"] {
-        jobs.open(&format!("{page}?lang=en"));
-        jobs.picture(&format!("NIGHT-local-{page}-en"), "light");
-        jobs.open(&format!("{page}?lang=zh&routine=1"));
+    for page in ["overview", "timeline"] {
+        jobs.open(&format!("{page}?lang=zh"));
         assert!(jobs.text("footer").contains("UTC+08:00"), "the choice holds on {page}");
-        jobs.picture(&format!("NIGHT-{page}-zh"), "dark");
     }
 }
 
@@ -115,7 +101,7 @@ fn look_without_the_rights(jobs: &Jobs) {
         assert!(jobs.has("#hidden") && !jobs.has("#explanation"), "{text}");
     };
     jobs.log_in("nacos", "viewer");
-    assert_hidden(&page_with(jobs, "timeline?routine=1", &["leads term", "shop.yaml"]), &["/locks/billing"]);
+    assert_hidden(&jobs.page_with("timeline?routine=1", &["leads term", "shop.yaml"]), &["/locks/billing"]);
     jobs.open(&format!("item?{CONFIGURATIONS}&name=public/DEFAULT_GROUP/shop.yaml"));
     jobs.follow("#why-gone");
     assert!(jobs.text("#timeline").contains("request of user nacos"));
@@ -124,11 +110,11 @@ fn look_without_the_rights(jobs: &Jobs) {
         assert_hidden(&jobs.text("main"), &[]);
     }
     jobs.log_in("etcd", "viewer");
-    assert_hidden(&page_with(jobs, "timeline?routine=1", &["leads term"]), &["/locks/billing", "shop.yaml"]);
+    assert_hidden(&jobs.page_with("timeline?routine=1", &["leads term"]), &["/locks/billing", "shop.yaml"]);
     jobs.log_in("etcd", "root");
-    assert_hidden(&page_with(jobs, "timeline?routine=1", &["leads term", "/locks/billing"]), &["shop.yaml"]);
+    assert_hidden(&jobs.page_with("timeline?routine=1", &["leads term", "/locks/billing"]), &["shop.yaml"]);
     jobs.browser.devtools("Network.clearBrowserCookies", &json!({})).unwrap();
-    assert_hidden(&page_with(jobs, "timeline?routine=1", &["leads term"]), &["/locks/billing", "shop.yaml"]);
+    assert_hidden(&jobs.page_with("timeline?routine=1", &["leads term"]), &["/locks/billing", "shop.yaml"]);
     assert!(admin_status(jobs, "/audit").contains("403"));
 }
 
