@@ -329,7 +329,13 @@ pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) 
                 result.failure = Some(conflict("a configuration was created after the preview: preview it again"));
             }
         }
-        Err(error) if may_have_changed(&error) => result.failure = Some(error.into()),
+        Err(error) if may_have_changed(&error) => {
+            result.notices.push(Notice::warning(Text::new(
+                "Some or all of the configurations may be written. A new preview shows which ones are missing.",
+                "部分或全部配置可能已写入。重新预览可查看尚未写入的配置。",
+            )));
+            result.failure = Some(error.into());
+        }
         Err(error) => return Err(error.into()),
     }
     Ok(TaskResult { changed: keys.iter().map(|key| name_of(key).into()).collect(), ..result })

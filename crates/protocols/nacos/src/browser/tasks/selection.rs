@@ -154,23 +154,43 @@ pub(super) async fn delete(shared: &Shared, caller: &Caller, request: TaskReques
             result.changed.push(configs::name_of(key).into());
         }
         let Err(error) = outcome else { continue };
-        let rows =
-            |part: &[(ConfigKey, String)]| part.iter().map(|(key, _)| Row::new(short_name(key))).collect::<Vec<_>>();
-        result.tables = vec![
-            Table::new("deleted", Text::new("Deleted", "已删除"), rows(&planned[..done])),
-            Table::new(
-                "left",
-                Text::new("Left: the first one has failed", "未完成：第一项删除失败"),
-                rows(&planned[done..]),
-            ),
-        ];
+        result.tables = stopped_at(&planned, done, &error);
         result.failure = Some(error.into());
         break;
     }
     Ok(result)
 }
 
+/// The fate of each configuration, after `done` deletions and one that has ended with `error`.
+fn stopped_at(planned: &[(ConfigKey, String)], done: usize, error: &Error) -> Vec<Table> {
+    let left = done + usize::from(may_have_changed(error));
+    let parts = [
+        ("deleted", Text::new("Deleted", "已删除"), &planned[..done]),
+        ("unknown", Text::new("May or may not be deleted", "无法确定是否已删除"), &planned[done..left]),
+        ("left", Text::new("Not deleted", "未删除"), &planned[left..]),
+    ];
+    let filled = parts.into_iter().filter(|(.., part)| !part.is_empty());
+    filled
+        .map(|(name, title, part)| Table::new(name, title, part.iter().map(|(key, _)| Row::new(short_name(key)))))
+        .collect()
+}
+
 /// Whether a failed request may have been applied, or a part of it.
 pub(super) fn may_have_changed(error: &Error) -> bool {
     matches!(error, Error::Unavailable(_) | Error::Failed(node::Failure::Unknown(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletion_with_an_unknown_outcome_is_not_listed_as_failed() {
+        let planned = ["a", "b", "c"].map(|name| (ConfigKey::new("", "G", name), String::new()));
+        let parts = |error| {
+            stopped_at(&planned, 1, &error).iter().map(|table| (table.name, table.rows.len())).collect::<Vec<_>>()
+        };
+        assert_eq!(parts(Error::Unavailable(String::new())), [("deleted", 1), ("unknown", 1), ("left", 1)]);
+        assert_eq!(parts(Error::Conflict(String::new())), [("deleted", 1), ("left", 2)]);
+    }
 }
