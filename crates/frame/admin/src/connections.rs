@@ -13,7 +13,7 @@ use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use frontend::audit::{Audit, Kind, Outcome};
 use frontend::wait_for_shutdown;
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, Collected, Limited};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -153,7 +153,7 @@ impl Server {
 
     /// Reads the whole body within the budget and the deadline, and calls the page.
     async fn answer(&self, request: Request<Incoming>, origin: &Origin) -> Response {
-        let (mut head, body) = request.into_parts();
+        let (mut head, mut body) = request.into_parts();
         let member = self.admin.handle.get();
         let mount = self.mount.as_ref().filter(|(_, mount)| mount.takes(&head));
         let role = match self.identify(&mut head, origin, mount.is_some()).await {
@@ -179,17 +179,23 @@ impl Server {
                 Some(member) => Some(member.share().reserve(2 * bytes).await),
                 None => None,
             };
-            (charge, to_bytes(Body::new(body), limit).await)
+            (charge, Limited::new(&mut body, limit).collect().await.map(Collected::to_bytes))
         };
-        let Ok((_charge, body)) = timeout(self.admin.timeout, read).await else {
+        let Ok((charge, read)) = timeout(self.admin.timeout, read).await else {
             let why =
                 format!("request body not received within limits.first_byte_timeout = {:?}\n", self.admin.timeout);
             return (StatusCode::REQUEST_TIMEOUT, why).into_response();
         };
+        let _charge = charge.filter(|_| read.is_ok());
+        if read.is_err() && mount.is_some() && limit > UNCHARGED_BYTES {
+            // A browser shows no answer if the connection closes during its upload.
+            let discard = async { while let Some(Ok(_)) = body.frame().await {} };
+            timeout(self.admin.timeout, discard).await.ok();
+        }
         // The page refuses a body that is too large in its own words.
-        let failed = |error: axum::Error| Body::from_stream(tokio_stream::once(Err::<Bytes, _>(error.into_inner())));
+        let failed = |error: axum::BoxError| Body::from_stream(tokio_stream::once(Err::<Bytes, _>(error)));
         let mut router = mount.map_or(&self.router, |(pages, _)| pages).clone();
-        let Ok(response) = router.call(Request::from_parts(head, body.map_or_else(failed, Body::from))).await;
+        let Ok(response) = router.call(Request::from_parts(head, read.map_or_else(failed, Body::from))).await;
         response
     }
 

@@ -88,6 +88,11 @@ impl Default for Settings {
     }
 }
 
+/// Whether the form of this route may have a file.
+pub(crate) fn takes_files(route: &str) -> bool {
+    matches!(route, "task-step" | "task-confirmed")
+}
+
 impl Settings {
     /// The values with which the member must not start, in sentences.
     #[must_use]
@@ -107,14 +112,15 @@ impl Settings {
         if self.mode == Mode::Off { &[] } else { &self.listen }
     }
 
-    /// The largest form of a change. A browser sends a line end as six bytes.
-    pub(crate) fn form_bytes(&self) -> usize {
-        6 * self.edit_bytes + (64 << 10)
+    /// The largest form of a change. A browser sends a line end as six bytes, and a preview carries a file in Base64.
+    pub(crate) fn form_bytes(&self, route: &str) -> usize {
+        let file = if takes_files(route) { self.upload_bytes().div_ceil(3) * 4 } else { 0 };
+        file.max(6 * self.edit_bytes) + (64 << 10)
     }
 
-    /// The largest file of a task. In Base64, it fits into a form.
+    /// The largest file of a task. It is 10 MiB by default.
     pub(crate) fn upload_bytes(&self) -> usize {
-        4 * self.edit_bytes
+        (40 * self.edit_bytes).min(64 << 20)
     }
 
     pub(crate) fn proxies(&self) -> Result<Proxies, String> {

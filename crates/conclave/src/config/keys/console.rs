@@ -50,6 +50,6 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     "console.streams": console.streams => Count(0, 4096);
     /// Maximum number of searches that run at a time.
     "console.scans": console.scans => Count(1, 64);
-    /// Maximum size of a value in the console's editor. An uploaded file can be four times as large.
+    /// Maximum size of a value in the console's editor. An uploaded file can be 40 times as large, up to 64 MiB.
     "console.edit_bytes": console.edit_bytes => Bytes(KIB, 8 * MIB);
 };

@@ -67,7 +67,8 @@ impl Mount for Mounted {
         let may_change = head.method == Method::POST
             && settings.mode == Mode::Change
             && session().is_some_and(|session| session.is_verified());
-        if may_change { settings.form_bytes() } else { 0 }
+        let route = head.uri.path().rsplit('/').next().unwrap_or_default();
+        if may_change { settings.form_bytes(route) } else { 0 }
     }
 
     fn pages(&self) -> Router {

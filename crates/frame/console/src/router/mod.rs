@@ -31,6 +31,7 @@ pub(crate) use table::table;
 
 use crate::live::{self, Streams};
 use crate::query::{Link, Query};
+use crate::settings::takes_files;
 use crate::words::login as words;
 use crate::{Answer, Console, Context, Refusal, assets, html};
 
@@ -140,9 +141,9 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
     let context = Context::new(console, route.name, head);
     let form = match route.kind {
         Kind::Page => admit(&context, route.need).map(|()| Query::default()),
-        Kind::Change => admit_change(&context, route.need, body).await,
-        Kind::Question => admit_question(&context, route.need, body).await,
-        Kind::Login => read_form(&context, body, LOGIN_FORM_BYTES).await,
+        Kind::Change => admit_change(&context, &route, body).await,
+        Kind::Question => admit_question(&context, &route, body).await,
+        Kind::Login => read_form(&context, &route, body).await,
     };
     let answer = match form {
         Ok(form) => (route.handler)(Context { form, ..context.clone() }).await,
@@ -175,21 +176,21 @@ fn admit(context: &Context, need: Need) -> Result<(), Refusal> {
 }
 
 /// The form of a change, if the mode, the session and the form's token allow one.
-async fn admit_change(context: &Context, need: Need, body: Body) -> Result<Query, Refusal> {
+async fn admit_change(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
     context.check_mode()?;
     if !context.is_logged_in() {
         let detail = context.language.of(words::CHANGE_NEEDS_LOGIN).to_owned();
         return Err(Refusal::LoginNeeded { protocol: None, detail });
     }
-    admit(context, need)?;
-    let form = read_form(context, body, context.console.settings.form_bytes()).await?;
+    admit(context, route.need)?;
+    let form = read_form(context, route, body).await?;
     check_token(context, &form)?;
     Ok(form)
 }
 
-async fn admit_question(context: &Context, need: Need, body: Body) -> Result<Query, Refusal> {
-    admit(context, need)?;
-    read_form(context, body, context.console.settings.form_bytes()).await
+async fn admit_question(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
+    admit(context, route.need)?;
+    read_form(context, route, body).await
 }
 
 /// Refuses a form that does not come from a page of this session.
@@ -201,9 +202,16 @@ pub(crate) fn check_token(context: &Context, form: &Query) -> Result<(), Refusal
     Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::STALE_FORM)))
 }
 
-async fn read_form(context: &Context, body: Body, limit: usize) -> Result<Query, Refusal> {
+async fn read_form(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
+    let (settings, language) = (&context.console.settings, context.language);
+    let limit = if route.kind == Kind::Login { LOGIN_FORM_BYTES } else { settings.form_bytes(route.name) };
     let too_large = |_| {
-        let sentence = words::form_too_large(context.language, html::size(limit as u64));
+        let sentence = if takes_files(route.name) {
+            let [file, value] = [settings.upload_bytes(), settings.edit_bytes].map(|bytes| html::size(bytes as u64));
+            words::upload_too_large(language, file, value)
+        } else {
+            words::form_too_large(language, html::size(limit as u64))
+        };
         Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
     };
     let bytes = to_bytes(body, limit).await.map_err(too_large)?;

@@ -192,6 +192,21 @@ async fn every_change_needs_a_session_and_its_token() {
 }
 
 #[tokio::test]
+async fn only_a_session_may_send_a_file_and_a_larger_one_is_told_the_limit() {
+    let mut visitor = Visitor { role: Role::Operator, ..Visitor::new(Mode::Change) };
+    let limit = |visitor: &Visitor, route: &str| {
+        visitor.mount.body_limit(&visitor.request(Method::POST, &format!("/console/{route}"), &[], "").into_parts().0)
+    };
+    assert_eq!(limit(&visitor, "task-step"), 0);
+    visitor.enter().await;
+    for route in ["task-step", "task-confirmed"] {
+        assert!(limit(&visitor, route) > limit(&visitor, "test-change"));
+        let reply = visitor.post(route, &"a".repeat(limit(&visitor, route) + 1)).await;
+        assert!(reply.status == 413 && reply.text.contains("a file may have 40"), "{}", reply.text);
+    }
+}
+
+#[tokio::test]
 async fn another_site_may_link_to_a_page_but_not_load_it_or_send_a_form() {
     let mut visitor = Visitor::new(Mode::Change);
     let form = format!("token={}", visitor.enter().await);

@@ -49,6 +49,8 @@ super::words! {
     STALE_FORM: "Nothing was changed: the form belongs to another login. Reload its page, and send it again.",
         "未做任何更改：该表单属于另一次登录。请刷新页面后重新提交。";
     NO_SUCH_PAGE: "The console has no such page.", "控制台没有此页面。";
+    upload_too_large(file, value): "The form is incomplete or too large. After a login, a file may have {file} and a value {value} (see console.edit_bytes).",
+        "表单不完整或过大。登录后，文件上限为 {file}，值上限为 {value}（参见 console.edit_bytes）。";
     form_too_large(limit): "The form is incomplete or too large: the limit is {limit} (see console.edit_bytes).",
         "表单不完整或过大：上限为 {limit}（参见 console.edit_bytes）。";
     missing_parameter(name): "The parameter \"{name}\" is missing.", "缺少参数“{name}”。";

@@ -126,6 +126,20 @@ async fn a_damaged_or_oversized_zip_is_refused_whole_with_the_name_of_the_entry(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_export_of_as_many_configurations_as_the_limit_is_imported_and_a_larger_one_is_not() {
+    let member = Member::alone(&[("nacos.max_zip_entries", "2")]).await;
+    publish(&member, "a", "1").await;
+    for (name, status) in [("b", 200), ("c", 400)] {
+        publish(&member, name, "1").await;
+        for form in ["export", "exportV2"] {
+            let archive = get(&member, &format!("/v1/cs/configs?{form}=true")).await.body;
+            let answer = import(&member, "OVERWRITE", &archive).await;
+            assert!(answer.status == status, "{form}: {}", answer.text());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_clone_copies_a_configuration_under_another_name() {
     let member = Member::alone(&[]).await;
     publish(&member, "a", "1").await;

@@ -23,7 +23,7 @@ settings::section! {
         max_long_poll: Duration = seconds(120) => Time(seconds(1), seconds(3600));
         /// Maximum unpacked size of an imported zip file.
         max_zip_bytes: usize = 10 << 20 => Bytes(KIB, 64 * MIB);
-        /// Maximum number of files in an imported zip file, and of IDs in an export, a clone or a deletion.
+        /// Maximum number of files in an imported zip file beside its manifest, and of IDs in an export, a clone or a deletion.
         max_zip_entries: usize = 10_000 => Count(1, 100_000);
     }
 }

@@ -138,11 +138,11 @@ async fn a_selection_is_bounded_and_a_partial_failure_is_shown() {
 #[tokio::test]
 async fn a_file_keeps_its_bytes_up_to_the_limit() {
     let (visitor, step) = (start(Mode::Change).await, format!("task-step?{LIST}&task=import"));
-    let upload = |bytes: usize| format!("filled=1&input-text={}", "%ff%0d%0a%00".repeat(bytes / 4));
-    assert_shows(&visitor.post(&step, &upload(4100)).await, "refusal");
-    let preview = visitor.post(&step, &upload(4096)).await;
+    let upload = |bytes: usize| format!("filled=1&input-text={}", "%ff%0d%0a%00text".repeat(bytes / 8));
+    assert_shows(&visitor.post(&step, &upload(40_968)).await, "refusal");
+    let preview = visitor.post(&step, &upload(40_960)).await;
     assert_eq!(visitor.submit(&preview, "task-confirmed", &[]).await.status, 303);
-    assert_eq!(stored(&visitor), b"\xff\r\n\0".repeat(1024));
+    assert_eq!(stored(&visitor), b"\xff\r\n\0text".repeat(5120));
 }
 
 #[tokio::test]

@@ -39,7 +39,7 @@ impl Header {
 /// The bounds of an archive.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
-    /// `nacos.max_zip_entries`
+    /// `nacos.max_zip_entries`: the files beside one manifest.
     pub(super) entries: usize,
     /// `nacos.max_zip_bytes`: all entries together, unpacked.
     pub(super) bytes: usize,
@@ -59,14 +59,15 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         None => format!("the file is not a zip file: {error}"),
     })?;
     check_directory(&mut archive, packed)?;
-    let (mut entries, mut room) = (Vec::new(), limits.bytes);
+    let (mut entries, mut room, mut has_manifest) = (Vec::new(), limits.bytes, false);
     for index in 0..archive.len() {
         let name = name_at(&mut archive, index);
         let refuse = |problem: String| format!("zip entry {:?} {problem}", excerpt(&name));
         if name.ends_with('/') {
             continue;
         }
-        if entries.len() == limits.entries {
+        has_manifest |= super::manifest::is_manifest(&name);
+        if entries.len() == limits.entries + usize::from(has_manifest) {
             return Err(refuse(format!("exceeds nacos.max_zip_entries = {}: split the file", limits.entries)));
         }
         let file = archive.by_index(index).map_err(|error| refuse(format!("is unreadable: {error}")))?;

@@ -52,6 +52,11 @@ pub(super) struct Contents {
     pub(super) unrecognized: Vec<String>,
 }
 
+/// Whether an entry has the name of a manifest, in any folder.
+pub(super) fn is_manifest(name: &str) -> bool {
+    matches!(name.rsplit('/').next(), Some(METADATA | OLD_METADATA))
+}
+
 /// The entries for `items`. `is_old` selects `.meta.yml`.
 pub(super) fn to_entries(items: Vec<Item>, is_old: bool) -> Vec<Entry> {
     let (name, metadata) = if is_old { (OLD_METADATA, old_metadata(&items)) } else { (METADATA, metadata(&items)) };
