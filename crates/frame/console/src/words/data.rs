@@ -118,9 +118,9 @@ super::words! {
     DELETED_MEANWHILE: "Not saved: the item was deleted after you opened the editor. To create it again, preview and save your value.",
         "未保存：此条目在你打开编辑器后已被删除。如需重新创建，请预览并保存你的内容。";
     EXISTS_ALREADY: "Not saved: an item with this name exists.", "未保存：已存在同名条目。";
-    CURRENT_VALUE: "Current value", "当前值";
+    CURRENT_VALUE: "Current value", "当前内容";
     YOUR_VALUE: "Your value", "你的内容";
-    FROM_CURRENT_TO_YOURS: "From the current value to yours", "你的内容相对当前值的差异";
+    FROM_CURRENT_TO_YOURS: "From the current value to yours", "你的内容相对当前内容的差异";
     COPY_DRAFT: "Copy your text before you log in. The console does not keep it.", "登录前请先复制你的内容，控制台不会保留它。";
     NOT_EDITABLE: "You cannot edit this item.", "你不能编辑此条目。";
     INVALID_FORM: "The form needs a value in UTF-8 and a format: lf, crlf or escapes.", "表单须包含 UTF-8 的值和格式：lf、crlf 或 escapes。";

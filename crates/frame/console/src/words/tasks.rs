@@ -11,7 +11,7 @@ super::words! {
         "预览之后数据已有变更，因此未执行任何操作。请核对新的预览。";
     CHANGED_SINCE_FORM: "The data has changed since you opened the form. Your inputs may undo that change: check the preview.",
         "打开表单之后数据已有变更，你的输入可能会撤销该变更。请核对预览。";
-    FINISHED: "The task has ended.", "操作已结束。";
+    FINISHED: "The task is done.", "操作已完成。";
     COMPARE: "Show differences", "查看差异";
     COMPARISON: "Differences", "差异";
     FIRST_VALUE: "Removed lines (−)", "删除的行（−）";

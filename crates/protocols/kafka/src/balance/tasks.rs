@@ -19,7 +19,7 @@ use crate::tables::Tables;
 
 const DRAIN: Task = Task {
     name: "drain",
-    title: Text::new("Drain", "排空"),
+    title: Text::new("Drain the broker", "排空 Broker"),
     effect: Text::new(
         "All replicas move off this broker, and it gets no new ones.",
         "该 Broker 上的所有副本都将迁出，且不再分配新的副本。",
@@ -30,7 +30,7 @@ const DRAIN: Task = Task {
 
 const UNDRAIN: Task = Task {
     name: "undrain",
-    title: Text::new("Undrain", "取消排空"),
+    title: Text::new("Undrain the broker", "取消排空 Broker"),
     effect: Text::new(
         "The broker takes replicas again. Moves under way go on.",
         "该 Broker 将重新接收副本。正在进行的迁移会继续。",

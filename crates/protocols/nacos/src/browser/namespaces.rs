@@ -39,8 +39,13 @@ pub(super) fn display_name(state: &State, id: &str) -> Option<String> {
     (!name.is_empty() && name != id).then(|| shortened(&name))
 }
 
-/// The name and the ID. Two namespaces can have one name.
+/// A namespace in a sentence: only its name, if that stands for no other one.
 pub(super) fn title(state: &State, id: &str) -> String {
+    display_name(state, id).filter(|name| resolve(state, name) == id).unwrap_or_else(|| full_title(state, id))
+}
+
+/// The name and the ID. Two namespaces can have one name.
+pub(super) fn full_title(state: &State, id: &str) -> String {
     display_name(state, id).map_or_else(|| shortened(shown_id(id)), |name| format!("{name} ({id})"))
 }
 
@@ -49,7 +54,7 @@ pub(super) fn titles(state: &State) -> Vec<(String, String)> {
     let (mut rows, mut titles) = (state.prefix(NAMESPACES, b""), vec![(PUBLIC.to_owned(), PUBLIC.to_owned())]);
     while let Some((id, _)) = rows.next() {
         let id = String::from_utf8_lossy(id);
-        titles.push((id.to_string(), title(state, &id)));
+        titles.push((id.to_string(), full_title(state, &id)));
     }
     titles[1..].sort_by_cached_key(|(_, title)| title.to_lowercase());
     titles

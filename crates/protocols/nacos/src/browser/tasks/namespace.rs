@@ -107,7 +107,7 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
     let before: Vec<u8> = if request.task == CREATE.name { Vec::new() } else { lines(&old.name, &old.description) };
     let mut preview = Preview { token: before.clone(), ..Preview::default() };
     if request.task == DELETE.name {
-        let (configs, title) = (config::count(step.state, &id, None), known::title(step.state, &id));
+        let (configs, title) = (config::count(step.state, &id, None), known::full_title(step.state, &id));
         let services = count_keys(step.state, registry::SERVICES, format!("{id}\0").as_bytes());
         preview.token.push(u8::from(configs + services > 0));
         preview.notices.push(if configs + services == 0 {
