@@ -40,9 +40,9 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use std::time::Duration;
 
+pub(crate) use self::candidates::DEFAULT_PRIORITY;
 use self::diagnosis::Fault;
 use self::following::Sentinels;
-pub(crate) use self::candidates::DEFAULT_PRIORITY;
 pub(crate) use self::messages::*;
 use self::observed::{Done, Observed, Sample};
 use self::quorum::Quorum;

@@ -206,7 +206,7 @@ pub struct TaskRequest {
     pub names: Vec<Vec<u8>>,
     /// See [`Offer::argument`].
     pub argument: Vec<u8>,
-    /// The user's inputs by name. Empty for [`super::Browser::inputs`].
+    /// The user's inputs by name. Empty while [`super::Browser::inputs`] is asked for a new form.
     pub inputs: Vec<(&'static str, Vec<u8>)>,
     /// For a run, the [`Preview::token`] that the user has confirmed.
     pub token: Vec<u8>,
