@@ -1,5 +1,6 @@
 //! Members come and go while clients work.
 
+use conclave_e2e::admin;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::load::Load;
 use serde_json::Value;
@@ -123,8 +124,11 @@ async fn a_member_that_was_away_while_all_others_were_replaced_comes_back() {
         ensemble.remove(name).unwrap();
     }
     ensemble.restart("m3").unwrap();
-    let leader = ensemble.leader_known_by("m3").unwrap();
     let member = ensemble.member("m3");
+    // It knows the leader only by its number, until it has caught up with the new members.
+    let follows = |report: &Value| {
+        report["can_commit"] == true && ["m3", "m4", "m5"].iter().any(|name| report["leader"] == *name)
+    };
+    admin::wait_until(&member.admin, "a leader among the present members", follows).unwrap();
     before.check("m3", &member.etcd, &member.zookeeper).await.unwrap();
-    assert!(["m3", "m4", "m5"].contains(&leader.as_str()), "{leader}");
 }
