@@ -25,7 +25,7 @@ pub(crate) struct EtcdView(pub(crate) Shared);
 impl ProtocolView for EtcdView {
     fn summary(&self) -> Summary {
         let state = self.0.handle.view();
-        let mut problem = ALARMS.critical();
+        let mut problem = ALARMS.critical().of_cluster();
         for kind in [AlarmType::Corrupt, AlarmType::Nospace] {
             if alarms::is_activated(&state, kind) {
                 problem.add(|| alarm_subject(kind));

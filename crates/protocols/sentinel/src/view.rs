@@ -50,7 +50,7 @@ impl ProtocolView for Shared {
         }
         let unmonitored = if self.unmonitored().is_some() { view.len(SETS) as u64 } else { 0 };
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
-        let figures = figures.problem(UNMONITORED_SETS.critical().with_count(unmonitored));
+        let figures = figures.problem(UNMONITORED_SETS.critical().of_cluster().with_count(unmonitored));
         problems.into_iter().chain([second_masters, errors, unheard]).fold(figures, Summary::problem)
     }
 

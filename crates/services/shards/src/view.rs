@@ -100,7 +100,7 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
     if figures[0].1 == 0 {
         return Summary::default();
     }
-    let mut stalled = STALLED_GROUPS.critical().local();
+    let mut stalled = STALLED_GROUPS.critical().of_cluster().local();
     stalls.reasons.keys().for_each(|name| stalled.add(|| name.clone()));
     let unserved = TOO_MANY_GROUPS.warning().with_count(stalls.has_unserved.into()).local();
     let summary = figures.into_iter().fold(Summary::default(), |summary, (name, sum)| summary.figure(name, sum));

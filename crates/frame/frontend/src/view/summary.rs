@@ -82,6 +82,9 @@ pub struct Problem {
     pub subjects: Vec<String>,
     /// Only this member knows it. Other problems follow from the replicated state.
     pub is_local: bool,
+    /// The cluster itself fails at its work. Other problems of a protocol are those of its applications, brokers or workers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_cluster: bool,
 }
 
 impl Problem {
@@ -102,6 +105,7 @@ impl Problem {
             advice: cut(advice),
             subjects: Vec::new(),
             is_local: false,
+            is_of_cluster: false,
         }
     }
 
@@ -124,5 +128,11 @@ impl Problem {
     #[must_use]
     pub fn local(self) -> Problem {
         Problem { is_local: true, ..self }
+    }
+
+    /// Marks a problem in which the cluster itself fails at its work. It changes the verdict of the console.
+    #[must_use]
+    pub fn of_cluster(self) -> Problem {
+        Problem { is_of_cluster: true, ..self }
     }
 }

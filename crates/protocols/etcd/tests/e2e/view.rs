@@ -113,7 +113,7 @@ async fn an_alarm_is_a_problem_and_why_names_the_client_behind_it_and_behind_a_r
     let mut maintenance = MaintenanceClient::new(server.channel.clone());
     maintenance.alarm(alarm(AlarmAction::Activate)).await.unwrap();
     let problem = server.view.summary().problems.remove(0);
-    assert_eq!((problem.kind.as_str(), problem.count), ("alarms", 1));
+    assert_eq!((problem.kind.as_str(), problem.count, problem.is_of_cluster), ("alarms", 1, true));
 
     let client = format!("requested by client {} through member 1", server.clients()[0]["address"].as_str().unwrap());
     for (subject, action) in [(&format!("lease/{id:016x}"), "revoked"), (&problem.subjects[0], "activated")] {

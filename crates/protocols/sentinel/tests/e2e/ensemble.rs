@@ -179,6 +179,7 @@ async fn a_leader_without_the_port_is_a_critical_problem_and_fails_the_check_of_
     client.refused("SENTINEL FAILOVER m", &format!("ERR no {cause}")).await;
     let problems = member.view.summary().problems;
     assert_eq!(problems.iter().map(|open| &open.kind[..]).collect::<Vec<_>>(), ["unmonitored_sets"]);
+    assert!(problems[0].is_of_cluster);
     member.stop().await;
 }
 

@@ -122,7 +122,7 @@ fn a_problem_of_an_application_leaves_the_verdict_green_and_has_its_own_list() {
 
 #[test]
 fn an_alarm_turns_the_verdict_red() {
-    let problem = Problem::critical("alarms", "alarms", "Disarm them.").with_count(1);
+    let problem = Problem::critical("alarms", "alarms", "Disarm them.").of_cluster().with_count(1);
     let summary = Summary::default().figure("keys", 1_u64).problem(problem);
     let (name, title) = ("keys".to_owned(), "Keys".to_owned());
     let protocols =

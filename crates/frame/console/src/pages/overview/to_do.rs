@@ -20,9 +20,6 @@ const PATIENCE: u64 = 600_000;
 /// A certificate is named this many milliseconds before its end.
 pub(super) const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
 
-/// The kinds of protocols' problems in which the cluster itself fails at its work.
-const OF_CLUSTER: [&str; 3] = ["alarms", "stalled_groups", "unmonitored_sets"];
-
 /// One problem.
 pub(super) struct Task {
     pub(super) tone: Tone,
@@ -141,7 +138,7 @@ fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
         sentence = words::on_members(language, sentence, open.members.join(language.of(why::COMMA)));
     }
     let mut task = Task::new(problem.severity.into(), sentence, advice);
-    task.is_of_users = open.protocol.is_some() && !OF_CLUSTER.contains(&problem.kind.as_str());
+    task.is_of_users = open.protocol.is_some() && !problem.is_of_cluster;
     if let Some(component) = component.filter(|_| input.shows_names) {
         let linked = |subject: &String| (subject.clone(), timeline::link(component.name, subject));
         task.subjects = problem.subjects.iter().map(linked).collect();
