@@ -52,6 +52,7 @@ pub mod listener_settings;
 pub mod live;
 pub mod metered;
 pub mod metrics;
+pub mod multipart;
 pub mod pages;
 pub mod register;
 pub mod sample;

@@ -1,45 +1,23 @@
-//! Parses a `multipart/form-data` body that is in memory. Knows no field.
+//! The parameters and the file of a `multipart/form-data` body. Knows no route.
 
 use bytes::Bytes;
-use memchr::memmem;
 
 use super::parameters::{Parameters, not_utf8};
 use super::response::Refusal;
 
 /// Adds the text fields to `parameters`, and returns the field `file`. That is empty if the form has none.
 pub(super) fn parse(content_type: &str, body: &Bytes, parameters: &mut Parameters) -> Result<Bytes, Refusal> {
-    let malformed = |problem: &str| Refusal::invalid(format!("invalid multipart body: {problem}"));
-    let boundary = attribute(content_type, "boundary").ok_or_else(|| malformed("Content-Type has no boundary"))?;
-    let delimiter = format!("\r\n--{boundary}");
-    // The first delimiter needs no line break before it.
-    let opening = delimiter.trim_start().as_bytes();
-    let start = memmem::find(body, opening).ok_or_else(|| malformed("the boundary does not occur"))?;
-    let (mut rest, mut file) = (&body[start + opening.len()..], Bytes::new());
-    while !rest.starts_with(b"--") {
-        let end = memmem::find(rest, delimiter.as_bytes()).ok_or_else(|| malformed("the last boundary is missing"))?;
-        let part = &rest[..end];
-        rest = &rest[end + delimiter.len()..];
-        let head_end = memmem::find(part, b"\r\n\r\n").ok_or_else(|| malformed("a part has no headers"))?;
-        let (head, content) = (String::from_utf8_lossy(&part[..head_end]), &part[head_end + 4..]);
-        let mut headers = head.lines().filter_map(|line| line.split_once(':'));
-        let disposition = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-disposition"));
-        match disposition.and_then(|(_, value)| attribute(value, "name")) {
-            Some("file") => file = body.slice_ref(content),
-            Some(name) => {
+    let mut file = Bytes::new();
+    for field in frontend::multipart::fields(content_type, body) {
+        match field.map_err(|problem| Refusal::invalid(format!("invalid multipart body: {problem}")))? {
+            ("file", content) => file = body.slice_ref(content),
+            (name, content) => {
                 let value = std::str::from_utf8(content).map_err(|_| not_utf8(name))?;
                 parameters.push(name.to_owned(), value.to_owned())?;
             }
-            None => return Err(malformed("a part has no name")),
         }
     }
     Ok(file)
-}
-
-/// The value of `; name=value` in a header.
-fn attribute<'a>(header: &'a str, name: &str) -> Option<&'a str> {
-    let mut pairs = header.split(';').filter_map(|pair| pair.split_once('='));
-    let (_, value) = pairs.find(|(known, _)| known.trim().eq_ignore_ascii_case(name))?;
-    Some(value.trim().trim_matches('"')).filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]
