@@ -42,6 +42,8 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("chart", || chart::main().report()),
     ("clickhouse", || clickhouse::main().report()),
     ("clients", || clients::main().report()),
+    // Only `compare` starts it. The first match wins, so it stands before that.
+    ("compare floor", || compare::floor::member::main().report()),
     ("compare", || compare::main().report()),
     ("failover", || failover::main().report()),
     ("faults", || faults::main().report()),

@@ -29,7 +29,7 @@ pub(crate) enum Work {
 }
 
 /// One kind of load.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) clients: usize,
     pub(crate) in_flight: usize,
@@ -74,11 +74,30 @@ pub(crate) struct Watches {
     pub(crate) watches: usize,
     pub(crate) streams: usize,
     pub(crate) connections: usize,
+    /// The writer uses the leader, and pauses after each put's events. Otherwise it uses a follower, and never pauses.
+    pub(crate) is_lone: bool,
+}
+
+impl Watches {
+    /// The watches of the stream or connection with this number, among `all`.
+    pub(crate) fn share(self, number: usize, all: usize) -> usize {
+        self.watches / all + usize::from(number < self.watches % all)
+    }
 }
 
 impl Measured {
     pub(crate) fn protocol(self) -> Protocol {
         if matches!(self, Measured::ZooKeeper(_)) { Protocol::ZooKeeper } else { Protocol::Etcd }
+    }
+
+    /// Whether [`super::floor`] does the least work for this subject on this cluster.
+    pub(crate) fn has_floor(self, cluster: Cluster) -> bool {
+        cluster == Cluster::USUAL
+            && match self {
+                Measured::Etcd(load) | Measured::ZooKeeper(load) => load == puts_at_leader(1),
+                Measured::Events(watches) => !watches.is_lone,
+                Measured::Memory { .. } => false,
+            }
     }
 }
 
@@ -98,13 +117,14 @@ const fn puts_at_leader(clients: usize) -> Load {
 }
 
 const fn events(streams: usize, connections: usize) -> Measured {
-    Measured::Events(Watches { watches: 1000, streams, connections })
+    Measured::Events(Watches { watches: 1000, streams, connections, is_lone: false })
 }
 
 const PUT: Work = Work::Put { value: VALUE };
 const CREATE: Work = Work::Create { value: VALUE };
 const MIXED: Work = Work::Mixed { value: VALUE };
 const LONE_PUT: Measured = Measured::Etcd(puts_at_leader(1));
+const LONE_EVENT: Measured = Measured::Events(Watches { watches: 1, streams: 1, connections: 1, is_lone: true });
 
 const USUAL: Cluster = Cluster::USUAL;
 const SINGLE: Cluster = Cluster::of(1, 0);
@@ -121,7 +141,7 @@ pub(crate) const ZOOKEEPER_MIXED: Measured = zookeeper(64, 16, MIXED);
 /// The first lines, which take little time. A comparison with another commit ends after them, to have time for many runs.
 pub(crate) const QUICK_LINES: u64 = 21;
 
-pub(crate) const LINES: [Line; 32] = [
+pub(crate) const LINES: [Line; 33] = [
     ("put, 1 client at the leader", USUAL, LONE_PUT),
     ("put, 1 client at a follower", USUAL, etcd(1, 1, PUT)),
     ("put, 64 clients, 1 in flight", USUAL, etcd(64, 1, PUT)),
@@ -154,6 +174,7 @@ pub(crate) const LINES: [Line; 32] = [
     ("20 ms: put, 1 client at the leader", FAR, LONE_PUT),
     ("20 ms: put, 64 clients at the leader", FAR, Measured::Etcd(puts_at_leader(64))),
     ("20 ms: put, 64 x 16", FAR, etcd(64, 16, PUT)),
+    ("event at a follower, put at the leader", USUAL, LONE_EVENT),
 ];
 
 /// The number of the key for one request of one client. Neighbours in time are no neighbours in the order of the keys.

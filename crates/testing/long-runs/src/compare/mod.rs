@@ -5,21 +5,28 @@
 //! |---|---|
 //! | [`lines`] | the loads |
 //! | [`side`] | the members of one server |
-//! | [`floor`] | the time of one sync and two round trips |
+//! | [`floor`] | three processes that do the least work for a lone write, or for events |
+//! | [`distance`] | the round trip through a relay |
 //! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
 //! | [`report`] | medians and ratios, as Markdown |
 //! | [`counts`] | instructions and allocations per operation |
+//! | [`kernel`] | context switches and system calls |
+//! | [`events`] | the pace of watched puts, and the delay of their events |
 //! | [`etcd`], [`zookeeper`] | the clients of each protocol |
 
 mod counts;
+mod distance;
 pub(crate) mod etcd;
-mod floor;
+mod events;
+pub(crate) mod floor;
+mod kernel;
 pub(crate) mod lines;
 mod report;
 mod side;
 mod speed;
 pub(crate) mod zookeeper;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -43,6 +50,16 @@ struct Table {
     protocol: Protocol,
     titles: Vec<&'static str>,
     rows: Vec<(Line, Vec<Run>)>,
+}
+
+impl Table {
+    fn print(&self, is_judged: bool) -> anyhow::Result<()> {
+        say(&format!("\n{}", report::head(&self.titles, is_judged)))?;
+        for (line, runs) in self.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
+            say(&report::row(*line, runs, is_judged))?;
+        }
+        report::costs(&self.titles, &self.rows).map_or(Ok(()), |costs| say(&format!("\n{costs}")))
+    }
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -82,7 +99,10 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     if tables.is_empty() {
         return Ok(());
     }
-    say(&floor::measure(tables.iter().flat_map(|table| &table.rows).map(|((_, cluster, _), _)| cluster.distance))?)?;
+    let distances = tables.iter().flat_map(|table| &table.rows).map(|((_, cluster, _), _)| cluster.distance);
+    for distance in distances.filter(|distance| !distance.is_zero()).collect::<BTreeSet<_>>() {
+        say(&format!("round trip through the relay of {distance:?}: {:.3} ms", distance::round_trip(distance)?))?;
+    }
     let (begin, mut longest) = (Instant::now(), Duration::ZERO);
     let mut outcome = Ok(());
     for number in 1..=runs {
@@ -96,10 +116,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     }
     // The rows before a failure are valid, and took minutes.
     for table in tables.iter().filter(|table| !table.titles.is_empty()) {
-        say(&format!("\n{}", report::head(&table.titles, old.is_some())))?;
-        for (line, runs) in table.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
-            say(&report::row(*line, runs, old.is_some()))?;
-        }
+        table.print(old.is_some())?;
     }
     outcome
 }
@@ -115,17 +132,18 @@ async fn run(
     for table in tables {
         let protocol = table.protocol;
         let (mut sides, mut running) = (Vec::new(), None);
-        for ((title, cluster, measured), runs) in &mut table.rows {
+        for (line, runs) in &mut table.rows {
+            let (title, cluster, measured) = *line;
             // Memory that an earlier line has freed would hide the growth.
             let is_memory = matches!(measured, Measured::Memory { .. });
-            if is_memory || running != Some(*cluster) {
+            if is_memory || running != Some(cluster) {
                 sides.clear();
-                sides = start(old, is_alone, is_swapped, *cluster, protocol).await?;
+                sides = start(old, is_alone, is_swapped, cluster, protocol).await?;
                 table.titles = sides.iter().map(|side| side.title).collect();
             }
-            running = (!is_memory).then_some(*cluster);
+            running = (!is_memory).then_some(cluster);
             let first = usize::from(is_swapped && !is_alone);
-            runs.push(speed::measure(*measured, &sides, rounds, first).await.context(*title)?);
+            runs.push(speed::measure(*line, &sides, rounds, first, runs.is_empty()).await.context(title)?);
         }
     }
     Ok(())

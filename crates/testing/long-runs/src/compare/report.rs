@@ -1,9 +1,11 @@
 //! Rows of a Markdown table: the medians of each side, and their ratios with confidence intervals. Knows no server.
 
+use std::collections::BTreeSet;
+
 use conclave_e2e::statistics::{Ratio, median, with_commas};
 
 use super::lines::{Line, Measured};
-use super::speed::{Figures, Run};
+use super::speed::{Figures, Run, Series};
 
 /// A ratio to another commit below this one is a regression.
 const TOLERATED: f64 = 0.95;
@@ -28,11 +30,11 @@ pub(crate) fn head(titles: &[&str], is_judged: bool) -> String {
 /// The row of one line. A ratio above 1 means that the first side is better.
 pub(crate) fn row((title, _, measured): Line, runs: &[Run], is_judged: bool) -> String {
     let is_memory = matches!(measured, Measured::Memory { .. });
-    let sides = runs.first().map_or(0, Vec::len);
+    let sides = runs.first().map_or(0, |run| run.sides.len());
     let mut cells = vec![title.to_owned()];
     for side in 0..sides {
-        let middle = |figure: Figure| median(runs.iter().flat_map(|run| run[side].iter()).map(figure));
-        let elections: u64 = runs.iter().flat_map(|run| &run[side]).map(|round| round.elections).sum();
+        let middle = |figure: Figure| median(runs.iter().flat_map(|run| &run.sides[side].rounds).map(figure));
+        let elections: u64 = runs.iter().flat_map(|run| &run.sides[side].rounds).map(|round| round.elections).sum();
         let elections = if elections == 0 { String::new() } else { format!(" (elections: {elections})") };
         cells.extend(if is_memory {
             [format!("{:.0} B", middle(|round| round.bytes)), String::new(), String::new(), String::new()]
@@ -46,26 +48,69 @@ pub(crate) fn row((title, _, measured): Line, runs: &[Run], is_judged: bool) -> 
         });
     }
     if sides > 1 {
+        let pairs: Vec<_> = runs.iter().map(|run| [&run.sides[0], &run.sides[1]]).collect();
         let judged = if is_memory {
-            let memory = ratio(runs, |round| round.bytes.max(1.0).recip());
+            let memory = ratio(&pairs, |round| round.bytes.max(1.0).recip());
             cells.extend([memory.to_string(), String::new(), String::new()]);
             memory
         } else {
-            let cpu = ratio(runs, |round| round.per_cpu_second);
-            let latency = ratio(runs, |round| round.median_milliseconds.recip());
-            cells.extend([ratio(runs, |round| round.per_second), cpu, latency].map(|ratio| ratio.to_string()));
-            cpu
+            let cpu = ratio(&pairs, |round| round.per_cpu_second);
+            let latency = ratio(&pairs, |round| round.median_milliseconds.recip());
+            cells.extend([ratio(&pairs, |round| round.per_second), cpu, latency].map(|ratio| ratio.to_string()));
+            if matches!(measured, Measured::Events(watches) if watches.is_lone) { latency } else { cpu }
         };
         cells.extend(is_judged.then(|| verdict(judged).to_owned()));
     }
     format!("| {} |", cells.join(" | "))
 }
 
+/// The table of the costs of one operation, for the lines that have a floor. `None` without such a line.
+pub(crate) fn costs(titles: &[&str], rows: &[(Line, Vec<Run>)]) -> Option<String> {
+    let mut lines = vec![
+        "| one put or event | program | context switches | system calls | CPU time | median | CPU time, to the floor | median, to the floor |"
+            .to_owned(),
+        format!("|{}", "---|".repeat(8)),
+    ];
+    let mut notes = BTreeSet::new();
+    for ((title, _, measured), runs) in rows {
+        let floors: Vec<&Series> = runs.iter().filter_map(|run| run.floor.as_ref()).collect();
+        if floors.is_empty() {
+            continue;
+        }
+        lines.push(format!("| {title} | floor | {} | 1 | 1 |", cost_cells(&floors)));
+        for (place, side) in titles.iter().enumerate() {
+            let own: Vec<&Series> = runs.iter().map(|run| &run.sides[place]).collect();
+            let pairs: Vec<_> = own.iter().zip(&floors).map(|(own, floor)| [*own, *floor]).collect();
+            let cpu = ratio(&pairs, |round| round.per_cpu_second.recip());
+            // The delay of these events is mostly their wait in a queue, whose length depends on the pace of the puts.
+            let latency = match measured {
+                Measured::Events(_) => String::new(),
+                _ => ratio(&pairs, |round| round.median_milliseconds).to_string(),
+            };
+            lines.push(format!("| | {side} | {} | {cpu} | {latency} |", cost_cells(&own)));
+            notes.extend(own.iter().chain(&floors).filter_map(|series| series.note.clone()));
+        }
+    }
+    (lines.len() > 2).then(|| {
+        lines.push("\nCounts and CPU time are the sum of all three members, without the clients.".to_owned());
+        lines.extend(notes);
+        lines.join("\n")
+    })
+}
+
+fn cost_cells(runs: &[&Series]) -> String {
+    let middle = |figure: Figure| median(runs.iter().flat_map(|series| &series.rounds).map(figure));
+    let short = |number: f64| if number < 10.0 { format!("{number:.3}") } else { format!("{number:.1}") };
+    let calls = runs.iter().find_map(|series| series.calls).map_or_else(|| "–".to_owned(), short);
+    let (switches, cpu) = (short(middle(|round| round.switches)), short(middle(|round| 1e6 / round.per_cpu_second)));
+    format!("{switches} | {calls} | {cpu} µs | {:.3} ms", middle(|round| round.median_milliseconds))
+}
+
 /// Compares adjacent rounds. The rounds of a cluster share its placement in memory and on disk, so each run gives only one sample.
 /// A single run gives all its pairs.
-fn ratio(runs: &[Run], figure: Figure) -> Ratio {
-    let pairs = |run: &Run| -> Vec<f64> {
-        run[0].iter().zip(&run[1]).map(|(first, second)| figure(first) / figure(second)).collect()
+fn ratio(runs: &[[&Series; 2]], figure: Figure) -> Ratio {
+    let pairs = |[first, second]: &[&Series; 2]| -> Vec<f64> {
+        first.rounds.iter().zip(&second.rounds).map(|(first, second)| figure(first) / figure(second)).collect()
     };
     let samples: Vec<f64> = match runs {
         [run] => pairs(run),

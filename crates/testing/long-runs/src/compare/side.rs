@@ -15,6 +15,7 @@ use conclave_e2e::zookeeper::servers::Servers;
 
 use super::etcd::peers::Peers;
 use super::etcd::watchers::Watchers;
+use super::floor::Floor;
 use super::lines::{Cluster, KEYS, Load, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
 use super::{etcd, zookeeper};
 
@@ -145,6 +146,7 @@ pub(crate) enum Clients {
     Etcd(etcd::load::Clients),
     ZooKeeper(zookeeper::Clients),
     Watchers(Watchers),
+    Floor(Floor),
 }
 
 impl Clients {
@@ -154,6 +156,7 @@ impl Clients {
             Clients::Etcd(clients) => clients.run(round, lasts).await,
             Clients::ZooKeeper(clients) => clients.run(round, lasts).await,
             Clients::Watchers(watchers) => watchers.run(VALUE, lasts).await,
+            Clients::Floor(floor) => floor.run(lasts).await,
         }
     }
 }
