@@ -1,7 +1,7 @@
 //! The long runs: what takes minutes or hours. Each builds what it needs and passes on its output.
 //!
 //! Measurements take the profile `release`, and all other runs the profile `quick`. `CONCLAVE_PROFILE` chooses another one. If
-//! `CONCLAVE_BINARY` names a server, that one is tried, and the program beside it is not optimised.
+//! `CONCLAVE_BINARY` names a server, that one is tried, and only measurements optimise the program beside it.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -207,7 +207,7 @@ pub(crate) fn replay(root: &Path, protocol: &str, folder: &Path) -> anyhow::Resu
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     install::need(&[&install::BUILT_WITH, peers_of(program)].concat())?;
     let server = std::env::var_os("CONCLAVE_BINARY").map(PathBuf::from);
-    let usual = if server.is_some() { "dev" } else { profile_of(program) };
+    let usual = profile_of(program, server.is_some());
     let profile = std::env::var(PROFILE).unwrap_or_else(|_| usual.to_owned());
     if profile == "test" {
         crate::test::build_everything(root)?;
@@ -228,9 +228,14 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-fn profile_of(program: &str) -> &'static str {
+/// An unoptimised client would lower a measurement's rates, even those of a server that is built already.
+fn profile_of(program: &str, is_server_built: bool) -> &'static str {
     let measures = matches!(program.split(' ').next(), Some("bench" | "compare" | "failover" | "storm"));
-    if measures { "release" } else { "quick" }
+    match (measures, is_server_built) {
+        (true, _) => "release",
+        (false, true) => "dev",
+        (false, false) => "quick",
+    }
 }
 
 /// `cargo xtask faults`: the fault lab, with the server of this tree or of a commit.
@@ -286,7 +291,15 @@ pub(crate) fn run(root: &Path, command: &mut Command) -> anyhow::Result<ExitCode
 
 #[cfg(test)]
 mod tests {
-    use super::soak_package;
+    use super::{profile_of, soak_package};
+
+    #[test]
+    fn a_measurement_of_a_given_server_has_an_optimised_client() {
+        assert_eq!(
+            ["bench redis", "compare", "faults"].map(|run| profile_of(run, true)),
+            ["release", "release", "dev"]
+        );
+    }
 
     #[test]
     fn the_soak_test_of_the_manual_is_found() {
