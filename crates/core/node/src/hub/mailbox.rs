@@ -1,11 +1,12 @@
 //! The queue of one connection or watch stream. It does not know the other mailboxes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 
 use state::{Interest, TableId};
-use tokio::sync::Notify;
 
 use super::registry::Capacity;
 use super::{Guards, Hub, Notice, groups};
@@ -104,7 +105,6 @@ enum Item {
 #[derive(Default)]
 pub(super) struct Queue {
     content: Mutex<Content>,
-    arrived: Notify,
 }
 
 #[derive(Default)]
@@ -112,6 +112,8 @@ struct Content {
     items: VecDeque<Item>,
     changes: usize,
     bytes: usize,
+    /// The reader, if it found no item. The next item takes it out.
+    reader: Option<Waker>,
 }
 
 impl Content {
@@ -130,8 +132,14 @@ impl Queue {
         self.lock().bytes
     }
 
-    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count. The caller wakes the reader.
-    pub(super) fn push(&self, group: usize, revision: u64, batch: Batch, capacity: Capacity) -> Result<(), Batch> {
+    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count. The caller wakes the reader that it gets.
+    pub(super) fn push(
+        &self,
+        group: usize,
+        revision: u64,
+        batch: Batch,
+        capacity: Capacity,
+    ) -> Result<Option<Waker>, Batch> {
         let mut content = self.lock();
         let (changes, bytes) = (content.changes + batch.changes.len(), content.bytes + batch.bytes());
         if bytes > capacity.bytes || (content.changes > 0 && changes > capacity.changes) {
@@ -139,17 +147,14 @@ impl Queue {
         }
         (content.changes, content.bytes) = (changes, bytes);
         content.items.push_back(Item::Changes { group, revision, batch });
-        Ok(())
-    }
-
-    pub(super) fn wake(&self) {
-        self.arrived.notify_one();
+        Ok(content.reader.take())
     }
 
     /// Tells watches, by their tokens, from which revision on they read history.
     pub(super) fn push_lost(&self, places: impl Iterator<Item = (u64, u64)>) {
-        self.lock().items.extend(places.map(|(token, from_revision)| Item::Lost { token, from_revision }));
-        self.arrived.notify_one();
+        let mut content = self.lock();
+        content.items.extend(places.map(|(token, from_revision)| Item::Lost { token, from_revision }));
+        wake(content);
     }
 
     /// Takes back all changes of a protocol. Their watches are added to `places`, and all of those are told that they lost their
@@ -172,13 +177,21 @@ impl Queue {
             }
         }
         content.items.extend(places.iter().map(|(&token, &from_revision)| Item::Lost { token, from_revision }));
-        drop(content);
-        self.arrived.notify_one();
+        wake(content);
         freed
     }
 
     fn lock(&self) -> MutexGuard<'_, Content> {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Wakes the reader, outside the lock: it may run at once.
+fn wake(mut content: MutexGuard<'_, Content>) {
+    let reader = content.reader.take();
+    drop(content);
+    if let Some(reader) = reader {
+        reader.wake();
     }
 }
 
@@ -246,15 +259,21 @@ impl Mailbox {
         self.groups().for_each(|group| self.hub.dispatchers[group].lock().unwatch(self.id, token));
     }
 
-    /// The next delivery, as soon as there is one. Cancel safe.
+    /// The next delivery, as soon as there is one. Cancel safe. A mailbox has one reader: a delivery wakes the task that polled last.
     pub async fn recv(&self) -> Delivery {
-        loop {
-            let arrived = self.queue.arrived.notified();
-            if let Some(delivery) = self.try_recv() {
-                return delivery;
+        poll_fn(|context| {
+            loop {
+                if let Some(delivery) = self.try_recv() {
+                    return Poll::Ready(delivery);
+                }
+                let mut content = self.queue.lock();
+                if content.items.is_empty() {
+                    content.reader = Some(context.waker().clone());
+                    return Poll::Pending;
+                }
             }
-            arrived.await;
-        }
+        })
+        .await
     }
 
     /// The next delivery, if there is one.

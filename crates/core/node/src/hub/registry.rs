@@ -170,18 +170,19 @@ impl Registry {
             return;
         }
         self.held.add(due.list_bytes);
-        let mut filled = Vec::with_capacity(due.batches.len());
+        let mut readers = Vec::with_capacity(due.batches.len());
         for (mailbox, batch) in due.batches {
             let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
             // Only the watches that were due lose their place; the quiet ones of the same box keep theirs.
-            if let Err(batch) = queue.push(self.group, due.revision, batch, self.capacity) {
-                self.held.free(batch.list_bytes());
-                self.lose(mailbox, batch.places(due.revision));
-            } else {
-                filled.push(Arc::clone(queue));
+            match queue.push(self.group, due.revision, batch, self.capacity) {
+                Ok(reader) => readers.extend(reader),
+                Err(batch) => {
+                    self.held.free(batch.list_bytes());
+                    self.lose(mailbox, batch.places(due.revision));
+                }
             }
         }
-        self.waking.wake(filled);
+        self.waking.wake(readers);
     }
 
     pub(super) fn lose_all(&mut self, from_revision: u64) {

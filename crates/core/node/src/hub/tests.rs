@@ -343,14 +343,33 @@ fn a_huge_revision_delays_no_other_protocol() {
     });
 }
 
+struct Woken(std::sync::mpsc::Sender<()>);
+
+impl std::task::Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.send(()).expect("the test waits for each reader");
+    }
+}
+
+#[test]
+fn the_reader_that_polled_last_is_woken_once() {
+    let mut fixture = Fixture::new();
+    let mailbox = fixture.hub.mailbox();
+    mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
+    let readers = [(); 2].map(|()| {
+        let (sender, woken) = std::sync::mpsc::channel();
+        let waker = std::task::Waker::from(Arc::new(Woken(sender)));
+        assert!(Box::pin(mailbox.recv()).as_mut().poll(&mut std::task::Context::from_waker(&waker)).is_pending());
+        woken
+    });
+    fixture.put(&["first"]);
+    fixture.put(&["second"]);
+    assert_eq!(readers.map(|woken| woken.try_iter().count()), [0, 1]);
+    assert_eq!(std::iter::from_fn(|| mailbox.try_recv()).count(), 2);
+}
+
 #[test]
 fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
-    struct Woken(std::sync::mpsc::Sender<()>);
-    impl std::task::Wake for Woken {
-        fn wake(self: Arc<Self>) {
-            self.0.send(()).expect("the test waits for each reader");
-        }
-    }
     for is_stopped in [false, true] {
         let mut fixture = Fixture::new();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().expect("a runtime");

@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
-
-use super::mailbox::Queue;
 
 /// Fewer readers are woken directly.
 const MANY_READERS: usize = 4;
@@ -24,7 +23,7 @@ pub(super) struct ReaderWaker {
 
 /// Wakes its readers when it is dropped, so also if the runtime has stopped.
 struct Readers {
-    queues: Vec<Arc<Queue>>,
+    wakers: Vec<Waker>,
     is_queued: Arc<AtomicBool>,
 }
 
@@ -36,13 +35,13 @@ impl ReaderWaker {
             Handle::try_current().ok().filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
     }
 
-    pub(super) fn wake(&self, queues: Vec<Arc<Queue>>) {
+    pub(super) fn wake(&self, wakers: Vec<Waker>) {
         match &self.runtime {
-            Some(runtime) if queues.len() >= MANY_READERS && !self.is_queued.swap(true, Ordering::Relaxed) => {
-                let readers = Readers { queues, is_queued: Arc::clone(&self.is_queued) };
+            Some(runtime) if wakers.len() >= MANY_READERS && !self.is_queued.swap(true, Ordering::Relaxed) => {
+                let readers = Readers { wakers, is_queued: Arc::clone(&self.is_queued) };
                 runtime.spawn(async move { drop(readers) });
             }
-            _ => queues.iter().for_each(|queue| queue.wake()),
+            _ => wakers.into_iter().for_each(Waker::wake),
         }
     }
 }
@@ -50,6 +49,6 @@ impl ReaderWaker {
 impl Drop for Readers {
     fn drop(&mut self) {
         self.is_queued.store(false, Ordering::Relaxed);
-        self.queues.iter().for_each(|queue| queue.wake());
+        self.wakers.drain(..).for_each(Waker::wake);
     }
 }
