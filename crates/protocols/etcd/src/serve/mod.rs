@@ -170,7 +170,7 @@ macro_rules! service {
 
 fn services(shared: &Shared, limit: usize) -> Routes {
     Routes::new(service!(KvServer, shared, limit))
-        .add_service(service!(WatchServer, shared, limit))
+        .add_service(service!(WatchServer, Arc::new(shared.clone()), limit))
         .add_service(service!(LeaseServer, shared, limit))
         .add_service(service!(ClusterServer, shared, limit))
         .add_service(service!(MaintenanceServer, shared, limit))

@@ -74,7 +74,7 @@ impl Credentials {
     }
 }
 
-/// The state of the services. Every service and every stream has a clone.
+/// The state of the services. Every service has a clone.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) handle: Handle,

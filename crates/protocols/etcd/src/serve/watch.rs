@@ -12,8 +12,9 @@ use crate::watch::{Events, StreamClient, serve_stream};
 use crate::wire::etcdserverpb::watch_server::Watch;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
+/// All streams read the same [`Shared`]. With thousands of streams, a copy for each would miss the cache at each event.
 #[tonic::async_trait]
-impl Watch for Shared {
+impl Watch for Arc<Shared> {
     /// Its responses come as the body of the answer, see [`Events`].
     type WatchStream = Empty<Result<WatchResponse, Status>>;
 
@@ -21,7 +22,7 @@ impl Watch for Shared {
         // A token that is not valid refuses each watch, not the stream: it may become valid, as far as we know.
         let credentials = Credentials::of(&request);
         let guard = self.guard(request.metadata());
-        let (shared, requests) = (self.clone(), request.into_inner());
+        let (shared, requests) = (Arc::clone(self), request.into_inner());
         let (client, is_json) = (call::client()?, call::is_json());
         let account = Arc::clone(&client.account);
         let asker = StreamClient { credentials, client, is_json };

@@ -52,7 +52,7 @@ pub(crate) struct StreamClient {
 
 /// Serves one stream until the client ends it, or the guard does.
 pub(crate) async fn serve_stream(
-    shared: Shared,
+    shared: Arc<Shared>,
     asker: StreamClient,
     mut requests: Streaming<WatchRequest>,
     responses: SendBuffer,
