@@ -25,7 +25,6 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::body::BodySender;
 use crate::budget::{Account, Resident};
-use crate::gate::Gate;
 use crate::handler::Handler;
 use crate::server::{Server, Settings};
 use crate::socket::{Socket, count_if_refused};
@@ -60,14 +59,25 @@ enum Call {
     Body(Body),
 }
 
+/// The sources that may be ready.
+struct Due {
+    input: bool,
+    keepalive: bool,
+}
+
+impl Due {
+    const ALL: Due = Due { input: true, keepalive: true };
+}
+
 struct Task<H: Handler> {
     socket: Socket,
     server: Arc<Server>,
     handler: H,
     http2: Http2Connection,
     input: BytesMut,
-    /// Most wake-ups are for answers and events. They need no room for input.
-    readable: Gate,
+    /// Most wake-ups are for answers and events. So the socket and the keepalive timer are polled only after they have woken the queue.
+    queue_waker: Waker,
+    due: Due,
     account: Arc<Account>,
     /// The memory of the open streams.
     resident: Resident,
@@ -103,11 +113,13 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         unconsumed_bytes: options.max_waiting_request_bytes,
         header_bytes: HEADER_BYTES,
     };
+    let wake_queue = WakeQueue::new(server.idle_waker.clone());
     let mut task = Task {
         socket,
         http2: Http2Connection::new(settings),
         input: BytesMut::new(),
-        readable: Gate::default(),
+        queue_waker: Waker::from(Arc::clone(&wake_queue)),
+        due: Due::ALL,
         resident: Resident::new(&account),
         buffers: Resident::new(&account),
         account,
@@ -117,7 +129,7 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         bodies: BTreeMap::new(),
         routes: Default::default(),
         calls: BTreeMap::new(),
-        wake_queue: Arc::default(),
+        wake_queue,
         blocked_calls: VecDeque::new(),
         is_flushed: true,
         has_read: false,
@@ -161,6 +173,9 @@ impl<H: Handler> Task<H> {
             }
             let had_room = self.has_room();
             let events = self.wake_queue.take(context.waker());
+            if events.is_woken {
+                self.due = Due::ALL;
+            }
             if self.http2.output().capacity() == 0 {
                 self.http2.output().reserve(WRITE_BYTES);
             }
@@ -178,15 +193,15 @@ impl<H: Handler> Task<H> {
             events.calls.into_iter().for_each(|stream| self.poll_call(stream));
             self.http2.adjust_initial_window();
             // Answers that fill the output again and again must not keep a sign of life from being read.
-            if had_room {
-                match self.read(context) {
+            if had_room && self.due.input {
+                match self.read() {
                     Poll::Ready(Ok(())) => has_progress = true,
                     Poll::Ready(Err(error)) => {
                         // What the client did wrong is told to it, if it still listens.
                         let _ = self.write(context);
                         return Poll::Ready(Err(error));
                     }
-                    Poll::Pending => {}
+                    Poll::Pending => self.due.input = false,
                 }
             }
             self.http2.send_waiting();
@@ -262,11 +277,10 @@ impl<H: Handler> Task<H> {
     }
 
     /// Reads once, and takes in all that came whole.
-    fn read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let read = ready!(self.readable.poll(context, |context| {
-            self.input.reserve(READ_BYTES);
-            pin!(self.socket.read_buf(&mut self.input)).poll(context)
-        }))?;
+    fn read(&mut self) -> Poll<io::Result<()>> {
+        self.input.reserve(READ_BYTES);
+        let read =
+            ready!(pin!(self.socket.read_buf(&mut self.input)).poll(&mut Context::from_waker(&self.queue_waker)))?;
         if read == 0 {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
@@ -388,7 +402,10 @@ impl<H: Handler> Task<H> {
 
     /// Pings an idle client. Ready if it does not answer in time.
     fn poll_keepalive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.keepalive_timer.as_mut().poll(context).is_ready() {
+        if !std::mem::take(&mut self.due.keepalive) {
+            return Poll::Pending;
+        }
+        while self.keepalive_timer.as_mut().poll(&mut Context::from_waker(&self.queue_waker)).is_ready() {
             let options = &self.server.settings;
             if self.is_ping_sent {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));

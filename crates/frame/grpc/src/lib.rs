@@ -24,6 +24,7 @@ mod connection;
 mod gate;
 mod handler;
 mod http1;
+mod idle_waker;
 mod message;
 pub mod sample;
 mod server;

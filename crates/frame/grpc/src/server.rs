@@ -8,10 +8,12 @@ use frontend::{Connection, Incoming, serve_connections};
 use node::LogThrottle;
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::Status;
 
 use crate::handler::Handler;
+use crate::idle_waker::IdleWaker;
 use crate::socket::{Socket, Traffic};
 use crate::{connection, http1};
 
@@ -49,6 +51,7 @@ pub(crate) struct Server {
     pub(crate) settings: Settings,
     pub(crate) http1_permits: Semaphore,
     pub(crate) keep_alive_permits: Semaphore,
+    pub(crate) idle_waker: Option<Arc<IdleWaker>>,
     tls_lines: LogThrottle,
 }
 
@@ -79,10 +82,13 @@ pub async fn serve<H: Handler>(
 ) {
     let http1_connections = settings.client_memory_bytes / http1::CONNECTION_BYTES;
     let kept = settings.kept_connections.map_or(http1_connections, |kept| kept.min(http1_connections / 2));
+    // Its tasks end with this future.
+    let mut tasks = JoinSet::new();
     let server = Arc::new(Server {
         settings,
         http1_permits: Semaphore::new(http1_connections),
         keep_alive_permits: Semaphore::new(kept),
+        idle_waker: IdleWaker::start(&mut tasks),
         tls_lines: LogThrottle::default(),
     });
     let stopped = shutdown.clone();

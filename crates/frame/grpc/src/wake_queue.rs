@@ -4,12 +4,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
+use crate::idle_waker::IdleWaker;
+
 /// Bytes of requests that a connection need not hear of at once when they are taken. The client may send many more meanwhile.
 const TAKEN_QUIETLY: usize = 16 * 1024;
 
-/// The events of one connection's calls that its task has not taken yet.
+/// The events of one connection's calls that its task has not taken yet. It is also the waker of the socket and the keepalive timer.
 #[derive(Default)]
-pub(crate) struct WakeQueue(Mutex<Events>);
+pub(crate) struct WakeQueue {
+    events: Mutex<Events>,
+    idle_waker: Option<Arc<IdleWaker>>,
+}
 
 /// See [`WakeQueue`].
 #[derive(Default)]
@@ -20,12 +25,18 @@ pub(crate) struct Events {
     pub(crate) taken: Vec<(u32, usize)>,
     /// Streams whose services read on, and need a window for that.
     pub(crate) admitted: Vec<u32>,
+    /// The socket may be readable, or the keepalive timer may have expired.
+    pub(crate) is_woken: bool,
     taken_bytes: usize,
     /// The task, while it waits.
     task: Option<Waker>,
 }
 
 impl WakeQueue {
+    pub(crate) fn new(idle_waker: Option<Arc<IdleWaker>>) -> Arc<WakeQueue> {
+        Arc::new(WakeQueue { events: Mutex::default(), idle_waker })
+    }
+
     /// Takes the events. The next one wakes the task.
     pub(crate) fn take(&self, task: &Waker) -> Events {
         let mut events = self.lock();
@@ -33,11 +44,16 @@ impl WakeQueue {
         std::mem::replace(&mut events, Events { task: Some(task), ..Events::default() })
     }
 
-    /// A call can go on.
+    /// A call can go on. Most often, a thread outside the runtime has its answer.
     fn note_call(&self, stream: u32) {
         let mut events = self.lock();
         events.calls.push(stream);
-        wake(events);
+        let Some(task) = events.task.take() else { return };
+        drop(events);
+        match &self.idle_waker {
+            Some(idle_waker) => idle_waker.wake(task),
+            None => task.wake(),
+        }
     }
 
     /// A service reads on behind the prefix of its request.
@@ -58,7 +74,19 @@ impl WakeQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Events> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.events.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Wake for WakeQueue {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        let mut events = self.lock();
+        events.is_woken = true;
+        wake(events);
     }
 }
 
@@ -132,6 +160,18 @@ mod tests {
         wakers[1].rearm();
         wakers[1].wake_by_ref();
         assert_eq!((woken.0.load(Ordering::Relaxed), queue.take(&task).calls), (2, vec![3]));
+    }
+
+    #[test]
+    fn a_wake_up_of_the_socket_is_told_once_and_apart_from_those_of_calls() {
+        let (queue, woken) = (WakeQueue::new(None), Arc::new(Woken::default()));
+        let task = Waker::from(Arc::clone(&woken));
+        queue.take(&task);
+        CallWaker::new(1, &queue).wake();
+        assert!(!queue.take(&task).is_woken);
+        Waker::from(Arc::clone(&queue)).wake();
+        assert_eq!(woken.0.load(Ordering::Relaxed), 2);
+        assert_eq!([(); 2].map(|()| queue.take(&task).is_woken), [true, false]);
     }
 
     #[test]
