@@ -31,7 +31,7 @@ pub use acceptor::{Acceptor, Encrypted, certificate_refusal, peer_of};
 pub use connector::{Connector, is_refusal};
 pub use expiry::{ValidityPeriod, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};
-pub use mutual::{Encryptor, MaybeTls, MutualTls};
+pub use mutual::{Decryptor, Encryptor, MaybeTls, MutualTls};
 pub use peer::Peer;
 
 /// The first byte of every TLS connection: a handshake record. No length of a sane frame and no letter begins so.

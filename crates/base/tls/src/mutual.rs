@@ -1,6 +1,6 @@
 //! Mutual TLS between servers: each end shows a certificate that the same authorities have signed. It knows connections, no file.
 
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -98,6 +98,20 @@ impl MaybeTls {
     /// The socket, and what encrypts for it: for whoever only speaks, and never waits.
     #[must_use]
     pub fn into_sender(self) -> (TcpStream, Option<Encryptor>) {
+        let (socket, session) = self.into_parts();
+        (socket, session.map(Encryptor))
+    }
+
+    /// The socket, and what decrypts for it: for whoever only reads, outside the runtime. The socket never blocks.
+    ///
+    /// # Errors
+    /// The socket cannot leave the runtime.
+    pub fn into_receiver(self) -> io::Result<(std::net::TcpStream, Option<Decryptor>)> {
+        let (socket, session) = self.into_parts();
+        Ok((socket.into_std()?, session.map(Decryptor)))
+    }
+
+    fn into_parts(self) -> (TcpStream, Option<Box<Connection>>) {
         match self {
             MaybeTls::Plain(socket) => (socket, None),
             MaybeTls::Encrypted(stream) => {
@@ -111,7 +125,7 @@ impl MaybeTls {
                         (socket, session.into())
                     }
                 };
-                (socket, Some(Encryptor(Box::new(session))))
+                (socket, Some(Box::new(session)))
             }
         }
     }
@@ -194,6 +208,28 @@ impl Encryptor {
             }
         }
         Ok(true)
+    }
+}
+
+/// Decrypts what the other end says, apart from the socket that it comes from.
+pub struct Decryptor(Box<Connection>);
+
+impl Decryptor {
+    /// Reads plain text as [`Read::read`] does. A short read does not say that the socket is empty.
+    ///
+    /// # Errors
+    /// Those of the socket, and of TLS.
+    pub fn read(&mut self, mut socket: &std::net::TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.is_empty() && self.0.read_tls(&mut socket)? > 0 {
+            self.0.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        }
+        self.0.reader().read(buffer)
+    }
+
+    /// Whether the next read needs new bytes from the socket.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.wants_read()
     }
 }
 

@@ -74,9 +74,7 @@ pub fn ping_frame() -> [u8; FRAME_HEADER_BYTES] {
 /// # Errors
 /// [`BadFrame`]: nothing that comes after it on this connection can be understood.
 pub fn decode_frame(received: &mut BytesMut, limit: usize) -> Result<Option<PeerMessage>, BadFrame> {
-    while received.starts_with(&ping_frame()) {
-        received.advance(FRAME_HEADER_BYTES);
-    }
+    skip_pings(received);
     let Some(mut header) = received.get(..FRAME_HEADER_BYTES) else { return Ok(None) };
     let bytes = header.get_u32_le() as usize;
     let checksum = header.get_u32_le();
@@ -98,6 +96,13 @@ pub fn decode_frame(received: &mut BytesMut, limit: usize) -> Result<Option<Peer
     let mut reader = Reader::new(content);
     let message = read_message(&mut reader).and_then(|message| reader.end(message));
     message.map(Some).ok_or(BadFrame::Content)
+}
+
+/// Removes the signs of life at the start of the bytes.
+pub fn skip_pings(received: &mut BytesMut) {
+    while received.starts_with(&ping_frame()) {
+        received.advance(FRAME_HEADER_BYTES);
+    }
 }
 
 /// The kind of a message of consensus.

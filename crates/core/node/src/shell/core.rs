@@ -1,4 +1,4 @@
-//! The core thread: feeds the member what the inbox holds and carries out what it wants. It decides nothing.
+//! A turn: feeds the member what the inbox holds and carries out what it wants. It decides nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,6 +14,7 @@ use super::diary::DiarySender;
 use super::inbox::{Class, Taken};
 use super::large_pages::LargePages;
 use super::log_writer::SyncTimes;
+use super::poller::Poller;
 use super::snapshot_transfer::Store;
 use super::transport::Transport;
 use crate::activity::Progress;
@@ -88,14 +89,23 @@ impl Waiter {
     }
 }
 
-/// What the core thread works with.
+/// What the turns keep between them.
+#[derive(Default)]
+pub(super) struct Turns {
+    taken: Taken,
+    waiting: Waiting,
+    /// When the poller's timer expires, by [`Clock`].
+    timer: u64,
+}
+
+/// What a turn works with.
 pub(super) struct Core {
     pub(super) member: Member,
     pub(super) clock: Clock,
     pub(super) shared: Arc<Shared>,
-    pub(super) log: Sender<Write<Batch>>,
-    /// The log thread was found to be gone.
-    pub(super) log_gone: bool,
+    pub(super) turns: Turns,
+    /// For the log. The event loop takes them after each turn.
+    pub(super) writes: Vec<Write<Batch>>,
     pub(super) fetches: Sender<Fetch>,
     pub(super) transport: Arc<Transport>,
     pub(super) store: Store,
@@ -115,53 +125,68 @@ pub(super) struct Core {
 }
 
 impl Core {
-    /// Runs until the member is told to stop or has to.
-    pub(super) fn run(mut self) {
-        self.shared.inbox.serve(self.member.protocols());
-        let mut taken = Taken::default();
-        let mut waiting = Waiting::default();
-        let mut going_on = true;
-        while going_on {
-            let until_due = self.member.deadline().saturating_sub(self.clock.nanoseconds(Instant::now()));
-            self.shared.inbox.take(&mut taken, Duration::from_nanos(until_due).min(self.max_wait));
-            let began = Instant::now();
-            let now = self.clock.at(began);
-            if let Some((newest, worst)) = self.sync_times.take() {
-                self.member.step(now, Event::Synced { newest, worst });
-            }
-            for posted in taken.posted.drain(..) {
-                if let Some((tag, completion)) = posted.completion {
-                    waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
-                }
-                if let Event::Connected(peer) = posted.event {
-                    self.transport.open(peer);
-                }
-                going_on &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
-                self.member.step(now, posted.event);
-            }
-            if !taken.reads.is_empty() {
-                let tag = self.shared.tag();
-                waiting.insert(tag, Waiter::Reads(std::mem::take(&mut taken.reads)));
-                self.member.step(now, Event::Barrier { tag });
-            }
-            if !taken.touched.is_empty() {
-                let leases = std::mem::take(&mut taken.touched).into_iter().collect();
-                self.member.step(now, Event::Touched { leases });
-            }
-            if now.nanoseconds >= self.member.deadline() {
-                self.member.step(now, Event::Tick);
-            }
-            let mut effects = self.member.drain(now);
-            self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
-            self.show_confirmation(now, began);
-            going_on &= self.carry_out(effects, &mut waiting);
-            let ended = Instant::now();
-            self.member.turn_ended(self.clock.nanoseconds(ended));
-            self.shared.timings.turns.note(ended.duration_since(began));
+    /// Runs the turn that has begun in the inbox. False if the member is told to stop, or has to.
+    pub(super) fn turn(&mut self) -> bool {
+        let Turns { taken, waiting, .. } = &mut self.turns;
+        self.shared.inbox.take(taken);
+        let began = Instant::now();
+        let now = self.clock.at(began);
+        let mut goes_on = true;
+        if let Some((newest, worst)) = self.sync_times.take() {
+            self.member.step(now, Event::Synced { newest, worst });
         }
+        for posted in taken.posted.drain(..) {
+            if let Some((tag, completion)) = posted.completion {
+                waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
+            }
+            if let Event::Connected(peer) = posted.event {
+                self.transport.open(peer);
+            }
+            goes_on &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
+            self.member.step(now, posted.event);
+        }
+        if !taken.reads.is_empty() {
+            let tag = self.shared.tag();
+            waiting.insert(tag, Waiter::Reads(std::mem::take(&mut taken.reads)));
+            self.member.step(now, Event::Barrier { tag });
+        }
+        if !taken.touched.is_empty() {
+            let leases = std::mem::take(&mut taken.touched).into_iter().collect();
+            self.member.step(now, Event::Touched { leases });
+        }
+        if now.nanoseconds >= self.member.deadline() {
+            self.member.step(now, Event::Tick);
+        }
+        let mut effects = self.member.drain(now);
+        self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
+        self.show_confirmation(now, began);
+        goes_on &= self.carry_out(effects);
+        let ended = Instant::now();
+        self.member.turn_ended(self.clock.nanoseconds(ended));
+        self.shared.timings.turns.note(ended.duration_since(began));
+        goes_on
+    }
+
+    /// Says whether the next turn is due at once. If not, the timer expires in time for it. Setting it is a system call, so a timer
+    /// that is too early stays.
+    pub(super) fn schedule(&mut self, poller: &Poller) -> bool {
+        let now = self.clock.nanoseconds(Instant::now());
+        let wait = Duration::from_nanos(self.member.deadline().saturating_sub(now)).min(self.max_wait);
+        let due = now.saturating_add(u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX));
+        if !wait.is_zero() && (self.turns.timer <= now || due < self.turns.timer) {
+            poller.set_timer(wait);
+            self.turns.timer = due;
+        }
+        wait.is_zero()
+    }
+
+    /// Refuses requests from now on, and answers those that wait.
+    pub(super) fn stop(self) {
         self.shared.confirmed_until.store(0, Ordering::Release);
         self.shared.inbox.close();
-        waiting.into_values().for_each(|waiter| waiter.complete(Err(Failure::Unknown(Reason::Stopping)), None));
+        for waiter in self.turns.waiting.into_values() {
+            waiter.complete(Err(Failure::Unknown(Reason::Stopping)), None);
+        }
     }
 
     /// Tells other threads until when this member may act as leader. `began` is `now` by their clock.
@@ -186,7 +211,7 @@ impl Core {
     }
 
     /// Carries out one drain, in the order that the member relies on. False if the member has to stop.
-    fn carry_out(&mut self, effects: MemberEffects, waiting: &mut Waiting) -> bool {
+    fn carry_out(&mut self, effects: MemberEffects) -> bool {
         for entry in effects.diary {
             log_line(&entry);
             self.diary.write(entry);
@@ -203,16 +228,7 @@ impl Core {
         if let Some(peers) = effects.peers {
             self.transport.follow(&self.runtime, &peers);
         }
-        for write in effects.write {
-            if self.log.send(write).is_err() {
-                if std::mem::replace(&mut self.log_gone, true) {
-                    self.fatal.send_replace(Some(Fatal::Failed("the log thread is gone".into())));
-                    return false;
-                }
-                // It has said why before it went: that waits in the inbox, and what was to be written is promised to nobody.
-                break;
-            }
-        }
+        self.writes.extend(effects.write);
         if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }
@@ -236,7 +252,7 @@ impl Core {
             archive.push(effects.applied);
         }
         if !effects.answers.is_empty() {
-            self.answer(effects.answers, effects.request_traces, waiting);
+            self.answer(effects.answers, effects.request_traces);
         }
         // Only now the watchers: an event of a later revision must not overtake an answer of an earlier one.
         if let Some(view) = published {
@@ -267,12 +283,7 @@ impl Core {
     }
 
     /// Gives answers to those who wait for them, with the state that was just published.
-    fn answer(
-        &self,
-        answers: Vec<(RequestTag, Result<Answer, Failure>)>,
-        traces: Vec<(RequestTag, RequestTrace)>,
-        waiting: &mut Waiting,
-    ) {
+    fn answer(&mut self, answers: Vec<(RequestTag, Result<Answer, Failure>)>, traces: Vec<(RequestTag, RequestTrace)>) {
         let mut traces: NumberMap<RequestTag, RequestTrace> = traces.into_iter().collect();
         let view = self.shared.view.load_full();
         let mut heard = Vec::with_capacity(answers.len());
@@ -282,7 +293,7 @@ impl Core {
             {
                 self.shared.caught_up.store(true, Ordering::Release);
             }
-            if let Some(waiter) = waiting.remove(&tag) {
+            if let Some(waiter) = self.turns.waiting.remove(&tag) {
                 heard.push((waiter, answer, traces.remove(&tag)));
             }
         }

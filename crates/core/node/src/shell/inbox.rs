@@ -1,13 +1,15 @@
-//! The core thread's one queue: everything that happens to a member goes through it, in one order.
-//! It may not know what an event means.
+//! The member's one queue: everything that happens to it goes through here, in one order. It may not know what an event means.
+//!
+//! Invariant: **while a turn is due, a thread of the event loop is on its way to it.** That is the one that runs a turn, or one that
+//! was woken, or the one that made it due without a wake-up.
 
 use std::collections::BTreeSet;
-use std::sync::{Condvar, Mutex, MutexGuard, OnceLock};
-use std::time::Duration;
+use std::io;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 
 use state::LeaseId;
-use tokio::sync::Notify;
 
+use super::poller::Poller;
 use crate::pending::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, Protocols, RequestTag};
@@ -32,7 +34,7 @@ impl Class {
     }
 }
 
-/// An event on its way to the core thread, with whoever waits for the answer.
+/// An event on its way to the member, with whoever waits for the answer.
 pub(crate) struct QueuedEvent {
     pub(crate) event: Event,
     pub(crate) completion: Option<(RequestTag, Completion)>,
@@ -44,9 +46,9 @@ pub(crate) struct QueuedEvent {
 /// A bounded queue for requests, and an unbounded one for what bounds itself (timers, disk, peers).
 pub(crate) struct Inbox {
     queue: Mutex<Queue>,
-    filled: Condvar,
-    /// Wakes peer readers that wait for room.
-    drained: Notify,
+    poller: Arc<Poller>,
+    /// Wakes the thread that has filled the queue with peers' messages during the other one's turn.
+    turn_ended: Condvar,
     limits: Limits,
     /// They say which requests are urgent.
     protocols: OnceLock<Protocols>,
@@ -64,11 +66,11 @@ struct Queue {
     peer_bytes: usize,
     touched: BTreeSet<LeaseId>,
     closed: bool,
-    /// The core thread waits, and nobody has woken it yet.
-    is_asleep: bool,
+    is_turn_due: bool,
+    is_turn_running: bool,
 }
 
-/// What the core thread took out in one go.
+/// What one turn took out.
 #[derive(Default)]
 pub(crate) struct Taken {
     pub(crate) posted: Vec<QueuedEvent>,
@@ -78,9 +80,16 @@ pub(crate) struct Taken {
 }
 
 impl Inbox {
-    pub(crate) fn new(limits: Limits) -> Inbox {
-        let queue = Mutex::new(Queue { classes: vec![(0, 0); Class::COUNT], ..Queue::default() });
-        Inbox { queue, filled: Condvar::new(), drained: Notify::new(), limits, protocols: OnceLock::new() }
+    /// The first turn is due at once.
+    pub(crate) fn new(limits: Limits) -> io::Result<Inbox> {
+        let queue = Mutex::new(Queue { classes: vec![(0, 0); Class::COUNT], is_turn_due: true, ..Queue::default() });
+        let poller = Arc::new(Poller::new()?);
+        Ok(Inbox { queue, poller, turn_ended: Condvar::new(), limits, protocols: OnceLock::new() })
+    }
+
+    /// Where the threads of the event loop wait.
+    pub(crate) fn poller(&self) -> &Arc<Poller> {
+        &self.poller
     }
 
     /// From now on the urgent requests of these protocols have a reserve.
@@ -140,51 +149,79 @@ impl Inbox {
         self.push(self.lock(), QueuedEvent { event, completion: None, weight: 0, class: Class::default() });
     }
 
-    /// Queues a peer's message, waiting for room so that a fast peer cannot fill the memory; unless the connection that it
-    /// came on does not stand any more. Whoever closes one says so to `stands` before the news of it is queued, so nothing
-    /// of a connection comes behind its end.
-    pub(crate) async fn post_peer(&self, event: Event, weight: usize, stands: impl Fn() -> bool) {
-        loop {
-            let room = self.drained.notified();
-            {
-                let mut queue = self.lock();
-                if !stands() {
-                    return;
-                }
-                if queue.peer_bytes < self.limits.queue_bytes || queue.closed {
-                    queue.peer_bytes += weight;
-                    self.push(queue, QueuedEvent { event, completion: None, weight, class: Class::default() });
-                    return;
-                }
-            }
-            room.await;
+    /// The same without a wake-up. The caller then begins a turn, or [hands it over](Inbox::hand_over).
+    pub(crate) fn post_from_loop(&self, event: Event) {
+        self.post_peer(event, 0, || true);
+    }
+
+    /// Queues a peer's message as [`post_from_loop`](Inbox::post_from_loop) does, unless the connection that it came on does not
+    /// stand any more. Whoever closes one says so to `stands` before the news of it is queued, so nothing of a connection comes
+    /// behind its end.
+    pub(crate) fn post_peer(&self, event: Event, weight: usize, stands: impl Fn() -> bool) {
+        let mut queue = self.lock();
+        if !queue.closed && stands() {
+            queue.peer_bytes += weight;
+            queue.posted.push(QueuedEvent { event, completion: None, weight, class: Class::default() });
+            queue.is_turn_due = true;
         }
     }
 
-    /// Notes a sign of life; the core thread takes it with its next turn, and a turn is never further away than
+    /// Makes a turn due without an event. The caller then begins it.
+    pub(crate) fn request_turn(&self) {
+        self.lock().is_turn_due = true;
+    }
+
+    /// Wakes a thread for the turn that is due, because the caller will not run it.
+    pub(crate) fn hand_over(&self) {
+        let queue = self.lock();
+        if queue.is_turn_due && !queue.is_turn_running {
+            drop(queue);
+            self.poller.wake();
+        }
+    }
+
+    /// Notes a sign of life; the member takes it with its next turn, and a turn is never further away than
     /// a heartbeat. Bounded by the number of leases.
     pub(crate) fn touch(&self, lease: LeaseId) {
         self.lock().touched.insert(lease);
     }
 
-    /// Takes everything that is queued, waiting up to `timeout` for something to come.
-    pub(crate) fn take(&self, taken: &mut Taken, timeout: Duration) {
+    /// Whether the caller is to run a turn: one is due, and none runs. While peers' messages fill the queue, it waits for the end of
+    /// the running turn, so that a fast peer cannot fill the memory.
+    pub(crate) fn begin_turn(&self) -> bool {
+        let must_wait = |queue: &mut Queue| queue.is_turn_running && self.is_full(queue) && !queue.closed;
+        let mut queue = self.turn_ended.wait_while(self.lock(), must_wait).expect("no holder of the inbox panics");
+        let begins = queue.is_turn_due && !queue.is_turn_running;
+        queue.is_turn_running |= begins;
+        begins
+    }
+
+    /// Takes everything that is queued, for the turn that has begun.
+    pub(crate) fn take(&self, taken: &mut Taken) {
         let mut queue = self.lock();
-        if queue.is_empty() && !timeout.is_zero() {
-            queue.is_asleep = true;
-            queue = self.filled.wait_timeout(queue, timeout).expect("no holder of the inbox panics").0;
-            queue.is_asleep = false;
-        }
         taken.posted.clear();
         std::mem::swap(&mut queue.posted, &mut taken.posted);
         taken.reads = std::mem::take(&mut queue.reads);
         taken.touched = std::mem::take(&mut queue.touched);
-        let was_full = queue.peer_bytes >= self.limits.queue_bytes;
-        queue.peer_bytes = 0;
-        drop(queue);
-        if was_full {
-            self.drained.notify_waiters();
+        if self.is_full(&queue) {
+            self.turn_ended.notify_all();
         }
+        (queue.peer_bytes, queue.is_turn_due) = (0, false);
+    }
+
+    /// Says whether another turn is due, for new events or because of `is_due`. The caller then begins it, or hands it over.
+    pub(crate) fn end_turn(&self, is_due: bool) -> bool {
+        let mut queue = self.lock();
+        assert!(std::mem::take(&mut queue.is_turn_running), "only a turn that has begun ends");
+        queue.is_turn_due |= is_due;
+        if self.is_full(&queue) {
+            self.turn_ended.notify_all();
+        }
+        queue.is_turn_due
+    }
+
+    fn is_full(&self, queue: &Queue) -> bool {
+        queue.peer_bytes >= self.limits.queue_bytes
     }
 
     /// Requests of these classes and bytes were answered, which makes room for others.
@@ -205,7 +242,11 @@ impl Inbox {
         queue.posted.clear();
         queue.reads.clear();
         drop(queue);
-        self.drained.notify_waiters();
+        self.turn_ended.notify_all();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().closed
     }
 
     fn push(&self, mut queue: MutexGuard<'_, Queue>, posted: QueuedEvent) {
@@ -216,12 +257,12 @@ impl Inbox {
         self.wake(queue);
     }
 
-    /// Wakes the core thread if it waits. Each notification is a system call, also if no thread waits.
+    /// Makes a turn due. A wake-up is a system call, so there is one only if no thread is on its way.
     fn wake(&self, mut queue: MutexGuard<'_, Queue>) {
-        let was_asleep = std::mem::take(&mut queue.is_asleep);
+        let is_on_its_way = std::mem::replace(&mut queue.is_turn_due, true) || queue.is_turn_running;
         drop(queue);
-        if was_asleep {
-            self.filled.notify_one();
+        if !is_on_its_way {
+            self.poller.wake();
         }
     }
 
@@ -230,17 +271,8 @@ impl Inbox {
     }
 }
 
-impl Queue {
-    /// Whether nothing waits for the core thread.
-    fn is_empty(&self) -> bool {
-        self.posted.is_empty() && self.reads.is_empty()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use bytes::Bytes;
     use raft::NodeId;
     use state::{TableSpec, Transaction};
@@ -251,13 +283,13 @@ mod tests {
 
     #[test]
     fn reads_that_wait_together_are_taken_together_and_count_each() {
-        let inbox = Inbox::new(Limits { queue_items: 2, ..Limits::default() });
+        let inbox = Inbox::new(Limits { queue_items: 2, ..Limits::default() }).unwrap();
         let read = || inbox.post_read(oneshot::channel().0, Class::default());
         assert_eq!([read(), read()], [Ok(()), Ok(())]);
         let Err(Failure::NotApplied(Reason::Overloaded { value, .. })) = read() else { panic!("there is no room") };
         assert_eq!(value, 2);
         let mut taken = Taken::default();
-        inbox.take(&mut taken, Duration::from_secs(60));
+        inbox.take(&mut taken);
         assert_eq!((taken.reads.len(), taken.posted.len()), (2, 0));
         inbox.answered([(Class::default(), 0); 2].into_iter());
         assert_eq!(read(), Ok(()));
@@ -265,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_protocol_that_fills_the_queue_leaves_a_reserve_to_the_others_and_to_its_signs_of_life() {
-        let inbox = Inbox::new(Limits { queue_items: 64, queue_bytes: 1600, ..Limits::default() });
+        let inbox = Inbox::new(Limits { queue_items: 64, queue_bytes: 1600, ..Limits::default() }).unwrap();
         let admitted = |class, weight| (0..100).take_while(|_| inbox.admit(class, weight).is_ok()).count();
         assert_eq!(admitted(Class::of(ProtocolId(1), false), 25), 64);
         assert_eq!(admitted(Class::of(ProtocolId(1), true), 0), 4);
@@ -300,7 +332,7 @@ mod tests {
     fn urgent_requests_have_a_bounded_reserve_when_their_own_protocol_has_filled_the_queue() {
         let protocol = ProtocolId(1);
         for (queue_items, queue_bytes) in [(64, 1 << 20), (1 << 20, 64 * 4)] {
-            let inbox = Inbox::new(Limits { queue_items, queue_bytes, ..Limits::default() });
+            let inbox = Inbox::new(Limits { queue_items, queue_bytes, ..Limits::default() }).unwrap();
             inbox.serve(&Protocols::new(vec![Arc::new(Brokers)]));
             let post = |request: &'static [u8]| {
                 let (tag, weight, request) = (RequestTag(1), request.len().max(1), Bytes::from_static(request));
@@ -311,7 +343,7 @@ mod tests {
             assert_eq!([admitted(b"data"), admitted(b""), admitted(b"here")], [64, 0, 4]);
             assert!(inbox.admit(Class::of(protocol, true), 0).is_ok(), "renewals keep their own reserve");
             let mut taken = Taken::default();
-            inbox.take(&mut taken, Duration::ZERO);
+            inbox.take(&mut taken);
             inbox.answered(taken.posted[64..].iter().map(|posted| (posted.class, posted.weight)));
             assert_eq!([admitted(b"data"), admitted(b"here")], [0, 4], "answers free the reserve");
         }
@@ -322,15 +354,14 @@ mod tests {
     fn nothing_of_a_connection_comes_behind_its_end() {
         const PEER: NodeId = NodeId(2);
         for _ in 0..300 {
-            let inbox = Arc::new(Inbox::new(Limits::default()));
+            let inbox = Arc::new(Inbox::new(Limits::default()).unwrap());
             let generation = Arc::new(watch::Sender::new(0));
             let reading = std::thread::spawn({
                 let (inbox, generation) = (inbox.clone(), generation.clone());
                 move || {
-                    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
                     for number in 0..200 {
                         let event = Event::Peer { from: PEER, message: PeerMessage::Ping { number } };
-                        runtime.block_on(inbox.post_peer(event, 1, || *generation.borrow() == 0));
+                        inbox.post_peer(event, 1, || *generation.borrow() == 0);
                     }
                 }
             });
@@ -341,7 +372,7 @@ mod tests {
             inbox.post(Event::ConnectionLost(PEER));
             reading.join().unwrap();
             let mut taken = Taken::default();
-            inbox.take(&mut taken, Duration::ZERO);
+            inbox.take(&mut taken);
             let last = taken.posted.last().map(|posted| &posted.event);
             assert!(matches!(last, Some(Event::ConnectionLost(PEER))), "{} events", taken.posted.len());
         }

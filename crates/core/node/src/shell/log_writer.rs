@@ -1,4 +1,4 @@
-//! The log thread: turns writes of the consensus core into records, one sync for all that wait. It may not know
+//! The log's writer: turns writes of the consensus core into records, one sync for all that wait. It may not know
 //! what the entries mean. While one sync runs the next batch forms, so batches grow with load by themselves.
 //!
 //! On a full disk it goes on in the log's reserve and tells the member how much of that is left. Once it is used up, the
@@ -9,7 +9,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -28,7 +27,7 @@ use member::{encode_missing, encode_records};
 mod tests;
 
 /// How often the log looks whether there is room again, while there is too little.
-const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
+pub(super) const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
 /// The part of a segment that is kept for the word of a snapshot when there is no other.
 const KEPT_FREE: u64 = 16;
 /// The member hears of the reserve again when this part of it more or less is left.
@@ -38,7 +37,7 @@ const RECORD_BYTES: usize = 256 << 10;
 /// What the log adds to a record, at most.
 const RECORD_OVERHEAD: u64 = 64;
 
-/// How long the disk takes, from the log thread to the core thread, in nanoseconds. Only for people to read.
+/// How long the disk takes, from the writer to the member's next turn, in nanoseconds. Only for people to read.
 #[derive(Debug, Default)]
 pub(super) struct SyncTimes {
     newest: AtomicU64,
@@ -62,7 +61,7 @@ impl SyncTimes {
     }
 }
 
-/// The log, and what its thread knows of it.
+/// The log, and what its writer knows of it.
 pub struct LogWriter<S: Storage> {
     log: Log<S>,
     layout: Layout,
@@ -76,6 +75,10 @@ pub struct LogWriter<S: Storage> {
     queue: VecDeque<Piece>,
     /// A log with its base here was written; what it does not need is to be given back.
     given_up: Option<Index>,
+    /// What the member last heard of a full disk.
+    told: Option<DiskShortage>,
+    /// When the writer last looked for room on a full disk.
+    looked: Instant,
 }
 
 /// A record that waits for the disk.
@@ -89,8 +92,8 @@ struct Piece {
 impl<S: Storage> LogWriter<S> {
     /// Writes on a log in which records lie as `layout` says.
     pub(super) fn new(log: Log<S>, layout: Layout, segment_bytes: u64) -> LogWriter<S> {
-        let (times, queue) = (Arc::default(), VecDeque::new());
-        LogWriter { log, layout, segment_bytes, times, bytes_written: 0, queue, given_up: None }
+        let (times, queue, looked) = (Arc::default(), VecDeque::new(), Instant::now());
+        LogWriter { log, layout, segment_bytes, times, bytes_written: 0, queue, given_up: None, told: None, looked }
     }
 
     /// The generation of the segment that is being written, and where in it the next record goes.
@@ -104,7 +107,7 @@ impl<S: Storage> LogWriter<S> {
         self.layout.index.clone()
     }
 
-    /// How long the disk takes, kept up to date by the log thread.
+    /// How long the disk takes.
     pub(super) fn times(&self) -> Arc<SyncTimes> {
         self.times.clone()
     }
@@ -117,54 +120,41 @@ impl<S: Storage> LogWriter<S> {
         u64::from(crc32c::crc32c_append(named, &salt)) << 32 | u64::from(crc32c::crc32c_append(!named, &salt))
     }
 
-    /// Works until there is nobody left to work for, or the log fails for good.
-    pub(super) fn run(mut self, writes: &Receiver<Write<Batch>>, shared: &Arc<Shared>) {
-        let (mut told, mut looked) = (None, Instant::now());
-        loop {
-            // First what the start found: the disk may be full already.
-            let worked = self.retry_full_disk(&mut looked).and_then(|()| self.work(shared));
-            if let Err(failure) = worked {
-                shared.inbox.post(Event::LogFailed { why: failure.to_string() });
-                return;
-            }
-            let shortage = self.shortage();
-            if is_news(told.as_ref(), shortage.as_ref()) {
-                shared.inbox.post(Event::DiskShort(shortage.clone()));
-                told = shortage;
-            }
-            let first = match told {
-                None => writes.recv().map_err(|_| RecvTimeoutError::Disconnected),
-                Some(_) => writes.recv_timeout(RETRY_FULL_DISK_EVERY),
-            };
-            match first {
-                Ok(first) => self.take(std::iter::once(first).chain(writes.try_iter())),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
-        }
-        // So that the next start can tell the end of the log from a torn one.
-        if let Err(failure) = self.log.close() {
-            warn!("the log was not closed cleanly: {failure}");
-        }
+    /// Whether there is [work](LogWriter::work) without a new write: a full disk is to be reported, or tried again.
+    pub(super) fn is_due(&self) -> bool {
+        self.log.shortage().is_some() && (self.told.is_none() || self.looked.elapsed() >= RETRY_FULL_DISK_EVERY)
     }
 
-    /// Writes what was taken, and says how far that came.
-    fn work(&mut self, shared: &Arc<Shared>) -> Result<(), AppendError> {
+    /// Writes what was taken, on a thread of the event loop, and tells the member how far that came. The caller then owes a turn.
+    pub(super) fn work(&mut self, shared: &Shared) -> Result<(), AppendError> {
+        shared.inbox.hand_over();
+        if self.is_due() {
+            self.replenish()?;
+            self.looked = Instant::now();
+        }
         let began = Instant::now();
         if let Some(ticket) = self.flush()? {
             shared.timings.log_writes.note(began.elapsed());
             shared.timings.log_bytes.store(self.bytes_written, Ordering::Relaxed);
-            shared.inbox.post(Event::Written(ticket));
+            shared.inbox.post_from_loop(Event::Written(ticket));
         }
-        self.purge_unneeded()
-    }
-
-    fn retry_full_disk(&mut self, looked: &mut Instant) -> Result<(), AppendError> {
-        if self.shortage().is_some() && looked.elapsed() >= RETRY_FULL_DISK_EVERY {
-            self.replenish()?;
-            *looked = Instant::now();
+        if self.given_up.is_some() {
+            shared.inbox.hand_over();
+            self.purge_unneeded()?;
+        }
+        let shortage = self.shortage();
+        if is_news(self.told.as_ref(), shortage.as_ref()) {
+            shared.inbox.post_from_loop(Event::DiskShort(shortage.clone()));
+            self.told = shortage;
         }
         Ok(())
+    }
+
+    /// Lets the next start tell the end of the log from a torn one.
+    pub(super) fn close(self) {
+        if let Err(failure) = self.log.close() {
+            warn!("the log was not closed cleanly: {failure}");
+        }
     }
 
     /// Takes writes in, behind those that wait. [`flush`](LogWriter::flush) makes them durable.

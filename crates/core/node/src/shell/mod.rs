@@ -1,12 +1,13 @@
 //! The shell around the member: threads, sockets and files. Nothing that decides lives here.
 //!
-//! One core thread runs the member, one log thread writes its records, and everything that waits for a socket is a
-//! task on the caller's tokio runtime.
+//! The event loop reads the peers' messages, runs the member and writes its log. Connections are made and kept by tasks on the
+//! caller's tokio runtime.
 
 mod channel;
 mod core;
 pub(crate) mod diary;
 mod disk_usage;
+mod event_loop;
 mod folder_lock;
 mod handshake;
 pub(crate) mod inbox;
@@ -19,6 +20,7 @@ mod memory_check;
 mod outbox;
 mod peer_identity;
 mod peer_set;
+mod poller;
 pub(crate) mod questions;
 mod rate_limit;
 mod recovery;
@@ -44,8 +46,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::info;
 
-use self::core::{Clock, Core};
+use self::core::{Clock, Core, Turns};
 pub use self::diary::{DIARY_FOLDER, copy_diary};
+use self::event_loop::EventLoop;
 use self::inbox::Inbox;
 use self::large_pages::LargePages;
 pub use self::large_pages::{forbid_large_pages, use_small_pages};
@@ -179,7 +182,7 @@ pub async fn start_with(
     let newest = recovered.consensus.last().index.0;
     let clock = Clock::start();
     let limits = options.limits;
-    let max_wait = options.timing.heartbeat;
+    let max_wait = options.timing.heartbeat.min(log_writer::RETRY_FULL_DISK_EVERY);
     let release = Release::own(&protocols, NEWEST_VERSION);
     let member = Member::restore(
         options.of_member(archive.is_some()),
@@ -194,7 +197,8 @@ pub async fn start_with(
     let reading_in = (newest > index).then_some((newest, large_pages));
     let view = View { state, index, term, members };
     let (diary_store, diary_sender, orders) = diary::open(&options.data);
-    let shared = Shared::new(Inbox::new(limits), view, member.status(), limits, diary_store.clone());
+    let inbox = Inbox::new(limits).map_err(StartError::Thread)?;
+    let shared = Shared::new(inbox, view, member.status(), limits, diary_store.clone());
     let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
@@ -216,18 +220,15 @@ pub async fn start_with(
     let (published, follow_published) = watch::channel(shared.view.load_full());
     tasks.spawn(Hub::run(shared.clone(), follow_published));
 
-    let (to_log, writes) = mpsc::channel();
-    let log_shared = shared.clone();
     let sync_times = recovered.writer.times();
-    let log_thread = move || recovered.writer.run(&writes, &log_shared);
     let (fatal, watch_fatal) = watch::channel(None);
     let kept = store.clone();
     let core = Core {
         member,
         clock,
         shared: shared.clone(),
-        log: to_log,
-        log_gone: false,
+        turns: Turns::default(),
+        writes: Vec::new(),
         fetches,
         transport: transport.clone(),
         store,
@@ -243,13 +244,11 @@ pub async fn start_with(
     let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();
     disk_usage::start(&options.data, &shared)?;
-    let threads = vec![
-        spawn("scrub", scrub_thread)?,
-        spawn("diary", diary_thread)?,
-        reader_thread,
-        spawn("log", log_thread)?,
-        spawn("core", move || core.run())?,
-    ];
+    let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
+    for event_loop in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
+        let spawned = spawn("core", move || event_loop.run());
+        threads.push(spawned.inspect_err(|_| shared.inbox.post(Event::Stop))?);
+    }
     info!("member {} of ensemble {} started", own.name, options.ensemble);
     Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs })
 }
@@ -286,7 +285,7 @@ impl Running {
     pub async fn failed(&mut self) -> Fatal {
         let stopped = self.fatal.wait_for(Option::is_some).await;
         let why = stopped.ok().and_then(|why| why.clone());
-        why.unwrap_or_else(|| Fatal::Failed("its core thread is gone".into()))
+        why.unwrap_or_else(|| Fatal::Failed("its event loop has ended".into()))
     }
 
     /// Waits for this thread as well when the member stops: it works for the member, and ends once that is gone.
@@ -311,7 +310,7 @@ impl Running {
         drop(self.scrubs);
         self.threads.extend(self.store.close());
         for thread in self.threads.drain(..).rev() {
-            // The core first, for it feeds the log and the diary. A disk that hangs must not keep the process from ending.
+            // The event loop first, for it feeds the diary. A disk that hangs must not keep the process from ending.
             let _ = timeout(THREAD_END_TIMEOUT, tokio::task::spawn_blocking(move || thread.join())).await;
         }
         self.shared.hub.close();

@@ -26,6 +26,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
+use self::reading::Inbounds;
+pub(super) use self::reading::READ_BYTES;
 use super::channel::{self, Route};
 use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, reject_http};
 use super::outbox::Outbox;
@@ -72,6 +74,7 @@ pub(super) struct Transport {
     tasks: Mutex<JoinSet<()>>,
     /// Bounds the connections that are not known to be a peer's yet.
     pub(super) handshakes: Arc<Slots>,
+    inbounds: Inbounds,
     store: Store,
     shared: Arc<Shared>,
 }
@@ -109,6 +112,7 @@ impl Transport {
             replacing: Mutex::default(),
             tasks: Mutex::default(),
             handshakes: Slots::new("peer", FileBudget::of_process().peer_handshakes),
+            inbounds: Inbounds::default(),
             store,
             shared,
         })
@@ -304,7 +308,7 @@ impl Transport {
         let mut generation = self.stands(&peer, lane, Direction::Inbound, release, || {});
         peer.there.notify_waiters();
         let ended = tokio::select! {
-            ended = self.read_frames(&peer, lane, generation.number, &mut stream) => ended,
+            ended = self.read_frames(&peer, lane, generation.number, stream) => ended,
             _ = generation.changes.changed() => return Ok(()),
         };
         self.close(&peer, &generation);

@@ -1,18 +1,31 @@
-//! Reading of one inbound lane: bytes in, events for the member out. It may not know how connections are made.
+//! Reading of the inbound lanes: bytes in, events for the member out. It may not know how connections are made.
+//!
+//! A lane's task waits for the first bytes of a message and for the way back, and gives the socket to the event loop. From then on, it only waits for the end.
 
-use std::io;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::io::{self, Read as _};
+use std::net::TcpStream;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use member::wire::decode_frame;
+use member::wire::{decode_frame, skip_pings};
 use member::{Event, PeerMessage};
 use raft::{Body, Entry, Envelope, Lane, Message};
-use tls::MaybeTls;
+use tls::{Decryptor, MaybeTls};
 use tokio::io::AsyncReadExt;
-use tokio::time::{Instant, timeout};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::{Peer, SILENCE_MAX, Transport};
+use crate::handle::Shared;
+use crate::traffic::Flow;
 
+/// The most bytes of one read.
+pub(in crate::shell) const READ_BYTES: usize = 64 * 1024;
+/// After so many bytes of one lane, the other lanes and the member have their turn.
+const BYTES_PER_TURN: usize = 1024 * 1024;
 /// While the bytes of an incomplete message arrive, the member hears of them this often.
 const RECEIVING_EVERY: Duration = Duration::from_millis(100);
 /// The largest frame that is accepted from a peer, in bytes: an append of several entries of bounded size.
@@ -46,47 +59,173 @@ impl Mixture {
     }
 }
 
+/// The lanes that the event loop reads, by their tokens in the poller.
+#[derive(Default)]
+pub(super) struct Inbounds {
+    lanes: Mutex<BTreeMap<u64, Arc<Mutex<Inbound>>>>,
+    next_token: AtomicU64,
+}
+
+/// Takes a lane from the event loop when its task ends.
+struct Registration<'a> {
+    transport: &'a Transport,
+    token: u64,
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        let removed = lock(&self.transport.inbounds.lanes).remove(&self.token);
+        if let Some(inbound) = removed {
+            self.transport.shared.inbox.poller().remove(&lock(&inbound).socket);
+        }
+    }
+}
+
+/// One inbound connection. Its lock keeps the messages in order.
+struct Inbound {
+    peer: Arc<Peer>,
+    lane: Lane,
+    generation: u64,
+    flow: Arc<Flow>,
+    socket: TcpStream,
+    decryptor: Option<Decryptor>,
+    received: BytesMut,
+    mixture: Mixture,
+    partial_since: Option<Instant>,
+    heard_at: Instant,
+    /// Tells the task why the connection has ended. `None` afterwards.
+    ended: Option<oneshot::Sender<io::Error>>,
+}
+
 impl Transport {
+    /// The task of an inbound lane. It ends with the connection.
     pub(super) async fn read_frames(
         &self,
-        peer: &Peer,
+        peer: &Arc<Peer>,
         lane: Lane,
         generation: u64,
-        stream: &mut MaybeTls,
+        mut stream: MaybeTls,
     ) -> io::Result<()> {
-        let from = peer.id;
-        let mut received = BytesMut::with_capacity(64 * 1024);
-        let flow = self.shared.traffic.with(from);
-        let stands = || *peer.generation.borrow() == generation;
-        let mut has_way_back = false;
-        let mut partial_since = None;
-        let mut mixture = Mixture::default();
-        loop {
-            while let Some(mut message) = decode_frame(&mut received, FRAME_MAX).map_err(io::Error::other)? {
-                if !std::mem::replace(&mut has_way_back, true) {
-                    timeout(SILENCE_MAX, peer.until_connected()).await?;
-                }
-                let (weight, questions) = (message.weight(), &self.shared.questions);
-                mixture.separate(&mut message, weight);
-                match message {
-                    PeerMessage::Question { topic, number, question } => questions.asked(from, topic, number, question),
-                    PeerMessage::Answer { topic, number, answer } => questions.answered(from, topic, number, answer),
-                    message => self.shared.inbox.post_peer(Event::Peer { from, message }, weight, stands).await,
-                }
-            }
-            if received.is_empty() || lane == Lane::Control {
-                partial_since = None;
-            } else if partial_since.get_or_insert_with(Instant::now).elapsed() >= RECEIVING_EVERY {
-                partial_since = Some(Instant::now());
-                self.shared.inbox.post(Event::Receiving(from));
-            }
-            let read = timeout(SILENCE_MAX, stream.read_buf(&mut received)).await;
-            match read.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? {
+        let (flow, mut received) = (self.shared.traffic.with(peer.id), BytesMut::with_capacity(READ_BYTES));
+        // The first message may be a large one, of which the member must hear while it arrives.
+        while received.is_empty() {
+            match timeout(SILENCE_MAX, stream.read_buf(&mut received)).await?? {
                 0 => return Err(io::ErrorKind::ConnectionReset.into()),
                 bytes => flow.count_received(bytes),
             }
+            skip_pings(&mut received);
+        }
+        timeout(SILENCE_MAX, peer.until_connected()).await?;
+        let ((socket, decryptor), (ended, mut end)) = (stream.into_receiver()?, oneshot::channel());
+        let inbound = Arc::new(Mutex::new(Inbound {
+            peer: peer.clone(),
+            lane,
+            generation,
+            flow,
+            socket,
+            decryptor,
+            received,
+            mixture: Mixture::default(),
+            partial_since: None,
+            heard_at: Instant::now(),
+            ended: Some(ended),
+        }));
+        let _registration = self.register(&inbound)?;
+        loop {
+            let left = lock(&inbound).silence_left().ok_or(io::ErrorKind::TimedOut)?;
+            if let Ok(error) = timeout(left, &mut end).await {
+                return Err(error.unwrap_or_else(io::Error::other));
+            }
         }
     }
+
+    fn register(&self, inbound: &Arc<Mutex<Inbound>>) -> io::Result<Registration<'_>> {
+        let token = self.inbounds.next_token.fetch_add(1, Ordering::Relaxed);
+        let registration = Registration { transport: self, token };
+        lock(&self.inbounds.lanes).insert(token, inbound.clone());
+        self.shared.inbox.poller().add(&lock(inbound).socket, token)?;
+        // The poller knows nothing of the bytes that have left the socket already.
+        self.read(token, false, &mut vec![0; READ_BYTES]);
+        self.shared.inbox.hand_over();
+        Ok(registration)
+    }
+
+    /// Queues the messages of a lane that the poller has reported. The caller then owes a turn.
+    pub(in crate::shell) fn read(&self, token: u64, is_closing: bool, buffer: &mut [u8]) {
+        let Some(inbound) = lock(&self.inbounds.lanes).get(&token).cloned() else { return };
+        let mut inbound = lock(&inbound);
+        let Some(ended) = inbound.ended.take() else { return };
+        match inbound.read(&self.shared, token, is_closing, buffer) {
+            Ok(()) => inbound.ended = Some(ended),
+            // The task may have ended for another reason.
+            Err(error) => drop(ended.send(error)),
+        }
+    }
+}
+
+impl Inbound {
+    /// Reads until the socket is empty, or until the lane has had its share.
+    fn read(&mut self, shared: &Shared, token: u64, is_closing: bool, buffer: &mut [u8]) -> io::Result<()> {
+        let (mut share, mut is_empty) = (BYTES_PER_TURN, false);
+        loop {
+            self.post_messages(shared)?;
+            if is_empty {
+                return Ok(());
+            }
+            if share == 0 && self.decryptor.as_ref().is_none_or(Decryptor::is_empty) {
+                return shared.inbox.poller().rearm(&self.socket, token);
+            }
+            // No read goes beyond the capacity: the buffer of a large message would double, and its entries would pin it.
+            self.received.reserve(1);
+            let room = buffer.len().min(self.received.capacity() - self.received.len());
+            let read = match &mut self.decryptor {
+                Some(decryptor) => decryptor.read(&self.socket, &mut buffer[..room]),
+                None => self.socket.read(&mut buffer[..room]),
+            };
+            let bytes = match read {
+                Ok(0) => return Err(io::ErrorKind::ConnectionReset.into()),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                read => read?,
+            };
+            self.received.extend_from_slice(&buffer[..bytes]);
+            self.flow.count_received(bytes);
+            self.heard_at = Instant::now();
+            share = share.saturating_sub(bytes);
+            // That saves the read which would find nothing.
+            is_empty = bytes < room && self.decryptor.is_none() && !is_closing;
+        }
+    }
+
+    fn post_messages(&mut self, shared: &Shared) -> io::Result<()> {
+        let (from, questions) = (self.peer.id, &shared.questions);
+        let stands = || *self.peer.generation.borrow() == self.generation;
+        while let Some(mut message) = decode_frame(&mut self.received, FRAME_MAX).map_err(io::Error::other)? {
+            let weight = message.weight();
+            self.mixture.separate(&mut message, weight);
+            match message {
+                PeerMessage::Question { topic, number, question } => questions.asked(from, topic, number, question),
+                PeerMessage::Answer { topic, number, answer } => questions.answered(from, topic, number, answer),
+                message => shared.inbox.post_peer(Event::Peer { from, message }, weight, stands),
+            }
+        }
+        if self.received.is_empty() || self.lane == Lane::Control {
+            self.partial_since = None;
+        } else if self.heard_at.duration_since(*self.partial_since.get_or_insert(self.heard_at)) >= RECEIVING_EVERY {
+            self.partial_since = Some(self.heard_at);
+            shared.inbox.post_from_loop(Event::Receiving(from));
+        }
+        Ok(())
+    }
+
+    /// How much longer the peer may be silent. Bytes that a busy member has not read yet are no silence.
+    fn silence_left(&self) -> Option<Duration> {
+        let left = SILENCE_MAX.checked_sub(self.heard_at.elapsed());
+        left.or_else(|| self.socket.peek(&mut [0]).is_ok().then_some(SILENCE_MAX))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no reader of a lane panics")
 }
 
 #[cfg(test)]
