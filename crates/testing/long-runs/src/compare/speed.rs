@@ -164,7 +164,7 @@ impl Loaded {
                 self.series.calls = Some(calls.finish()? as f64 / operations);
             }
             Err(error) => {
-                self.series.note = Some(format!("Counting system calls needs `perf` or `strace`:\n{error:#}"))
+                self.series.note = Some(format!("Counting system calls needs `perf` or `strace`:\n{error:#}"));
             }
         }
         Ok(())

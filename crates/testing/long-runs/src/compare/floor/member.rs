@@ -28,7 +28,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
     // This fails if the parent has ended before the signal was set.
     say(&listener.local_addr()?.port().to_string())?;
     let (writer, work) = accept(&listener)?;
-    if first == 0 { follow(writer, work) } else { lead(writer, work, [connect(first)?, connect(second)?]) }
+    if first == 0 { follow(writer, work) } else { lead(writer, work, &[connect(first)?, connect(second)?]) }
 }
 
 /// Each connection begins with its number of watches, and gets one byte. The writer has no watches, and connects last.
@@ -64,7 +64,7 @@ fn follow(mut leader: TcpStream, mut work: Work) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn lead(mut client: TcpStream, mut work: Work, followers: [TcpStream; 2]) -> anyhow::Result<()> {
+fn lead(mut client: TcpStream, mut work: Work, followers: &[TcpStream; 2]) -> anyhow::Result<()> {
     let (mut message, mut owed) = ([0; MESSAGE_BYTES], [0_usize; 2]);
     while client.read_exact(&mut message).is_ok() {
         for (mut follower, owed) in followers.iter().zip(&mut owed) {
