@@ -120,6 +120,11 @@ impl Drop for AppliedQueue {
 }
 
 impl AppliedEntries {
+    #[cfg(test)]
+    pub(crate) fn log_index(&self) -> crate::shell::LogIndex {
+        self.0.log.get().expect("the member has started").index.clone()
+    }
+
     /// Waits for the next entry, but no longer than this and a read of the disk.
     ///
     /// # Errors

@@ -1,5 +1,5 @@
 //! A member's disk: its real log and its real snapshots, by the member's own code, over folders in memory that forget
-//! what was not synced; and the log thread in front of it, which takes simulated time. It may not know when anything
+//! what was not synced; and the log writer in front of it, which takes simulated time. It may not know when anything
 //! happens, only in which order. What goes wrong behind the member's back stands in [`corruption`].
 
 pub mod corruption;
@@ -26,7 +26,7 @@ const OPERATIONS_OF_A_SNAPSHOT: u64 = 16;
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
-    /// It was stopped in an orderly way: what it handed to the log thread is written.
+    /// It was stopped in an orderly way: what it handed to the log writer is written.
     Stopped,
     /// It was killed: what it wrote stays in the system's cache, and reaches the disk.
     Killed,
@@ -102,12 +102,12 @@ impl Disk {
         }
     }
 
-    /// Hands a write to the log thread.
+    /// Hands a write to the log writer.
     pub fn submit(&mut self, write: Write<Batch>) {
         self.queue.push_back(write);
     }
 
-    /// Lets the log thread begin with everything that waits, if it is idle. The first value is true if it began; the
+    /// Lets the log writer begin with everything that waits, if it is idle. The first value is true if it began; the
     /// second is what it (wrongly) acknowledges at once.
     pub fn begin(&mut self) -> (bool, Option<Ticket>) {
         if !self.under_way.is_empty() || self.queue.is_empty() || self.writer.is_none() {
@@ -118,7 +118,7 @@ impl Disk {
         (true, self.under_way.last().filter(|_| lie).map(|write| write.ticket))
     }
 
-    /// Everything that waits is the log thread's.
+    /// Everything that waits is the log writer's.
     fn hand_over(&mut self) {
         let writes: Vec<Write<Batch>> = self.queue.drain(..).collect();
         self.under_way.extend(writes.iter().cloned());
@@ -130,7 +130,7 @@ impl Disk {
         }
     }
 
-    /// The log thread is done with what it began, or as much of it as there was room for.
+    /// The log writer is done with what it began, or as much of it as there was room for.
     pub fn finish(&mut self) -> Written {
         let writer = self.writer.as_mut().expect("only an open log is written to");
         let before = writer.place();
@@ -163,13 +163,13 @@ impl Disk {
         self.writer.as_ref().ok_or("no process runs")?.index().read(&mut self.log_folder.clone(), fetch)
     }
 
-    /// What the log thread tells of a full disk.
+    /// What the log writer tells of a full disk.
     #[must_use]
     pub fn shortage(&self) -> Option<DiskShortage> {
         self.writer.as_ref().and_then(LogWriter::shortage)
     }
 
-    /// The log thread looks whether there is room again, with everything in hand that waits.
+    /// The log writer looks whether there is room again, with everything in hand that waits.
     ///
     /// # Errors
     /// The log failed.

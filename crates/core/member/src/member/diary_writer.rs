@@ -131,7 +131,7 @@ impl DiaryWriter {
         self.disk.ended(ticket);
     }
 
-    /// The log thread took so long, in nanoseconds: for its newest write, and at the most since it last told.
+    /// The log writer took so long, in nanoseconds: for its newest write, and at the most since it last told.
     pub(super) fn synced(&mut self, newest: u64, worst: u64) {
         self.disk.synced(newest, worst, self.now);
     }

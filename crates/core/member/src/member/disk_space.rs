@@ -9,7 +9,7 @@
 //! - The leader gives up nearly all history while a voter's disk is full: see `disk_budget`.
 //! - It writes a snapshot, and lets all of the log go that it covers: at once, again a while after one that failed, and
 //!   again when the state got smaller, for the file then is smaller than the one before.
-//! - When the reserve is used up the log waits (see the log thread in `conclave-node`): the member acknowledges nothing, and goes on from
+//! - When the reserve is used up the log waits (see the log writer in `conclave-node`): the member acknowledges nothing, and goes on from
 //!   there when there is room.
 //!
 //! Nothing has to be told to it when there is room again. It may not know files.

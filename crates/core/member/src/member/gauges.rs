@@ -30,7 +30,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// The log thread took so long, in nanoseconds: for its newest write, and at the most since it last told.
+    /// The log writer took so long, in nanoseconds: for its newest write, and at the most since it last told.
     pub(super) fn synced(&mut self, newest: u64, worst: u64, now: Now) {
         let elapsed = now.nanoseconds.saturating_sub(self.span_began);
         if elapsed >= WORST_SPAN {

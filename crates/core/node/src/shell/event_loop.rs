@@ -7,6 +7,7 @@
 //! lock meanwhile.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use log::Storage;
 use raft::Write;
@@ -21,6 +22,9 @@ use member::Event;
 
 /// One to wait for the disk, and one for everything else meanwhile.
 pub(super) const THREADS: usize = 2;
+/// After such a write the sockets are read before the next turn. The other thread may have been busy too, and unread heartbeats would
+/// count as silence.
+const LONG_WRITE: Duration = Duration::from_millis(5);
 
 pub(super) struct EventLoop<S: Storage> {
     shared: Arc<Shared>,
@@ -65,25 +69,33 @@ impl<S: Storage> EventLoop<S> {
         let (mut events, mut buffer) = (Events::default(), vec![0; READ_BYTES]);
         loop {
             let mut is_due = self.turn();
-            while self.write() {
+            while let Some(took) = self.write() {
+                if took >= LONG_WRITE {
+                    self.poll(&mut events, &mut buffer, false);
+                }
                 is_due = self.turn();
             }
             if self.shared.inbox.is_closed() {
                 break;
             }
             // Also between two turns, or busy clients would keep the peers from being heard.
-            for ready in self.poller.wait(&mut events, !is_due) {
-                match ready {
-                    Ready::Woken => {}
-                    Ready::Timer => self.shared.inbox.request_turn(),
-                    Ready::Socket { token, is_closing } => self.transport.read(token, is_closing, &mut buffer),
-                }
-            }
+            self.poll(&mut events, &mut buffer, !is_due);
         }
         self.write();
         drop(stop_on_exit);
         if let Some(writer) = Arc::into_inner(self).and_then(|last| last.log().writer.take()) {
             writer.close();
+        }
+    }
+
+    /// Brings what has happened into the inbox. With `blocks`, it waits for the first event.
+    fn poll(&self, events: &mut Events, buffer: &mut [u8], blocks: bool) {
+        for ready in self.poller.wait(events, blocks) {
+            match ready {
+                Ready::Woken => {}
+                Ready::Timer => self.shared.inbox.request_turn(),
+                Ready::Socket { token, is_closing } => self.transport.read(token, is_closing, buffer),
+            }
         }
     }
 
@@ -106,23 +118,25 @@ impl<S: Storage> EventLoop<S> {
         self.shared.inbox.end_turn(is_due)
     }
 
-    /// Writes the log until nothing waits for it, unless the other thread does. Says whether it did, and so owes a turn.
-    fn write(&self) -> bool {
+    /// Writes the log until nothing waits for it, unless the other thread does. If it wrote, it gives the time, and owes a turn.
+    fn write(&self) -> Option<Duration> {
         let mut queue = self.log();
         let has_writes = !queue.writes.is_empty();
-        let Some(mut writer) = queue.writer.take_if(|writer| has_writes || writer.is_due()) else { return false };
+        let mut writer = queue.writer.take_if(|writer| has_writes || writer.is_due())?;
+        let began = Instant::now();
         loop {
             let writes = std::mem::take(&mut queue.writes);
             drop(queue);
+            self.shared.inbox.hand_over();
             writer.take(writes);
             if let Err(failure) = writer.work(&self.shared) {
                 self.shared.inbox.post(Event::LogFailed { why: failure.to_string() });
-                return true;
+                return Some(began.elapsed());
             }
             queue = self.log();
             if queue.writes.is_empty() {
                 queue.writer = Some(writer);
-                return true;
+                return Some(began.elapsed());
             }
         }
     }

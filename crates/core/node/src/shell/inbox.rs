@@ -279,6 +279,7 @@ mod tests {
     use tokio::sync::{oneshot, watch};
 
     use super::*;
+    use crate::shell::poller::Events;
     use member::{Context, PeerMessage, Protocol, StreamId};
 
     #[test]
@@ -347,6 +348,37 @@ mod tests {
             inbox.answered(taken.posted[64..].iter().map(|posted| (posted.class, posted.weight)));
             assert_eq!([admitted(b"data"), admitted(b"here")], [0, 4], "answers free the reserve");
         }
+    }
+
+    #[test]
+    fn a_due_turn_wakes_a_thread_only_if_none_is_on_its_way() {
+        let inbox = Inbox::new(Limits::default()).unwrap();
+        let was_woken = || inbox.poller.wait(&mut Events::default(), false).count() == 1;
+        let begin = || {
+            assert!(inbox.begin_turn());
+            inbox.take(&mut Taken::default());
+        };
+        begin();
+        inbox.post(Event::Tick);
+        inbox.hand_over();
+        assert!(!was_woken() && !inbox.begin_turn(), "the thread of the running turn comes again");
+        assert!(inbox.end_turn(false));
+        begin();
+        inbox.request_turn();
+        assert!(inbox.end_turn(false), "a timer that expires during a turn is not lost");
+        begin();
+        assert!(!inbox.end_turn(false) && !inbox.begin_turn());
+
+        for expected in [true, false] {
+            inbox.post(Event::Tick);
+            assert_eq!(was_woken(), expected);
+        }
+        begin();
+        assert!(!inbox.end_turn(false));
+        inbox.post_from_loop(Event::Tick);
+        assert!(!was_woken());
+        inbox.hand_over();
+        assert!(was_woken());
     }
 
     /// One thread reads messages of a connection while another closes it, as `transport` does.

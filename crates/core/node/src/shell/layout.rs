@@ -11,7 +11,7 @@ use member::DurableMark;
 /// Bytes of the log from one remembered place to the next. A read skips up to this much.
 const PLACE_EVERY: u64 = 64 << 10;
 
-/// A sparse index of the log. The log thread extends it, and readers share it. Its lock is never held during I/O.
+/// A sparse index of the log. The log writer extends it, and readers share it. Its lock is never held during I/O.
 #[derive(Clone, Debug, Default)]
 pub struct LogIndex(Arc<Mutex<Places>>);
 

@@ -127,7 +127,6 @@ impl<S: Storage> LogWriter<S> {
 
     /// Writes what was taken, on a thread of the event loop, and tells the member how far that came. The caller then owes a turn.
     pub(super) fn work(&mut self, shared: &Shared) -> Result<(), AppendError> {
-        shared.inbox.hand_over();
         if self.is_due() {
             self.replenish()?;
             self.looked = Instant::now();

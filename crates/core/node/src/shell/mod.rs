@@ -116,6 +116,9 @@ pub enum StartError {
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
+    /// The files on which the event loop waits cannot be opened.
+    #[error("cannot create the event loop: {0}")]
+    EventLoop(io::Error),
 }
 
 /// Why a member stopped by itself.
@@ -197,7 +200,7 @@ pub async fn start_with(
     let reading_in = (newest > index).then_some((newest, large_pages));
     let view = View { state, index, term, members };
     let (diary_store, diary_sender, orders) = diary::open(&options.data);
-    let inbox = Inbox::new(limits).map_err(StartError::Thread)?;
+    let inbox = Inbox::new(limits).map_err(StartError::EventLoop)?;
     let shared = Shared::new(inbox, view, member.status(), limits, diary_store.clone());
     let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
     for what in findings.into_iter().chain(problem) {

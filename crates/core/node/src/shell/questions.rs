@@ -1,5 +1,5 @@
 //! Questions of a front end to the same front end on the other members. They use the peer connections, but neither the log nor the
-//! core thread. It may not know what the bytes mean.
+//! member's turns. It may not know what the bytes mean.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};

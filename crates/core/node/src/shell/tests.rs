@@ -1,23 +1,27 @@
-//! Tests of the published status, without a running member.
+//! Tests of the published status, and of the event loop beside a stalled log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use member::{Member, Published};
 use raft::Recovered;
 use state::State;
+use test_kit::eventually;
+use test_kit::notes::{NOTES, protocols, small_limits};
 
 use super::diary;
 use super::inbox::Inbox;
+use crate::applied::applied_queue;
 use crate::handle::{Handle, Shared, View};
 use crate::{Limits, MemberAddress, NodeId, Now, Options, Status, Timing};
 
-/// The shared part of a new member, with its diary in `data`.
-pub(super) fn shared(data: &Path) -> Arc<Shared> {
-    let (id, limits) = (NodeId(1), Limits::default());
-    let own = MemberAddress { id, name: "m1".into(), peer: String::new(), client: BTreeMap::new(), priority: 0 };
-    let options = Options {
+/// The only member of an ensemble.
+fn options(data: &Path) -> Options {
+    let id = NodeId(1);
+    let own = MemberAddress { id, name: "m1".into(), peer: "127.0.0.1:0".into(), client: BTreeMap::new(), priority: 0 };
+    Options {
         ensemble: "test".into(),
         id,
         members: vec![own],
@@ -26,8 +30,14 @@ pub(super) fn shared(data: &Path) -> Arc<Shared> {
         encryption: None,
         data: data.to_owned(),
         timing: Timing::default(),
-        limits,
-    };
+        limits: small_limits(),
+    }
+}
+
+/// The shared part of a new member, with its diary in `data`.
+pub(super) fn shared(data: &Path) -> Arc<Shared> {
+    let limits = Limits::default();
+    let options = Options { limits, ..options(data) };
     let now = Now { nanoseconds: 1, unix_milliseconds: 1 };
     let member = Member::restore(options.of_member(false), Vec::new(), Recovered::default(), State::new(&[]), now, 1);
     let Published { state, index, term, members } = member.published();
@@ -49,4 +59,28 @@ fn neither_channel_shows_an_older_status_than_the_other_one_has_shown() {
     let terms = channels.iter().cycle().map(|channel| channel.borrow().term);
     assert!(terms.take_while(|_| !publisher.is_finished()).is_sorted());
     publisher.join().unwrap();
+}
+
+#[test]
+fn turns_go_on_while_a_write_of_the_log_is_stalled() {
+    let (folder, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+    let (queue, entries) = applied_queue();
+    let running = runtime.block_on(super::start_with(options(folder.path()), protocols(), Some(queue))).unwrap();
+    let handle = running.handle();
+    let put = |number: u32| {
+        handle.submit(NOTES, handle.stream(), Bytes::copy_from_slice(&[number.to_be_bytes(); 2].concat()))
+    };
+    runtime.block_on(eventually("a put", async || put(1).await.is_ok()));
+
+    // Each write needs this lock before it counts as durable.
+    let index = entries.log_index();
+    let stall = index.lock();
+    let (revision, _stalled) = (handle.view().revision(), put(2));
+    let turns = handle.turns().count();
+    runtime.block_on(eventually("turns of the timer", async || handle.turns().count() >= turns + 5));
+    assert_eq!(handle.view().revision(), revision);
+
+    drop(stall);
+    runtime.block_on(eventually("the stalled put", async || handle.view().revision() > revision));
+    runtime.block_on(running.stop());
 }

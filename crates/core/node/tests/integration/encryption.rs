@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_node::{Encryption, Handle, Status};
+use conclave_node::{Encryption, Handle, Limits, Status};
 use test_kit::notes::{NOTES, protocols, small_limits};
 use test_kit::{Authority, Cluster, Member, eventually, wait_for_status};
 use tls::{ClientCertificates, MutualTls, Settings};
@@ -77,6 +77,22 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
     wait_for_status(&third.handle(), "what the others have", |status| status.applied >= goal).await;
     for running in [third, second, first] {
         running.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entry_that_takes_several_rounds_of_reads_arrives_with_and_without_tls() {
+    let limits = Limits { segment_bytes: 32 << 20, change_bytes: 2 << 20, ..small_limits() };
+    for authority in [None, Some(Authority::default())] {
+        let members = Cluster::of(2).protocols(&protocols()).limits(limits).quick_elections();
+        let certified = |name| authority.as_ref().and_then(|authority| encryption(authority, name, "127.0.0.1", false));
+        let running = [run(&members, 1, certified("m1")).await, run(&members, 2, certified("m2")).await];
+        for (number, member) in (0..).zip(&running) {
+            put(&member.handle(), number, 1280 << 10).await;
+        }
+        for member in running {
+            member.stop().await;
+        }
     }
 }
 

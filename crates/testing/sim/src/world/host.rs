@@ -333,7 +333,7 @@ impl World {
         }
     }
 
-    /// Lets the log thread begin with what waits.
+    /// Lets the log writer begin with what waits.
     pub(super) fn begin_write(&mut self, id: NodeId) {
         let sync = self.plan.sync;
         let host = self.host(id);

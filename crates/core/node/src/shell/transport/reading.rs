@@ -132,7 +132,9 @@ impl Transport {
         }));
         let _registration = self.register(&inbound)?;
         loop {
-            let left = lock(&inbound).silence_left().ok_or(io::ErrorKind::TimedOut)?;
+            // A lane that is being read is not silent.
+            let left = inbound.try_lock().map_or(Some(SILENCE_MAX), |inbound| inbound.silence_left());
+            let left = left.ok_or(io::ErrorKind::TimedOut)?;
             if let Ok(error) = timeout(left, &mut end).await {
                 return Err(error.unwrap_or_else(io::Error::other));
             }
