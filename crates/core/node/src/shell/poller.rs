@@ -1,4 +1,4 @@
-//! What the event loop waits for: readable sockets, a wake-up and one timer. It may not know what the sockets carry.
+//! Event sources of the event loop: readable sockets, a wake-up and one timer. It may not know what the sockets carry.
 //!
 //! Several threads may wait at once. Each event wakes one of them, and is reported once (edge-triggered).
 
