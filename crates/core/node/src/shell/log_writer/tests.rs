@@ -1,6 +1,7 @@
 //! Tests of the log's content after a purge, and with a full disk.
 
 use std::ops::ControlFlow;
+use std::sync::mpsc::RecvTimeoutError;
 
 use log::memory::MemoryStorage;
 use raft::{Body, Entry, Fetch, LogId, Membership, NodeId, Reader, Recovered, SnapshotMeta, Term, Ticket};
