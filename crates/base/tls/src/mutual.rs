@@ -102,7 +102,7 @@ impl MaybeTls {
         (socket, session.map(Encryptor))
     }
 
-    /// The socket, and what decrypts for it: for whoever only reads, outside the runtime. The socket never blocks.
+    /// The socket, and what decrypts for it: for a reader outside the runtime. The socket never blocks.
     ///
     /// # Errors
     /// The socket cannot leave the runtime.

@@ -34,7 +34,7 @@ impl Class {
     }
 }
 
-/// An event on its way to the member, with whoever waits for the answer.
+/// An event on its way to the member, with the client that waits for the answer.
 pub(crate) struct QueuedEvent {
     pub(crate) event: Event,
     pub(crate) completion: Option<(RequestTag, Completion)>,
@@ -155,7 +155,7 @@ impl Inbox {
     }
 
     /// Queues a peer's message as [`post_from_loop`](Inbox::post_from_loop) does, unless the connection that it came on does not
-    /// stand any more. Whoever closes one says so to `stands` before the news of it is queued, so nothing of a connection comes
+    /// stand any more. The transport tells the end of one to `stands` before it queues that news, so nothing of a connection comes
     /// behind its end.
     pub(crate) fn post_peer(&self, event: Event, weight: usize, stands: impl Fn() -> bool) {
         let mut queue = self.lock();
