@@ -263,7 +263,7 @@ spec:
         - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: { app: conclave } } }
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.1.0"
+          image: "registry.invalid/conclave:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -392,7 +392,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.1.0"
+          image: "registry.invalid/conclave:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -449,7 +449,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.1.0"
+          image: "registry.invalid/conclave:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError

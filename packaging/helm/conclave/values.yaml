@@ -3,7 +3,7 @@
 image:
   # Build the image with packaging/Dockerfile, and push it to your registry. No registry can have this default name.
   repository: registry.invalid/conclave
-  # Default: the chart's appVersion. A digest may follow, as in 0.1.0@sha256:….
+  # Default: the chart's appVersion. A digest may follow, as in 0.2.0@sha256:….
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.
