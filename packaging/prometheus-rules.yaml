@@ -1,4 +1,4 @@
-# Alerts of docs/operations.md for Prometheus. They expect one scrape job for each ensemble, with a name that begins with
+# Alerts of docs/monitoring.md for Prometheus. They expect one scrape job for each ensemble, with a name that begins with
 # `conclave` and the targets that the page lists.
 
 groups:

@@ -8,7 +8,7 @@ use super::File;
 /// The page that lists every configuration key.
 const KEYS: &str = "docs/configuration.md";
 /// The page with errors by their text, and the heading above them.
-const ERRORS: (&str, &str) = ("docs/operations.md", "## Errors");
+const ERRORS: (&str, &str) = ("docs/troubleshooting.md", "## Errors");
 /// The source with the names of the metrics.
 const METRICS: &str = "crates/frame/admin/src/metrics.rs";
 /// Sections of the configuration.
@@ -151,14 +151,14 @@ mod tests {
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));
         let there = "`quota.hard_bytes` `conclave_leader_changes_total` `conclave_a_leases` `cargo xtask tidy`\n## Errors\n| `the disk … is full` | x |\n";
-        assert!(facts.check(&file("docs/operations.md", there)).is_empty());
+        assert!(facts.check(&file("docs/troubleshooting.md", there)).is_empty());
         let gone = "`quota.bytes` `conclave_led`\n`cargo xtask clean`\n## Errors\n| `the disk is full` | x |\n";
         let expected = [
-            "docs/operations.md:1: there is no configuration key quota.bytes",
-            "docs/operations.md:1: there is no metric conclave_led",
-            "docs/operations.md:2: there is no script clean",
-            "docs/operations.md:4: there is no error \"the disk is full\" in the sources",
+            "docs/troubleshooting.md:1: there is no configuration key quota.bytes",
+            "docs/troubleshooting.md:1: there is no metric conclave_led",
+            "docs/troubleshooting.md:2: there is no script clean",
+            "docs/troubleshooting.md:4: there is no error \"the disk is full\" in the sources",
         ];
-        assert_eq!(facts.check(&file("docs/operations.md", gone)), expected);
+        assert_eq!(facts.check(&file("docs/troubleshooting.md", gone)), expected);
     }
 }

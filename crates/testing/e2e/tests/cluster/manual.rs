@@ -177,9 +177,10 @@ fn commands_get_the_addresses_of_the_ensemble() {
 
 /// A member listens on its own address. Only those of `conclave dev` answer on the loopback address.
 #[test]
-fn the_page_on_operations_asks_a_member_at_its_own_address() {
-    let commands: String =
-        blocks(include_str!("../../../../../docs/operations.md")).into_iter().map(|block| block.commands).collect();
+fn the_pages_on_operations_ask_a_member_at_its_own_address() {
+    let read = |page| std::fs::read_to_string(root().join("docs").join(page)).unwrap();
+    let pages = ["first-cluster.md", "monitoring.md", "sizing.md", "upgrade.md", "troubleshooting.md"].map(read);
+    let commands: String = pages.iter().flat_map(|page| blocks(page)).map(|block| block.commands).collect();
     assert!(commands.contains("10.0.0.1:7281") && !commands.contains(HOST), "{commands}");
     let mut known = BTreeMap::from([("127.0.0.1:7282".to_owned(), "127.0.0.1:4000".to_owned())]);
     assert_eq!(localised("curl 10.0.0.2:7281/health", &mut known), "curl 127.0.0.1:4000/health");

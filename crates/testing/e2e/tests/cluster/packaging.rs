@@ -15,7 +15,8 @@ const DASHBOARD: &str = include_str!("../../../../../packaging/grafana-dashboard
 const KUBERNETES: &str = include_str!("../../../../../packaging/kubernetes.yaml");
 const CHART: &str = include_str!("../../../../../packaging/helm/conclave/Chart.yaml");
 const EXAMPLE: &str = include_str!("../../../../../packaging/conclave.toml");
-const MANUAL: &str = include_str!("../../../../../docs/operations.md");
+const MONITORING: &str = include_str!("../../../../../docs/monitoring.md");
+const FIRST_CLUSTER: &str = include_str!("../../../../../docs/first-cluster.md");
 const DOCKERFILE: &str = include_str!("../../../../../packaging/Dockerfile");
 const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
 const BACKUP: &str = include_str!("../../../../../docs/backup.md");
@@ -34,7 +35,7 @@ fn members_expose_the_metrics_of_the_alerts_and_the_dashboard() {
     let ensemble = Ensemble::start(3).unwrap();
     let exposed = ensemble.members().iter().flat_map(|member| [&member.admin, &member.etcd]);
     let mut exposed: String = exposed.map(|address| admin::get(address, "/metrics").unwrap().1).collect();
-    for rest in MANUAL.split("__metrics_path__: ").skip(1) {
+    for rest in MONITORING.split("__metrics_path__: ").skip(1) {
         exposed += &admin::get(&ensemble.members()[0].admin, rest.split(',').next().unwrap()).unwrap().1;
     }
     let exposed = metrics(&exposed);
@@ -52,7 +53,7 @@ fn members_expose_the_metrics_of_the_alerts_and_the_dashboard() {
 
 #[test]
 fn every_alert_of_the_manual_has_a_rule() {
-    let section = MANUAL.split("\n## ").find(|section| section.starts_with("Alerts\n")).unwrap();
+    let section = MONITORING.split("\n## ").find(|section| section.starts_with("Alerts\n")).unwrap();
     let alerts = section.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
     let alerts: BTreeSet<&str> = alerts.flat_map(metrics).collect();
     let missing: Vec<_> = alerts.iter().filter(|metric| !RULES.contains(**metric)).collect();
@@ -86,7 +87,7 @@ fn value<'a>(text: &'a str, beginning: &str) -> &'a str {
 
 #[test]
 fn each_port_of_the_manual_is_in_the_example_the_image_and_the_manifest() {
-    let rows = MANUAL.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | `members."));
+    let rows = FIRST_CLUSTER.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | `members."));
     let ports: Vec<(&str, &str)> = rows.map(|(port, rest)| (rest.split('`').next().unwrap(), port)).collect();
     assert_eq!(ports.len(), 10, "{ports:?}");
     for (name, port) in ports {

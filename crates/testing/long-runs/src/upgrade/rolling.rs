@@ -1,4 +1,4 @@
-//! An ensemble whose members are replaced one by one, as `docs/operations.md` tells operators to.
+//! An ensemble whose members are replaced one by one, as `docs/upgrade.md` tells operators to.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
