@@ -50,6 +50,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     install::need(&PACKAGES)?;
     let sources = Sources::find(root)?;
     must_succeed(Command::new("shellcheck").args(&sources.shell).current_dir(root))?;
+    // It finds the workflows itself, and fails if there are none.
+    must_succeed(Command::new(pinned::actionlint(root)?).current_dir(root))?;
     javascript(root, &sources.javascript)?;
     python(root, &sources.python)?;
     folders(&sources.go).into_iter().try_for_each(|package| pinned::vet(root, package))?;

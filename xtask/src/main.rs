@@ -109,7 +109,7 @@ enum Command {
     },
     /// Test the HTTP/2 of the etcd port with h2spec, which is installed below `target/`
     H2spec,
-    /// Run ShellCheck, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on the scripts in other languages
+    /// Run ShellCheck, actionlint, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on the scripts in other languages
     Lint,
     /// Build the console's bundle of CodeMirror again from its pinned packages; needs npm
     Editor,

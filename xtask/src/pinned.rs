@@ -331,6 +331,11 @@ pub(crate) fn helm(root: &Path, version: u8) -> anyhow::Result<PathBuf> {
     conda(&folder(root).join(format!("helm{version}")), &[package])
 }
 
+/// The linter of the forge's workflows.
+pub(crate) fn actionlint(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join("actionlint"), &["actionlint=1.7.12"])?.join("actionlint"))
+}
+
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
