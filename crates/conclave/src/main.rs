@@ -21,6 +21,7 @@
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
 //! | [`kubernetes`] | the commands of the Helm chart's Jobs |
+//! | [`completions`] | the scripts by which shells complete the command line |
 //! | [`cluster`] | finding the members |
 //! | [`why`] | the causes of a leader change, and of a protocol's decisions |
 //! | [`parent_death`] | ties a process's life to its parent's |
@@ -34,6 +35,7 @@ mod admin_command;
 mod backup_place;
 mod cluster;
 mod commands;
+mod completions;
 mod config;
 mod config_variable;
 mod console_link;
@@ -126,6 +128,8 @@ enum Command {
     /// Run the steps of the Helm chart's Jobs
     #[command(subcommand)]
     Kubernetes(kubernetes::Task),
+    /// Print the script by which a shell completes commands and options
+    Completions(completions::Arguments),
 }
 
 #[derive(Subcommand)]
@@ -226,6 +230,10 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Upgrade(arguments) => runtime()?.block_on(upgrade::run(arguments)),
         Command::OfProtocol(command) => command.run(),
         Command::Kubernetes(task) => kubernetes::run(task),
+        Command::Completions(arguments) => {
+            terminal::print(&arguments.script(Arguments::command()));
+            Ok(())
+        }
         Command::Log(arguments) => inspect::run(arguments),
         Command::Snapshot(arguments) => runtime()?.block_on(snapshot::run(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),
