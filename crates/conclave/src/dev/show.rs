@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use admin::Report;
 use frontend::{Ensemble, FrontEnd};
 use serde::Serialize;
 
@@ -82,26 +83,33 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
+/// The table of the members: a column for each, and a row for each port. Five members fit into 100 columns.
+fn members_table(running: &[(&Planned, &Report)], style: Style) -> String {
+    let head = ["member", "role", "pid"].map(str::to_owned).into_iter().chain(client_ports().flat_map(titles));
+    let mut columns = vec![(head.collect::<Vec<_>>(), Some(Paint::Faint))];
+    for (member, report) in running {
+        let standing = [member.name.clone(), report.role.clone(), report.pid.to_string()];
+        let cells = standing.into_iter().chain(client_addresses(member).map(|(_, address)| address));
+        columns.push((cells.collect(), (report.role == "leader").then_some(Paint::Good)));
+    }
+    let mut lines = vec![String::new(); columns[0].0.len()];
+    for (cells, paint) in columns {
+        let width = cells.iter().map(String::len).max().unwrap_or(0);
+        for (line, cell) in lines.iter_mut().zip(cells) {
+            let painted = paint.map_or_else(|| cell.clone(), |paint| style.paint(paint, &cell));
+            line.push_str(&format!("  {painted}{}", " ".repeat(width - cell.len())));
+        }
+    }
+    lines.iter().map(|line| line.trim_end().to_owned() + "\n").collect()
+}
+
 /// The table and the lines to paste.
 pub(super) fn welcome(plan: &Plan, scene: &ClusterState, console: Option<&str>, style: Style) -> String {
-    let head = ["member", "pid", "role"].map(str::to_owned).into_iter().chain(client_ports().flat_map(titles));
-    let mut rows = vec![head.collect::<Vec<_>>()];
-    let mut leader = None;
-    for (place, member) in plan.members.iter().enumerate() {
-        let Some(report) = scene.report(place) else {
-            continue;
-        };
-        if report.role == "leader" {
-            leader = Some((member.name.as_str(), report.pid));
-        }
-        let standing = [member.name.clone(), report.pid.to_string(), report.role.clone()];
-        rows.push(standing.into_iter().chain(client_addresses(member).map(|(_, address)| address)).collect());
-    }
-    let mut text = String::from("\n");
-    for (number, row) in table(&rows).into_iter().enumerate() {
-        let paint = if number == 0 { Some(Paint::Faint) } else { rows[number][2].eq("leader").then_some(Paint::Good) };
-        text.push_str(&format!("  {}\n", paint.map_or_else(|| row.clone(), |paint| style.paint(paint, &row))));
-    }
+    let running = plan.members.iter().enumerate().filter_map(|(place, member)| Some((member, scene.report(place)?)));
+    let running: Vec<(&Planned, &Report)> = running.collect();
+    let leader = running.iter().find(|(_, report)| report.role == "leader");
+    let leader = leader.map(|(member, report)| (&member.name, report.pid));
+    let mut text = format!("\n{}", members_table(&running, style));
     let mut paste = for_each_protocol(plan, |front_end, ensemble| (front_end.title, (front_end.example)(ensemble)));
     paste.push(("status", format!("curl http://{}/status", plan.members[0].addresses[ADMIN])));
     paste.extend(console.map(|link| ("console", link.to_owned())));
@@ -129,16 +137,4 @@ fn for_each_protocol<T>(plan: &Plan, ask: impl Fn(&FrontEnd, &Ensemble<'_>) -> T
         ask(front_end, &Ensemble { name, addresses: &addresses.join(","), settings })
     });
     asked.collect()
-}
-
-/// Rows with their columns under each other.
-fn table(rows: &[Vec<String>]) -> Vec<String> {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
-    let widths: Vec<usize> = (0..columns).filter_map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:<width$}"));
-        cells.collect::<Vec<_>>().join("   ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
 }

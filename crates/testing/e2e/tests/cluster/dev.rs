@@ -18,14 +18,37 @@ fn hear_welcome(dev: &mut Process) -> Vec<String> {
     lines
 }
 
+/// The cells of the table beside a title.
+fn row<'a>(welcome: &'a [String], title: &str) -> Vec<&'a str> {
+    let row = welcome.iter().find_map(|line| line.strip_prefix(&format!("  {title}  ")));
+    row.unwrap_or_else(|| panic!("no row {title}: {welcome:?}")).split_whitespace().collect()
+}
+
+#[test]
+fn the_table_of_five_members_has_a_row_for_each_port_and_fits_into_100_columns() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut dev = dev(&folder.path().join("e"), &["--members", "5"]).unwrap();
+    let welcome = hear_welcome(&mut dev);
+    dev.signal(Signal::TERM).unwrap();
+    assert!(dev.ended().unwrap().0.success());
+    let table = welcome.into_iter().skip_while(|line| !line.starts_with("  member  "));
+    let table: Vec<String> = table.take_while(|line| !line.is_empty()).collect();
+    assert!(table.iter().all(|line| line.len() <= 100), "{table:#?}");
+    assert_eq!(row(&table, "member"), ["m1", "m2", "m3", "m4", "m5"]);
+    for title in
+        ["etcd", "ZooKeeper", "Kafka", "RocketMQ", "Nacos", "Nacos grpc", "Eureka", "Sentinel", "Redis", "admin"]
+    {
+        assert_eq!(row(&table, title).iter().filter(|cell| cell.starts_with("127.0.0.1:")).count(), 5, "{table:#?}");
+    }
+}
+
 #[test]
 fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = dev(&folder.path().join("e"), &[]).unwrap();
     let welcome = hear_welcome(&mut dev);
-    let row = welcome.iter().find(|line| line.split_whitespace().nth(2) == Some("leader")).expect("a row says leader");
-    let mut cells = row.split_whitespace();
-    let (leader, pid) = (cells.next().unwrap().to_owned(), cells.next().unwrap().parse().unwrap());
+    let column = row(&welcome, "role").iter().position(|role| *role == "leader").expect("a column says leader");
+    let (leader, pid) = (row(&welcome, "member")[column].to_owned(), row(&welcome, "pid")[column].parse().unwrap());
     for line in ["zkCli.sh -server ", "etcdctl --endpoints ", "kill -9 "] {
         assert!(welcome.iter().any(|printed| printed.contains(line)), "no line to paste with {line:?}: {welcome:?}");
     }

@@ -63,10 +63,11 @@ fn welcome(data: &Path, settings: &[String]) -> Vec<String> {
     lines
 }
 
-/// The lines beside a title. The table of members above has titles too, but none at the start of a line.
+/// The lines beside a title, below the table of members. That has the same titles.
 fn printed(welcome: &[String], title: &str) -> Vec<String> {
     let title = format!("  {title}  ");
-    let mut lines = welcome.iter().skip_while(|line| !line.starts_with(&title));
+    let table = welcome.iter().skip_while(|line| !line.starts_with("  member  "));
+    let mut lines = table.skip_while(|line| !line.is_empty()).skip_while(|line| !line.starts_with(&title));
     let first = &lines.next().expect("dev prints lines for each protocol")[title.len()..];
     let further = lines.take_while(|line| line.starts_with("   ")).map(String::as_str);
     std::iter::once(first).chain(further).map(general).collect()
