@@ -86,7 +86,7 @@ impl Families {
 fn usage(page: &mut Families, status: &Status) {
     let protocols = || status.usage.0.iter().map(|usage| (label("protocol", usage.name), usage));
     let bytes = protocols().map(|(labels, usage)| (labels, usage.bytes));
-    page.add(MetricType::Gauge, "protocol_bytes", "Bytes of the data of each protocol", bytes);
+    page.add(MetricType::Gauge, "protocol_bytes", "Bytes of live keys, values and leases", bytes);
     let history = protocols().map(|(labels, usage)| (labels, usage.history_bytes));
     page.add(MetricType::Gauge, "protocol_history_bytes", "Bytes of the history of each protocol", history);
     let quotas = protocols().filter_map(|(labels, usage)| Some((labels, usage.quota_bytes?)));
@@ -97,11 +97,15 @@ fn footprint(page: &mut Families, status: &Status, memory: &MemoryReport) {
     let disk = status.disk;
     let gauges = [
         ("memory_resident_bytes", "Resident memory of the process", memory.resident_bytes),
-        ("memory_limit_bytes", "Maximum memory of the member, if it has one", memory.limit_bytes),
+        ("memory_limit_bytes", "limits.memory_bytes, if it is set", memory.limit_bytes),
         ("memory_log_bytes", "Bytes of log entries in memory", Some(memory.log_bytes)),
         ("disk_log_bytes", "Bytes of the log files", disk.map(|disk| disk.log_bytes)),
         ("disk_snapshot_bytes", "Bytes of the snapshot files", disk.map(|disk| disk.snapshot_bytes)),
-        ("disk_reserve_bytes", "Bytes of empty log files", disk.map(|disk| disk.reserve_bytes)),
+        (
+            "disk_reserve_bytes",
+            "Bytes of empty log files, for reuse and for a full disk",
+            disk.map(|disk| disk.reserve_bytes),
+        ),
         ("disk_free_bytes", "Free space for the data folder", disk.map(|disk| disk.free_bytes)),
     ];
     for (name, help, bytes) in gauges {
@@ -141,26 +145,45 @@ fn problems(page: &mut Families, view: &ViewReport) {
             series.push((labels.join(","), problem.count));
         }
     }
-    page.add(MetricType::Gauge, "problems", "Cases of each open problem", series);
+    page.add(MetricType::Gauge, "problems", "Cases of each problem that conclave status lists", series);
 }
 
 type Family = (&'static str, &'static str, MetricType, fn(&Usage) -> u64);
 
 const BY_PROTOCOL: [Family; 8] = [
-    ("client_connections", "Open connections", MetricType::Gauge, |usage| usage.connections),
-    ("client_connections_refused", "Connections closed at the limit", MetricType::Counter, |usage| {
-        usage.connections_refused
-    }),
+    (
+        "client_connections",
+        "Open connections of each protocol, and of the ports admin and peer",
+        MetricType::Gauge,
+        |usage| usage.connections,
+    ),
+    (
+        "client_connections_refused",
+        "Connections closed at the limit for all protocols, or at one of the protocol or the port",
+        MetricType::Counter,
+        |usage| usage.connections_refused,
+    ),
     ("client_memory_bytes", "Bytes of requests, answers and watches", MetricType::Gauge, |usage| usage.memory_bytes),
-    ("client_memory_waits", "Waits and refusals at the budget of memory", MetricType::Counter, |usage| {
-        usage.memory_waits
-    }),
+    (
+        "client_memory_waits",
+        "Messages that waited for the budget of memory, or were refused. etcd's calls and watches count in conclave_etcd_memory_refusals_total",
+        MetricType::Counter,
+        |usage| usage.memory_waits,
+    ),
     ("protocol_panics", "Panics in the code of a protocol", MetricType::Counter, |usage| usage.panics),
-    ("protocol_work", "Counted work of decisions as leader, in rows", MetricType::Counter, |usage| usage.work),
+    (
+        "protocol_work",
+        "Counted work of decisions as leader, in the unit of limits.step_rows",
+        MetricType::Counter,
+        |usage| usage.work,
+    ),
     ("protocol_steps", "Steps after which a request went on, as leader", MetricType::Counter, |usage| usage.steps),
-    ("protocol_background_decisions", "Decisions in the background as leader", MetricType::Counter, |usage| {
-        usage.background_decisions
-    }),
+    (
+        "protocol_background_decisions",
+        "Decisions that were too large for a step and ran in the background, as leader",
+        MetricType::Counter,
+        |usage| usage.background_decisions,
+    ),
 ];
 
 type Value = (&'static str, &'static str, u64);
@@ -175,7 +198,7 @@ fn gauges(status: &Status) -> [Value; 20] {
         ("commit_index", "Last committed entry", status.commit),
         ("applied_index", "Last applied entry", status.applied),
         ("revision", "Current revision", status.revision),
-        ("compacted_revision", "Last compacted revision", status.compacted),
+        ("compacted_revision", "Highest compaction point of all protocols", status.compacted),
         ("state_bytes", "Bytes of all data", status.state_bytes),
         ("diverged", "1 if the state of this member diverged and is being repaired", u64::from(status.diverged)),
         ("segments_damaged", "Damaged log files", status.scrub.damaged.len() as u64),

@@ -76,7 +76,11 @@ fn count(counter: &AtomicU64) -> u64 {
 /// Writes all metrics.
 pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     let applications = shared.counters.applications(&shared.member.view(), &shared.scope);
-    page.gauge("eureka_applications", "Applications with instances.", applications.len());
+    page.gauge(
+        "eureka_applications",
+        "Applications with instances, also those of other protocols.",
+        applications.len(),
+    );
     page.head("eureka_instances", "gauge", "Instances that Eureka clients see, also those of other protocols.");
     for status in Status::ALL {
         let instances: u64 = applications.iter().map(|counts| counts[status as usize]).sum();

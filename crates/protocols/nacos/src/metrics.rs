@@ -164,7 +164,7 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     let counters = &shared.counters;
     page.counter("nacos_beats_total", "Beats of instances over HTTP.", count(&shared.counters.beats));
     page.counter("nacos_pushes_total", "Attempts of pushes to gRPC clients.", count(&counters.pushes));
-    page.counter("nacos_failed_pushes_total", "Attempts without an acknowledgement.", count(&counters.failed_pushes));
+    page.counter("nacos_failed_pushes_total", "Pushes without an acknowledgement.", count(&counters.failed_pushes));
     page.counter("nacos_config_pushes_total", "Changes announced to listeners.", count(&shared.configs.pushes));
     page.counter("nacos_wrong_ports_total", "Signs of clients with a wrong port.", count(&counters.wrong_ports));
     page.counter(

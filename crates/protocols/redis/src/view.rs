@@ -26,10 +26,10 @@ impl ProtocolView for Shared {
 
     fn metrics(&self, page: &mut MetricsPage) {
         let view = self.member.view();
-        page.gauge("redis_keys", "Keys.", key_count(&view));
+        page.gauge("redis_keys", "Keys of all databases.", key_count(&view));
         page.gauge("redis_expiring_keys", "Keys with a TTL, such as locks.", view.lease_count_of(PROTOCOL.0));
         page.gauge("redis_scripts", "Cached scripts.", view.len(SCRIPTS));
-        page.gauge("redis_waiters", "Clients that wait for a list.", self.waiters.count());
+        page.gauge("redis_waiters", "Clients of this member that wait for a list.", self.waiters.count());
         self.server.write_metrics(NAME, page);
     }
 

@@ -20,7 +20,9 @@ const SET_GAUGES: [SetGauge; 5] = [
     ("sentinel_master_epoch", "Rises with each change of the master.", |set| set.epoch),
     ("sentinel_promotable_replicas", "Replicas that can replace the master.", |set| promotable(set).count() as u64),
     ("sentinel_down_replicas", "Replicas that are down.", |set| down_replicas(set).count() as u64),
-    ("sentinel_following", "1 if Redis's Sentinels manage the set.", |set| (set.mode() == Mode::Following).into()),
+    ("sentinel_following", "1 during a move, while Redis's Sentinels manage the set.", |set| {
+        (set.mode() == Mode::Following).into()
+    }),
 ];
 
 /// Writes all metrics.

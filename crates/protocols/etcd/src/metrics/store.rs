@@ -16,7 +16,11 @@ pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
     let tables = shared.handle.view();
     let bytes = tables.bytes();
     page.gauge("etcd_mvcc_db_total_size_in_bytes", "Bytes of live keys, rows and leases, of all protocols", bytes);
-    page.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same: nothing waits to be defragmented", bytes);
+    page.gauge(
+        "etcd_mvcc_db_total_size_in_use_in_bytes",
+        "Equal to the total size: nothing needs defragmentation",
+        bytes,
+    );
     page.gauge("etcd_debugging_mvcc_keys_total", "Keys", tables.len(KEYS));
     page.gauge("etcd_debugging_mvcc_current_revision", "The newest revision", tables.revision());
     page.gauge(

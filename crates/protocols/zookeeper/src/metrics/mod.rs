@@ -1,5 +1,6 @@
 //! Metrics, with the names of the real server's `mntr` and of its Prometheus provider.
 
+mod help;
 pub(crate) mod stats;
 pub(crate) mod summaries;
 
@@ -9,6 +10,7 @@ use frontend::MetricsPage;
 use frontend::metrics::label;
 use node::Status;
 
+use self::help::help;
 use crate::prepare::PROTOCOL;
 use crate::serve::{Shared, VERSION, leads_since, mode, node_count, snapshots_sent, unix_milliseconds};
 use crate::tables::{NODES, Tree};
@@ -22,11 +24,11 @@ const QUOTA_ERRORS: &str = "quota_exceeded_error_per_namespace";
 pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     for (name, value) in monitored(shared) {
         if value.parse::<f64>().is_ok() {
-            page.single(name, "gauge", "", value);
+            page.single(name, "gauge", help(name), value);
         }
     }
     let refused = shared.counters.quota_errors();
-    page.head(QUOTA_ERRORS, "counter", "");
+    page.head(QUOTA_ERRORS, "counter", help(QUOTA_ERRORS));
     if refused.is_empty() {
         page.line(QUOTA_ERRORS, "", 0);
     }
@@ -35,7 +37,7 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     }
     for summary in summaries(shared) {
         let name = summary.name;
-        page.head(name, "summary", "");
+        page.head(name, "summary", help(name));
         for part in [0.5, 0.9, 0.99] {
             let milliseconds = summary.quantile(part).unwrap_or(f64::NAN);
             page.line(name, &format!("quantile=\"{part}\""), milliseconds);
