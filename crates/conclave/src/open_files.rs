@@ -1,6 +1,6 @@
 //! Limit on the open files and sockets of this process. Knows nothing of what is in them.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 
 /// Open files and sockets, and the most that there may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,9 +16,8 @@ const FEW: u64 = 8192;
 ///
 /// Each client is an open file. [`node::FileBudget`] keeps a part of the limit for the log, and clients beyond the rest are refused.
 pub(crate) fn raise_limit() {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // Where this is refused the limit stays as it is, and the advice below names it.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let _ = os::raise_open_files_limit();
 }
 
 impl OpenFiles {

@@ -1,7 +1,7 @@
 //! Parent-death signal: ends this process with its parent, also if the parent is killed.
 
 use anyhow::Context as _;
-use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use rustix::process::getppid;
 
 /// The hidden option of commands that others start.
 #[derive(clap::Args)]
@@ -21,7 +21,7 @@ impl ParentDeath {
     /// process from a thread that lives as long as it should.
     pub(crate) fn bind_to_parent(&self) -> anyhow::Result<()> {
         let Some(parent) = self.parent else { return Ok(()) };
-        set_parent_process_death_signal(Some(Signal::KILL)).context("cannot bind this process to its parent")?;
+        os::end_with_parent().context("cannot bind this process to its parent")?;
         let actual = getppid().map(|pid| pid.as_raw_nonzero().get());
         anyhow::ensure!(actual == Some(parent), "the parent process {parent} has already ended");
         Ok(())

@@ -36,15 +36,16 @@ const LAYERS: [Layer; 8] = [
 const FEW: usize = 6;
 
 /// Small crates without asynchronous code: the crates of ours that each may use, and the most dependencies from outside.
-const SMALL: [(&str, &[&str], usize); 10] = [
+const SMALL: [(&str, &[&str], usize); 11] = [
     ("core/raft", &[], 0),
-    ("core/log", &[], FEW),
+    ("core/log", &["base/os"], FEW),
     ("core/state", &[], FEW),
     ("core/member", &["core/raft", "core/state"], FEW),
     ("frame/http2", &[], FEW),
     ("frame/placement", &[], 0),
     ("frame/settings", &[], FEW),
     ("base/external-sort", &[], FEW),
+    ("base/os", &[], FEW),
     ("formats/etcd-bolt", &[], 0),
     ("formats/zookeeper-data", &["base/external-sort"], FEW),
 ];

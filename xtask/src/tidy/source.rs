@@ -58,6 +58,22 @@ const DECIDING: [&str; 3] = ["crates/core/raft/src/", "crates/core/state/src/", 
 const OUTSIDE_WORLD: [&str; 6] =
     ["Instant::now", "SystemTime::now", "thread::spawn", "thread::sleep", "rand::", "std::net"];
 
+/// The one crate of the product that may use names which only Linux has. `cargo xtask portable` finds those that this list lacks.
+const OS: &str = "crates/base/os/";
+
+const LINUX_ONLY: [&str; 10] = [
+    "os::linux",
+    "target_os",
+    "epoll",
+    "eventfd",
+    "timerfd",
+    "fdatasync",
+    "fadvise",
+    "TMPFILE",
+    "rustix::thread",
+    "tcp_user_timeout",
+];
+
 /// What is never left in a source file. Written in two halves, so that this list does not find itself.
 const LEFT_OVER: [(&str, &str); 10] = [
     (concat!("to", "do!("), "finish it"),
@@ -126,6 +142,12 @@ fn rust_line(path: &str, line: &str) -> Vec<String> {
     if DECIDING.iter().any(|folder| path.starts_with(folder)) && !is_test(path) {
         for word in OUTSIDE_WORLD.iter().filter(|word| code.contains(*word)) {
             found.push(format!("{word} does not belong where decisions are made"));
+        }
+    }
+    let is_product = path.starts_with("crates/") && path.contains("/src/") && !path.starts_with("crates/testing/");
+    if is_product && !path.starts_with(OS) && !is_test(path) {
+        for word in LINUX_ONLY.iter().filter(|word| code.contains(*word)) {
+            found.push(format!("{word} depends on the operating system: move it to {OS}, with a fallback"));
         }
     }
     if path.starts_with(CONSOLE) && path != MAY_RENDER {
@@ -262,6 +284,13 @@ mod tests {
     fn clocks_are_found_where_decisions_are_made() {
         finds("crates/core/raft/src/a.rs", "//! Head.\nlet now = Instant::now();\n", "Instant::now");
         assert!(found("crates/core/node/src/shell/a.rs", "//! Head.\nlet now = Instant::now();\n").is_empty());
+    }
+
+    #[test]
+    fn calls_of_linux_are_found_outside_their_crate() {
+        let text = "//! Head.\nrustix::fs::fdatasync(file)\n";
+        finds("crates/core/log/src/a.rs", text, "with a fallback");
+        assert!(found("crates/base/os/src/a.rs", text).is_empty());
     }
 
     #[test]

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::hash::{BuildHasher as _, Hasher as _};
 use std::net::TcpListener;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -24,7 +23,7 @@ pub(super) struct Plan {
     pub(super) notices: Vec<String>,
     settings: BTreeMap<String, String>,
     /// Held as long as the ensemble runs: see [`reserve`].
-    _reserved: Vec<UnixListener>,
+    _reserved: Vec<OwnedFd>,
 }
 
 /// One member as it will be started.
@@ -136,10 +135,9 @@ fn fresh_name() -> String {
 /// Takes a port that nobody listens on, for this ensemble alone.
 ///
 /// A port is not its member's while the member is down, and another ensemble that starts then must not move in. So each
-/// `dev` holds a name for every port of its members, in the kernel's own name space, which forgets it when `dev` ends.
-fn reserve(port: u16) -> Option<UnixListener> {
-    let name = SocketAddr::from_abstract_name(format!("conclave-dev-port-{port}")).ok()?;
-    let held = UnixListener::bind_addr(&name).ok()?;
+/// `dev` holds a name for every port of its members. The system frees the name when `dev` ends.
+fn reserve(port: u16) -> Option<OwnedFd> {
+    let held = os::hold_name(&format!("conclave-dev-port-{port}"))?;
     TcpListener::bind((HOST, port)).is_ok().then_some(held)
 }
 

@@ -1,14 +1,14 @@
 //! The checks `filesystem`, `room` and `sync`: whether the disk suits the data folder. What it writes has no name in the folder,
 //! so the system removes it in any case.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
-use rustix::fs::{FallocateFlags, Mode, OFlags, fallocate, statfs, statvfs};
+use rustix::fs::statvfs;
 
 use super::finding::{Check, Finding, size};
 use super::folder::existing;
@@ -28,7 +28,7 @@ const UNSAFE: [(u64, &str, &str); 7] = [
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let data = configuration.data_folder();
     let existing = existing(&data);
-    let kind = statfs(&existing).map(|facts| judge_kind(&data, u64::try_from(facts.f_type).unwrap_or(0)));
+    let kind = os::file_system_kind(&existing).map(|kind| judge_kind(&data, kind));
     let room = statvfs(&existing).map(|facts| {
         let free = facts.f_bavail.saturating_mul(facts.f_frsize);
         judge_room(&data, free.saturating_add(used(&data)), &configuration.need())
@@ -93,10 +93,9 @@ pub(super) fn check_sync(configuration: &Configuration) -> Vec<Finding> {
 
 /// The time of each sync in this folder.
 fn measure(folder: &Path) -> io::Result<Vec<Duration>> {
-    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(folder, flags, Mode::RUSR | Mode::WUSR)?);
+    let file = os::unnamed_file(folder)?;
     // As the log's files are. Where the file system cannot do this, the log has to do without as well.
-    let _ = fallocate(&file, FallocateFlags::empty(), 0, SYNCS * BLOCK as u64);
+    let _ = os::allocate(&file, SYNCS * BLOCK as u64);
     let begin = Instant::now();
     let mut syncs = Vec::new();
     for place in 0..SYNCS {

@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Advice, AtFlags, Dir, FallocateFlags, FileType, FlockOperation, Mode, OFlags};
+use rustix::fs::{AtFlags, Dir, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::{Errno, retry_on_intr};
 
 use crate::storage::Storage;
@@ -93,7 +93,7 @@ fn create_folders(path: &Path) -> Result<(), FolderError> {
             _ => {}
         }
         let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        rustix::fs::fsync(open_folder(parent)?).map_err(refused("sync", parent))?;
+        os::sync_folder(open_folder(parent)?).map_err(refused("sync", parent))?;
     }
     Ok(())
 }
@@ -171,7 +171,7 @@ impl Storage for Folder {
     }
 
     fn allocate(&mut self, file: &OwnedFd, length: u64) -> io::Result<()> {
-        match retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, length)) {
+        match retry_on_intr(|| os::allocate(file, length)) {
             // File systems that cannot reserve space get it written.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => fill(file, self.length(file)?, length),
             result => Ok(result?),
@@ -216,13 +216,13 @@ impl Storage for Folder {
     }
 
     fn sync(&mut self, file: &OwnedFd) -> io::Result<()> {
-        Ok(retry_on_intr(|| rustix::fs::fdatasync(file))?)
+        Ok(retry_on_intr(|| os::sync_data(file))?)
     }
 
     fn drop_cache(&mut self, file: &OwnedFd, end: u64) -> io::Result<()> {
         // The system takes a length of 0 for all, and one with the highest bit for a mistake.
         let Some(end) = NonZeroU64::new(end.min(i64::MAX.unsigned_abs())) else { return Ok(()) };
-        match rustix::fs::fadvise(file, 0, Some(end), Advice::DontNeed) {
+        match os::drop_cache(file, end) {
             // Not every file system has such a cache.
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             result => Ok(result?),
@@ -240,7 +240,7 @@ impl Storage for Folder {
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
-        Ok(retry_on_intr(|| rustix::fs::fsync(&self.folder))?)
+        Ok(retry_on_intr(|| os::sync_folder(&self.folder))?)
     }
 }
 

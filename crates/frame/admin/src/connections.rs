@@ -18,7 +18,6 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use node::{Charge, Slot};
-use socket2::SockRef;
 use tls::{Acceptor, MaybeTls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch::Receiver;
@@ -93,7 +92,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
 
 impl Server {
     async fn serve(&self, socket: TcpStream, address: SocketAddr, slot: &Arc<Slot>) -> io::Result<()> {
-        SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
+        os::set_unread_timeout(&socket, UNREAD_TIMEOUT)?;
         let is_local = is_local(address.ip(), socket.local_addr()?.ip());
         let wire = tokio::select! {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,

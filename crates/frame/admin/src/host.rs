@@ -278,7 +278,7 @@ mod tests {
         };
         host.keep(at(0, 7000));
         assert_eq!([at(0, 7000), at(10_000, 22_000)].map(|now| host.report(&now).cpu_millicores), [None, Some(1500)]);
-        assert_eq!(cpu_time().is_some(), cfg!(target_os = "linux"));
+        assert_eq!(cpu_time().is_some(), std::fs::exists("/proc/self/stat").unwrap());
     }
 
     #[test]

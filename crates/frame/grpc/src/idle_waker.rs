@@ -8,7 +8,6 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-use rustix::event::{EventfdFlags, eventfd};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::{Handle, RuntimeMetrics};
@@ -24,10 +23,10 @@ pub(crate) struct IdleWaker {
 }
 
 impl IdleWaker {
-    /// Adds its task to `tasks`, which must outlive those that it wakes. `None` if there is no second worker, or no file descriptor.
+    /// Adds its task to `tasks`, which must outlive those that it wakes. `None` if there is no second worker, or no event counter.
     pub(crate) fn start(tasks: &mut JoinSet<io::Result<()>>) -> Option<Arc<IdleWaker>> {
         let runtime = Some(Handle::current().metrics()).filter(|runtime| runtime.num_workers() > 1)?;
-        let counter = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK).ok()?;
+        let counter = os::event_counter().ok()?;
         #[allow(deprecated, reason = "its successor is `unsafe`, and an `OwnedFd` stays open as both require")]
         let signal = AsyncFd::with_interest(counter, Interest::READABLE).ok()?;
         let idle_waker = Arc::new(IdleWaker { signal, tasks: Mutex::default(), runtime });

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use os::Poller;
 use raft::{Fetch, Write};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -14,7 +15,6 @@ use super::diary::DiarySender;
 use super::inbox::{Class, Taken};
 use super::large_pages::LargePages;
 use super::log_writer::SyncTimes;
-use super::poller::Poller;
 use super::snapshot_transfer::Store;
 use super::transport::Transport;
 use crate::activity::Progress;

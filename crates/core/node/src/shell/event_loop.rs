@@ -10,11 +10,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use log::Storage;
+use os::{Events, Poller, Ready};
 use raft::Write;
 
 use super::core::Core;
 use super::log_writer::LogWriter;
-use super::poller::{Events, Poller, Ready};
 use super::transport::{READ_BYTES, Transport};
 use crate::Batch;
 use crate::handle::Shared;

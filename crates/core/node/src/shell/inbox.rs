@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 
+use os::Poller;
 use state::LeaseId;
 
-use super::poller::Poller;
 use crate::pending::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, Protocols, RequestTag};
@@ -279,7 +279,6 @@ mod tests {
     use tokio::sync::{oneshot, watch};
 
     use super::*;
-    use crate::shell::poller::Events;
     use member::{Context, PeerMessage, Protocol, StreamId};
 
     #[test]
@@ -353,7 +352,7 @@ mod tests {
     #[test]
     fn a_due_turn_wakes_a_thread_only_if_none_is_on_its_way() {
         let inbox = Inbox::new(Limits::default()).unwrap();
-        let was_woken = || inbox.poller.wait(&mut Events::default(), false).count() == 1;
+        let was_woken = || inbox.poller.wait(&mut os::Events::default(), false).count() == 1;
         let begin = || {
             assert!(inbox.begin_turn());
             inbox.take(&mut Taken::default());

@@ -58,7 +58,7 @@ fn count(change: impl FnOnce(usize) -> usize) {
     let mut holders = HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
     *holders = change(*holders);
     // Where the system does not know of this, its pages are as it likes.
-    let _ = rustix::thread::disable_transparent_huge_pages(*holders == 0 || FORBIDDEN.load(Ordering::Relaxed));
+    let _ = os::disable_large_pages(*holders == 0 || FORBIDDEN.load(Ordering::Relaxed));
 }
 
 #[cfg(test)]
@@ -80,7 +80,7 @@ mod tests {
         let one = LargePages::for_state(LARGE_STATE_BYTES);
         let two = LargePages::for_state(LARGE_STATE_BYTES);
         drop(one);
-        let refused = rustix::thread::transparent_huge_pages_are_disabled();
+        let refused = os::are_large_pages_disabled();
         assert!(!refused.expect("Linux tells"), "one is still held");
         drop(two);
     }

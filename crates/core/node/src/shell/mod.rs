@@ -20,7 +20,6 @@ mod memory_check;
 mod outbox;
 mod peer_identity;
 mod peer_set;
-mod poller;
 pub(crate) mod questions;
 mod rate_limit;
 mod recovery;
@@ -330,7 +329,7 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<
 pub fn lower_priority() {
     const NICENESS: i32 = 10;
     // Where the system does not allow it the work is done all the same.
-    let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS);
+    let _ = os::set_thread_niceness(NICENESS);
 }
 
 /// The system's randomness, through the one door to it that the standard library has.

@@ -158,7 +158,10 @@ impl Transport {
         let mut inbound = lock(&inbound);
         let Some(ended) = inbound.ended.take() else { return };
         match inbound.read(&self.shared, token, is_closing, buffer) {
-            Ok(()) => inbound.ended = Some(ended),
+            Ok(()) => {
+                inbound.ended = Some(ended);
+                self.shared.inbox.poller().finish_read(&inbound.socket, token);
+            }
             // The task may have ended for another reason.
             Err(error) => drop(ended.send(error)),
         }

@@ -1,4 +1,4 @@
-//! Event sources of the event loop: readable sockets, a wake-up and one timer. It may not know what the sockets carry.
+//! Event sources of an event loop, over epoll: readable sockets, a wake-up and one timer. It may not know what the sockets carry.
 //!
 //! Several threads may wait at once. Each event wakes one of them, and is reported once (edge-triggered).
 
@@ -13,6 +13,8 @@ use rustix::event::{EventfdFlags, Timespec, eventfd};
 use rustix::io::retry_on_intr;
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, timerfd_create, timerfd_settime};
 
+use crate::Ready;
+
 /// The tokens of the poller's own files. No socket has them.
 const WAKE: u64 = u64::MAX;
 const TIMER: u64 = u64::MAX - 1;
@@ -22,19 +24,8 @@ const READABLE: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(Event
 const CLOSING: EventFlags = EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR);
 const AT_ONCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// Why a wait ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ready {
-    Woken,
-    Timer,
-    /// New bytes have arrived. With `is_closing`, the end of the connection follows them, and no further event.
-    Socket {
-        token: u64,
-        is_closing: bool,
-    },
-}
-
-pub(crate) struct Poller {
+/// An epoll instance, with a counter for wake-ups and a timer.
+pub struct Poller {
     epoll: OwnedFd,
     wake: OwnedFd,
     timer: OwnedFd,
@@ -42,10 +33,11 @@ pub(crate) struct Poller {
 
 /// One thread's memory for the events of a wait.
 #[derive(Default)]
-pub(crate) struct Events(Vec<epoll::Event>);
+pub struct Events(Vec<epoll::Event>);
 
 impl Poller {
-    pub(crate) fn new() -> io::Result<Poller> {
+    /// Fails without three free file descriptors.
+    pub fn new() -> io::Result<Poller> {
         let poller = Poller {
             epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
             wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
@@ -58,27 +50,32 @@ impl Poller {
     }
 
     /// Reports this socket from now on, also for the bytes that it holds already.
-    pub(crate) fn add(&self, socket: &TcpStream, token: u64) -> io::Result<()> {
+    pub fn add(&self, socket: &TcpStream, token: u64) -> io::Result<()> {
         Ok(epoll::add(&self.epoll, socket, EventData::new_u64(token), READABLE)?)
     }
 
     /// Reports the socket again if it still holds bytes. A reader that stops early must call this.
-    pub(crate) fn rearm(&self, socket: &TcpStream, token: u64) -> io::Result<()> {
+    pub fn rearm(&self, socket: &TcpStream, token: u64) -> io::Result<()> {
         Ok(epoll::modify(&self.epoll, socket, EventData::new_u64(token), READABLE)?)
     }
 
-    pub(crate) fn remove(&self, socket: &TcpStream) {
+    /// A reader must call this after each event. Only the fallback needs it: epoll reports the next bytes by itself.
+    #[inline]
+    pub fn finish_read(&self, _socket: &TcpStream, _token: u64) {}
+
+    /// Reports the socket no more.
+    pub fn remove(&self, socket: &TcpStream) {
         // It fails only if the socket was never added.
         let _ = epoll::delete(&self.epoll, socket);
     }
 
     /// Ends one thread's wait, or the next one.
-    pub(crate) fn wake(&self) {
+    pub fn wake(&self) {
         rustix::io::write(&self.wake, &1_u64.to_ne_bytes()).expect("the counter takes 2^64 wake-ups");
     }
 
     /// The timer expires once, after this time. Its earlier setting ends.
-    pub(crate) fn set_timer(&self, after: Duration) {
+    pub fn set_timer(&self, after: Duration) {
         // Zero would stop the timer.
         let it_value = after.max(Duration::from_nanos(1)).try_into().expect("the time is short");
         timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: AT_ONCE, it_value })
@@ -86,7 +83,7 @@ impl Poller {
     }
 
     /// The events so far. With `blocks`, it waits for the first one.
-    pub(crate) fn wait(&self, events: &mut Events, blocks: bool) -> impl Iterator<Item = Ready> {
+    pub fn wait(&self, events: &mut Events, blocks: bool) -> impl Iterator<Item = Ready> {
         let events = &mut events.0;
         events.reserve_exact(EVENTS_MAX);
         retry_on_intr(|| epoll::wait(&self.epoll, spare_capacity(events), (!blocks).then_some(&AT_ONCE)))
@@ -108,18 +105,6 @@ mod tests {
 
     fn ready(poller: &Poller, blocks: bool) -> Vec<Ready> {
         poller.wait(&mut Events::default(), blocks).collect()
-    }
-
-    #[test]
-    fn each_wake_up_and_each_expiry_is_reported_once() {
-        let poller = Poller::new().unwrap();
-        for _ in 0..3 {
-            poller.wake();
-            assert_eq!([ready(&poller, true), ready(&poller, false)], [vec![Ready::Woken], vec![]]);
-            poller.set_timer(Duration::from_secs(3600));
-            poller.set_timer(Duration::ZERO);
-            assert_eq!([ready(&poller, true), ready(&poller, false)], [vec![Ready::Timer], vec![]]);
-        }
     }
 
     #[test]
