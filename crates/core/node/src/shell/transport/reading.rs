@@ -24,8 +24,8 @@ use crate::traffic::Flow;
 
 /// The most bytes of one read.
 pub(in crate::shell) const READ_BYTES: usize = 64 * 1024;
-/// After so many bytes of one lane, the other lanes and the member have their turn.
-const BYTES_PER_TURN: usize = 1024 * 1024;
+/// After so many bytes of one lane, the other lanes and the member have their turn. Unit tests need a socket that holds several shares.
+const BYTES_PER_TURN: usize = if cfg!(test) { 8 * 1024 } else { 1024 * 1024 };
 /// While the bytes of an incomplete message arrive, the member hears of them this often.
 const RECEIVING_EVERY: Duration = Duration::from_millis(100);
 /// The largest frame that is accepted from a peer, in bytes: an append of several entries of bounded size.
@@ -235,10 +235,100 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use member::Batch;
+    use std::io::Write as _;
+    use std::net::Shutdown;
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixStream;
+
+    use member::wire::encode_frame;
+    use member::{Batch, Peers};
+    use os::{Events, Ready};
     use raft::{Index, LogId, NodeId, Term};
 
     use super::*;
+    use crate::MemberAddress;
+    use crate::shell::inbox::Taken;
+    use crate::shell::peer_set::PeerSet;
+
+    const PEER: NodeId = NodeId(2);
+
+    /// A lane whose socket holds these messages already, and its far side. A Unix socket delivers within the sender's call.
+    fn lane_with(shared: &Shared, messages: &[PeerMessage]) -> (Inbound, UnixStream) {
+        let (near, mut far) = UnixStream::pair().unwrap();
+        [&near, &far].into_iter().for_each(|socket| socket.set_nonblocking(true).unwrap());
+        far.write_all(&messages.iter().flat_map(encode_frame).collect::<Vec<_>>().concat()).unwrap();
+        let address =
+            MemberAddress { id: PEER, name: "m2".into(), peer: String::new(), client: BTreeMap::new(), priority: 0 };
+        let peer_set = PeerSet::default().follow(NodeId(1), &Peers { list: [address].into(), ..Peers::default() });
+        let inbound = Inbound {
+            peer: peer_set.peers[&PEER].clone(),
+            lane: Lane::Bulk,
+            generation: 0,
+            flow: shared.traffic.with(PEER),
+            socket: OwnedFd::from(near).into(),
+            decryptor: None,
+            received: BytesMut::with_capacity(READ_BYTES),
+            mixture: Mixture::default(),
+            partial_since: None,
+            heard_at: Instant::now(),
+            ended: None,
+        };
+        shared.inbox.poller().add(&inbound.socket, 7).unwrap();
+        (inbound, far)
+    }
+
+    /// Reads the lane once, as the event loop does. The poller must report it. Returns the messages for the member, and the result.
+    fn turn(shared: &Shared, inbound: &mut Inbound) -> (Vec<PeerMessage>, io::Result<()>) {
+        let poller = shared.inbox.poller();
+        let ready: Vec<_> = poller.wait(&mut Events::default(), false).collect();
+        let [Ready::Socket { token, is_closing }] = ready[..] else { panic!("the lane is not reported: {ready:?}") };
+        let result = inbound.read(shared, token, is_closing, &mut [0; 1000]);
+        poller.finish_read(&inbound.socket, token);
+        let mut taken = Taken::default();
+        shared.inbox.take(&mut taken);
+        let messages = taken.posted.into_iter().filter_map(|posted| match posted.event {
+            Event::Peer { message, .. } => Some(message),
+            _ => None,
+        });
+        (messages.collect(), result)
+    }
+
+    fn announcement(after: u64, bytes: usize) -> PeerMessage {
+        PeerMessage::Announce { after, delta: vec![1; bytes].into() }
+    }
+
+    #[test]
+    fn a_lane_that_has_had_its_share_is_read_on_without_new_bytes() {
+        let folder = tempfile::tempdir().unwrap();
+        let shared = crate::shell::tests::shared(folder.path());
+        let sent: Vec<_> = (0..16).map(|after| announcement(after, BYTES_PER_TURN / 4)).collect();
+        let ((mut inbound, _far), mut received) = (lane_with(&shared, &sent), Vec::new());
+        while received.len() < sent.len() {
+            let (messages, result) = turn(&shared, &mut inbound);
+            result.unwrap();
+            assert!((1..=5).contains(&messages.len()), "{} messages in one turn", messages.len());
+            received.extend(messages);
+        }
+        assert_eq!(received, sent);
+    }
+
+    #[test]
+    fn a_lane_that_closes_behind_a_large_message_delivers_it_and_then_ends() {
+        for bytes in [BYTES_PER_TURN / 2, BYTES_PER_TURN, 3 * BYTES_PER_TURN + 1, 4 * BYTES_PER_TURN] {
+            let folder = tempfile::tempdir().unwrap();
+            let (shared, sent) = (crate::shell::tests::shared(folder.path()), [announcement(1, bytes)]);
+            let ((mut inbound, far), mut received) = (lane_with(&shared, &sent), Vec::new());
+            far.shutdown(Shutdown::Write).unwrap();
+            let end = loop {
+                let (messages, result) = turn(&shared, &mut inbound);
+                received.extend(messages);
+                if let Err(end) = result {
+                    break end;
+                }
+            };
+            assert!(received == sent && end.kind() == io::ErrorKind::ConnectionReset, "{bytes} bytes: {end}");
+        }
+    }
 
     #[test]
     fn an_entry_is_copied_only_between_large_answers() {
