@@ -3,15 +3,7 @@
 //!
 //! It exists because of the cost of small calls. With `h2`, `hyper` and `tonic`, nine tenths of a read's CPU time went to those libraries: a
 //! task, a lock and about forty allocations for each call. Here a request costs no task and no lock. Its head is parsed once for all calls
-//! that repeat it, and the responses to one batch share a buffer.
-//!
-//! Operations per CPU second of three members, with 64 connections and 16 calls in flight on each, in alternating runs on a busy machine:
-//!
-//! | call | with those libraries | with this crate and the fast path of `grpc` |
-//! |---|---|---|
-//! | local read | 14,400 to 25,600 | 172,500 to 187,900 |
-//! | linearizable read | 12,100 to 15,100 | 83,700 to 107,300 |
-//! | write of 256 bytes | 8,700 to 10,600 | 29,100 to 30,000 |
+//! that repeat it, and the responses to one batch share a buffer. `docs/benchmarks.md` has the rates.
 //!
 //! It differs from RFC 9113 on purpose in these points. `cargo xtask h2spec` checks the rest.
 //! - `CONNECT` is refused as malformed: it has no path. Priorities have no effect, and nothing is pushed.
