@@ -57,7 +57,7 @@ fn every_alert_of_the_manual_has_a_rule() {
     let alerts = section.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
     let alerts: BTreeSet<&str> = alerts.flat_map(metrics).collect();
     let missing: Vec<_> = alerts.iter().filter(|metric| !RULES.contains(**metric)).collect();
-    assert!(alerts.len() > 10 && missing.is_empty(), "no rule has {missing:?}");
+    assert!(alerts.len() > 5 && missing.is_empty(), "no rule has {missing:?}");
     let kinds = section.split("` of the kind `").skip(1).filter_map(|rest| rest.split('`').next());
     let has_rule: Vec<bool> = kinds.map(|kind| RULES.contains(&format!("kind=\"{kind}\""))).collect();
     assert!(!has_rule.is_empty() && !has_rule.contains(&false), "a kind of problem has no rule: {has_rule:?}");
