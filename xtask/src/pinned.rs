@@ -336,6 +336,11 @@ pub(crate) fn actionlint(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(conda(&folder(root).join("actionlint"), &["actionlint=1.7.12"])?.join("actionlint"))
 }
 
+/// A compiler with the standard library for macOS.
+pub(crate) fn rustc_for_macos(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join("rust-macos"), &["rust=1.96.0", "rust-std-aarch64-apple-darwin=1.96.0"])?.join("rustc"))
+}
+
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
