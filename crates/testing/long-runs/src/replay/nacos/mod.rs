@@ -1,4 +1,4 @@
-//! `cargo xtask replay nacos FOLDER`: recorded requests to a new member, and the differences of its responses.
+//! `cargo xtask replay nacos [FOLDER]`: recorded requests to a new member, and the differences of its responses.
 //!
 //! The folder has `http.jsonl` and `grpc.jsonl`, with one exchange a line. `$RUN` stands for a name that is new in each file.
 //! Status, type, headers and body must be equal, also in refusals. The module `deliberate` lists the exceptions.
