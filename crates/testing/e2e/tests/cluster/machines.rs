@@ -126,11 +126,18 @@ impl Drop for Machines {
     }
 }
 
+/// Runs its arguments, and keeps their process number in `$PID_FILE` until they have ended.
+const SUPERVISE: &str = r#"sh -c '"$@" & echo $! > "$PID_FILE"; wait; rm "$PID_FILE"' sh"#;
+
+const STOP: &str =
+    r#"file="$MACHINES/$host/conclave.pid"; kill "$(cat "$file")"; while [ -e "$file" ]; do sleep 0.05; done"#;
+
 /// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other tests.
 fn start_of_the_unit() -> String {
     let (plain, instance) = (start_of(UNIT), start_of(&TEMPLATE.replace("%i", "${3#conclave@}")));
     format!(
-        "case \"$*\" in\n'enable --now conclave') {plain};;\n'enable --now conclave@'*) {instance};;\n*) exit 1;;\nesac"
+        "case \"$*\" in\n'enable --now conclave' | 'start conclave') {plain};;\n'stop conclave') {STOP};;\n\
+         'enable --now conclave@'*) {instance};;\n*) exit 1;;\nesac"
     )
 }
 
@@ -141,7 +148,8 @@ fn start_of(unit: &str) -> String {
     let steady = STEADY.map(|setting| format!("-e '1i {}\"'", setting.replace('=', " = \""))).join(" ");
     format!(
         "install -d -o {user} -g {user} -m 0700 /var/lib/{data}\n\
-         sed --in-place {steady} {file}\n\
-         setsid --fork setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null >> \"$MACHINES/$host/log\" 2>&1"
+         [ $1 = start ] || sed --in-place {steady} {file}\n\
+         export PID_FILE=\"$MACHINES/$host/{data}.pid\"\n\
+         setsid --fork {SUPERVISE} setpriv --reuid {user} --regid {user} --init-groups {command} < /dev/null >> \"$MACHINES/$host/log\" 2>&1"
     )
 }

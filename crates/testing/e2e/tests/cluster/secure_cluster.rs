@@ -1,5 +1,5 @@
 //! `docs/security.md`, command by command, on three machines. Afterwards each port of each member serves its rightful clients, and
-//! refuses the others.
+//! refuses the others. Then `docs/backup.md` saves and restores that cluster.
 
 use conclave_e2e::process::CommandOutput;
 use conclave_e2e::{kafka, rocketmq_jars};
@@ -8,6 +8,7 @@ use crate::machines::{HOSTS, Machines, TIMED_OUT};
 use crate::manual::blocks;
 
 const PAGE: &str = include_str!("../../../../../docs/security.md");
+const BACKUP: &str = include_str!("../../../../../docs/backup.md");
 
 /// A quick start, and no files outside the workstation's folder: Java does not take its home from the variable.
 const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=$HOME";
@@ -69,6 +70,21 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
+    a_backup_brings_back_data_and_rights(&machines);
+}
+
+fn a_backup_brings_back_data_and_rights(machines: &Machines) {
+    let steps: Vec<String> =
+        blocks(BACKUP).into_iter().map(|block| block.commands).filter(|step| step.contains(HOSTS[0])).collect();
+    let [save, restore, start] = steps.as_slice() else { panic!("expected to save, restore and start: {steps:?}") };
+    shows(&machines.succeeds(save), &["backup.snapshot: OK"]);
+    machines.succeeds(". ./exported; etcdctl --cert etcd-app.pem --key etcd-app.key del /app/greeting");
+    assert_eq!(machines.succeeds(restore).matches("restored revision").count(), HOSTS.len());
+    machines.succeeds(start);
+    for host in HOSTS {
+        machines.succeeds(&format!("until curl --fail --silent http://{host}:7281/health; do sleep 0.1; done"));
+    }
+    etcd_applies_roles(machines);
 }
 
 fn install_tools(machines: &Machines) {
