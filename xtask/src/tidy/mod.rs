@@ -6,6 +6,7 @@
 //! | [`source`] | heads, sizes, words and habits of every source file |
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
+//! | [`protocols`] | that tables by protocol name all protocols |
 //! | [`claims`] | that the tests that pages name exist |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |
 
@@ -14,6 +15,7 @@ mod facts;
 mod layers;
 mod manifest;
 mod pages;
+mod protocols;
 mod source;
 
 use std::collections::BTreeSet;
@@ -52,6 +54,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
         findings.extend(pages::check(file, &headings, |target| root.join(target).exists()));
     }
     findings.extend(source::stale_exceptions(&files));
+    findings.extend(protocols::check(&files));
     for finding in &findings {
         say(finding);
     }
