@@ -42,7 +42,7 @@ fn is_unproven(line: &str) -> bool {
 }
 
 /// The tests named in a line: after each "test: ", separated by commas, up to anything that is no name.
-fn named(line: &str) -> impl Iterator<Item = &str> {
+pub(super) fn named(line: &str) -> impl Iterator<Item = &str> {
     line.split("test: ").skip(1).flat_map(|rest| {
         let end = rest.find(|letter: char| !is_of_a_list(letter)).unwrap_or(rest.len());
         // In prose a single word may follow; the name of a test has several.

@@ -9,8 +9,8 @@ use super::File;
 const KEYS: &str = "docs/configuration.md";
 /// The page with errors by their text, and the heading above them.
 const ERRORS: (&str, &str) = ("docs/troubleshooting.md", "## Errors");
-/// The source with the names of the metrics.
-const METRICS: &str = "crates/frame/admin/src/metrics.rs";
+/// The page that lists every metric.
+const METRICS: &str = "docs/metrics.md";
 /// Sections of the configuration.
 const SECTIONS: [&str; 18] = [
     "audit",
@@ -52,7 +52,7 @@ const FOREIGN: [&str; 12] = [
 /// What the program has.
 pub(super) struct Facts {
     keys: BTreeSet<String>,
-    metrics: String,
+    metrics: BTreeSet<String>,
     /// All sources, with texts that go on over several lines in one piece.
     sources: String,
     scripts: BTreeSet<String>,
@@ -62,11 +62,17 @@ impl Facts {
     /// Collects the facts. `scripts` are the commands of `cargo xtask`.
     pub(super) fn collect(files: &[File], scripts: BTreeSet<String>) -> Facts {
         let text = |path: &str| files.iter().find(|file| file.path == path).map_or("", |file| &file.text);
-        let keys = text(KEYS).lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let names = |path: &str| -> BTreeSet<String> {
+            text(path)
+                .lines()
+                .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
+                .map(str::to_owned)
+                .collect()
+        };
         let is_source = |file: &&File| file.path.starts_with("crates/") && file.path.ends_with(".rs");
         Facts {
-            keys: keys.map(str::to_owned).collect(),
-            metrics: text(METRICS).to_owned(),
+            keys: names(KEYS),
+            metrics: names(METRICS),
             sources: files.iter().filter(is_source).map(|file| joined(&file.text)).collect(),
             scripts,
         }
@@ -93,11 +99,8 @@ impl Facts {
     fn missing(&self, line: &str) -> Vec<String> {
         let mut found = Vec::new();
         for name in line.split('`').skip(1).step_by(2).filter(|name| name.chars().all(is_of_a_name)) {
-            if let Some(metric) = name.strip_prefix("conclave_") {
-                let plain = metric.strip_suffix("_total").unwrap_or(metric);
-                // A protocol writes the whole name of its own metrics.
-                let is_of_protocol = || self.sources.contains(&format!("(\"{name}\", "));
-                if !self.metrics.contains(&format!("\"{plain}\"")) && !is_of_protocol() {
+            if name.starts_with("conclave_") {
+                if !self.metrics.contains(name) {
                     found.push(format!("metric {name}"));
                 }
             } else if name.split_once('.').is_some_and(|(section, key)| SECTIONS.contains(&section) && key != "md")
@@ -145,8 +148,7 @@ mod tests {
         let file = |path: &str, text: &str| File { path: path.to_owned(), text: text.to_owned() };
         let files = [
             file("docs/configuration.md", "| `quota.hard_bytes` | 1 | 2 | 3 |\n"),
-            file("crates/frame/admin/src/metrics.rs", "(\"leader_changes\", 1)\n"),
-            file("crates/protocols/a/src/metrics.rs", "page.gauge(\"conclave_a_leases\", help, 1)\n"),
+            file("docs/metrics.md", "| `conclave_leader_changes_total` | counter |\n| `conclave_a_leases` | gauge |\n"),
             file("crates/core/log/src/a.rs", "\"the disk {name} is \\\n        full\"\n"),
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));

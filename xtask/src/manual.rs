@@ -1,0 +1,204 @@
+//! `cargo xtask manual`: the pages of `docs` as a searchable site, built by mdBook. `docs/README.md` gives their order.
+//!
+//! The site needs no server and no address: it holds a copy of each file of the repository that a page links to.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+use anyhow::{Context as _, ensure};
+
+use crate::long::must_succeed;
+use crate::pinned;
+use crate::screen::say;
+
+/// Smart punctuation would turn `--option` into a dash, and the preprocessors would act on `{{#…}}`.
+const BOOK: &str = r#"[book]
+title = "The Conclave manual"
+
+[build]
+create-missing = false
+use-default-preprocessors = false
+
+[output.html]
+additional-css = ["wide.css"]
+input-404 = ""
+no-section-label = true
+smart-punctuation = false
+print.enable = false
+"#;
+
+/// Room for tables, and for 100 columns of text.
+const STYLE: &str = "\
+:root { --content-max-width: 1000px; }
+table { margin-left: 0; }
+table td, table thead th { padding: 3px 10px; }
+";
+
+/// A page in the list of `docs/README.md`.
+pub(crate) struct Entry<'a> {
+    /// The heading above it.
+    pub(crate) part: &'a str,
+    title: &'a str,
+    /// The name of its file.
+    pub(crate) page: &'a str,
+}
+
+/// The items `- [Title](page.md): words` of `docs/README.md`.
+pub(crate) fn contents(entrance: &str) -> Vec<Entry<'_>> {
+    let (mut entries, mut part) = (Vec::new(), "");
+    for line in entrance.lines() {
+        part = line.strip_prefix("## ").unwrap_or(part);
+        let link = line.strip_prefix("- [").and_then(|item| item.split_once("]("));
+        entries.extend(link.and_then(|(title, rest)| Some(Entry { part, title, page: rest.split_once(')')?.0 })));
+    }
+    entries
+}
+
+/// Builds the site, and fails if one of its links leads nowhere.
+pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
+    let (book, site) = (root.join("target/manual-source"), root.join("target/manual"));
+    if book.exists() {
+        fs::remove_dir_all(&book)?;
+    }
+    let mut linked = BTreeSet::new();
+    for entry in fs::read_dir(root.join("docs"))? {
+        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
+        let mut content = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        if path.extension().is_some_and(|kind| kind == "md") {
+            content = for_site(&String::from_utf8(content)?, &mut linked).into_bytes();
+        }
+        write(&book.join("src").join(if name == "README.md" { "index.md".into() } else { name }), &content)?;
+    }
+    for path in &linked {
+        write(&book.join(format!("src/{}", copy_of(path))), &text_of(root, path)?)?;
+    }
+    let summary = summary(&contents(&fs::read_to_string(root.join("docs/README.md"))?));
+    for (name, text) in [("src/SUMMARY.md", summary.as_str()), ("book.toml", BOOK), ("wide.css", STYLE)] {
+        write(&book.join(name), text.as_bytes())?;
+    }
+    must_succeed(Command::new(pinned::mdbook(root)?).arg("build").arg(&book).arg("--dest-dir").arg(&site))?;
+    let dead = dead_links(&site)?;
+    ensure!(dead.is_empty(), "links of the site lead nowhere:\n{}", dead.join("\n"));
+    say(&format!("The manual is in {}", site.join("index.html").display()));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn write(path: &Path, content: &[u8]) -> anyhow::Result<()> {
+    fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
+    fs::write(path, content).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// mdBook's list of pages.
+fn summary(entries: &[Entry<'_>]) -> String {
+    let mut text = "# Summary\n\n[The Conclave manual](index.md)\n".to_owned();
+    for part in entries.chunk_by(|one, next| one.part == next.part) {
+        text += &format!("\n# {}\n\n", part[0].part);
+        text.extend(part.iter().map(|Entry { title, page, .. }| format!("- [{title}]({page})\n")));
+    }
+    text
+}
+
+/// The place on the site for a path of the repository. Browsers show a file with this ending, and mdBook leaves it alone.
+fn copy_of(path: &str) -> String {
+    format!("repository/{}.txt", path.trim_end_matches('/').replace(".md", "-md"))
+}
+
+/// The content of a file, or the names in a folder.
+fn text_of(root: &Path, path: &str) -> anyhow::Result<Vec<u8>> {
+    if !root.join(path).is_dir() {
+        return fs::read(root.join(path)).with_context(|| format!("a page links to {path}, which cannot be read"));
+    }
+    let names = fs::read_dir(root.join(path))?.map(|entry| Ok(format!("{}\n", entry?.file_name().display())));
+    let names: String = names.collect::<anyhow::Result<BTreeSet<String>>>()?.into_iter().collect();
+    Ok(format!("The folder {path} of the repository has these files:\n\n{names}").into_bytes())
+}
+
+/// A page as mdBook gets it. Code stays as it is. The paths of the repository that it links to go to `linked`.
+fn for_site(page: &str, linked: &mut BTreeSet<String>) -> String {
+    let (mut text, mut is_fenced, mut is_code) = (String::new(), false, false);
+    for line in page.split_inclusive('\n') {
+        let is_fence = line.trim_start().starts_with("```");
+        is_fenced ^= is_fence;
+        if is_fence || is_fenced || line.trim().is_empty() || line.trim_start().starts_with("<!--") {
+            is_code = false;
+            text += line;
+            continue;
+        }
+        for piece in line.split_inclusive('`') {
+            // A word such as <NAME> would vanish as a tag of HTML.
+            text += &if is_code { piece.to_owned() } else { with_links(piece, linked).replace('<', "&lt;") };
+            is_code ^= piece.ends_with('`');
+        }
+    }
+    text
+}
+
+fn with_links(prose: &str, linked: &mut BTreeSet<String>) -> String {
+    let prose = prose.replace("](README.md", "](index.md");
+    let mut pieces = prose.split("](../");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (target, rest) = piece.split_once(')').unwrap_or((piece, ""));
+        let path = target.split_once('#').map_or(target, |(path, _)| path);
+        text += &format!("]({}){rest}", copy_of(path));
+        linked.insert(path.to_owned());
+    }
+    text
+}
+
+/// Links to files or headings that the site lacks. mdBook may name a heading in another way than `tidy` expects.
+fn dead_links(site: &Path) -> anyhow::Result<Vec<String>> {
+    let mut dead = Vec::new();
+    for entry in fs::read_dir(site)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if !name.ends_with(".html") {
+            continue;
+        }
+        let page = fs::read_to_string(site.join(&name))?;
+        let targets = page.split("<a href=\"").skip(1).filter_map(|rest| rest.split('"').next());
+        for target in targets.filter(|target| !target.contains(':')) {
+            let (file, heading) = target.split_once('#').unwrap_or((target, ""));
+            let found = fs::read(site.join(if file.is_empty() { name.as_str() } else { file }));
+            let has_heading =
+                |content: Vec<u8>| String::from_utf8_lossy(&content).contains(&format!(" id=\"{heading}\""));
+            if !found.is_ok_and(|content| heading.is_empty() || has_heading(content)) {
+                dead.push(format!("{name}: {target}"));
+            }
+        }
+    }
+    dead.sort();
+    Ok(dead)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_has_the_parts_and_pages_of_the_entrance() {
+        let entrance = "# Manual\n- **Read** [A](a.md).\n## One\n- [A](a.md): the [first](b.md)\n- [B](b.md): b\n## Two\n- [C](c.md): c\n";
+        let expected = "# Summary\n\n[The Conclave manual](index.md)\n\n# One\n\n- [A](a.md)\n- [B](b.md)\n\n# Two\n\n- [C](c.md)\n";
+        assert_eq!(summary(&contents(entrance)), expected);
+    }
+
+    #[test]
+    fn links_out_of_the_manual_lead_to_copies_and_no_word_becomes_a_tag() {
+        let code = "`a\n<b>`\n<!-- not run: why -->\n```sh\ncat <<END [a](../b)\n```\n";
+        let page = format!("<NAME> [`a`](../a/b.rs), [c](../README.md#d), [e](README.md#f) {code}<END>\n");
+        let links = "[`a`](repository/a/b.rs.txt), [c](repository/README-md.txt), [e](index.md#f)";
+        let mut linked = BTreeSet::new();
+        assert_eq!(for_site(&page, &mut linked), format!("&lt;NAME> {links} {code}&lt;END>\n"));
+        assert_eq!(Vec::from_iter(linked), ["README.md", "a/b.rs"]);
+    }
+
+    #[test]
+    fn links_to_missing_files_and_headings_are_found() {
+        let site = tempfile::tempdir().unwrap();
+        let targets = ["#here", "#gone", "a.html#here", "b.html", "https://example.org"];
+        let links: String = targets.map(|target| format!("<a href=\"{target}\">")).concat();
+        fs::write(site.path().join("a.html"), format!("<h2 id=\"here\">{links}")).unwrap();
+        assert_eq!(dead_links(site.path()).unwrap(), ["a.html: #gone", "a.html: b.html"]);
+    }
+}
