@@ -1,5 +1,6 @@
 # An image with one member. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave .
 # The member reads /etc/conclave/conclave.toml. Its data belongs into /var/lib/conclave, or into a folder that user 10001 owns.
+# `cargo xtask package image` needs no Docker. It takes ENV, USER, VOLUME, EXPOSE, ENTRYPOINT and CMD from the last stage.
 
 FROM rust:1.95-bookworm AS build
 # No version is pinned, because Debian removes old ones.
@@ -15,6 +16,7 @@ RUN cargo xtask package static
 FROM debian:bookworm-slim
 RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
 COPY --from=build /conclave/target/package/conclave /usr/local/bin/
+COPY --from=build /conclave/LICENSE /conclave/target/package/THIRD-PARTY-LICENSES /usr/share/doc/conclave/
 # The CAs of S3 servers.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 ENV CONCLAVE_CONFIG=/etc/conclave/conclave.toml

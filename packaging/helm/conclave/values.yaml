@@ -1,7 +1,7 @@
 # docs/kubernetes.md has the steps. values.schema.json refuses unknown values.
 
 image:
-  # Build the image with packaging/Dockerfile, and push it to your registry. No registry can have this default name.
+  # Push the image of a release, or that of packaging/Dockerfile, to your registry. No registry can have this default name.
   repository: registry.invalid/conclave
   # Default: the chart's appVersion. A digest may follow, as in 0.2.0@sha256:….
   tag: ""

@@ -1,33 +1,46 @@
-//! `cargo xtask package NAME`: what users install, made from the release build and the files of `packaging/`. Debug symbols get a
-//! file of their own: backtraces name functions without it, and lines of code with it.
+//! `cargo xtask package NAME`: the files that users install, made from the static program and the files of `packaging/`. The archives
+//! have the date of the commit and no owner of this machine, so the same program gives the same archives.
 
+mod debian;
+mod image;
+mod licences;
+mod program;
 mod trial;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 
+use self::program::{Architecture, Program};
 use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
 use crate::screen::say;
-use crate::test::install::need;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The folder for all steps, from the repository's root.
+const WORK: &str = "target/package";
+/// The folder with the finished files.
+const RELEASE: &str = "target/package/release";
+const CHART: &str = concat!("conclave-", env!("CARGO_PKG_VERSION"), ".tgz");
+const CHECKSUMS: &str = "SHA256SUMS";
 
 /// The ways to install the program.
 #[derive(Subcommand)]
 pub(crate) enum Package {
-    /// Build a static program for every Linux, in `target/package`; with musl if Rust has that target, else with glibc
-    Static,
-    /// Build a Debian package with the static program, in `target/package`
-    Deb,
-    /// Install the Debian package that was built, restore a backup, start the member and remove the package; needs root
-    Try {
-        /// This process has its own namespaces already
-        #[arg(long, hide = true)]
-        inside: bool,
-    },
+    /// Build all files of a release for amd64 and arm64, with the Helm chart and checksums, in `target/package/release`
+    Release,
+    /// Build an archive with a static program for every Linux; with musl if Rust has that target for this machine, else with glibc
+    Static(Choice),
+    /// Build a Debian package with the static program
+    Deb(Choice),
+    /// Build an OCI image with the static program, as an archive; needs no daemon
+    Image(Choice),
+    /// Verify the checksums, then start a cluster from each file that was built, and use it with real clients; needs root
+    Try(trial::Options),
     /// Install the program by `cargo install`
     Install {
         /// Folder that gets `bin/conclave`; by default that of Cargo
@@ -36,66 +49,138 @@ pub(crate) enum Package {
     },
 }
 
+#[derive(Args)]
+pub(crate) struct Choice {
+    /// The architecture; by default that of this machine
+    #[arg(long = "arch", value_name = "ARCH", value_enum, default_value_t = Architecture::NATIVE)]
+    architecture: Architecture,
+}
+
+/// Makes files in [`RELEASE`] from a program.
+type Packer = fn(&Workshop, &Program) -> anyhow::Result<()>;
+
 pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     match package {
-        Package::Static => say(&build_static(root)?.display().to_string()),
-        Package::Deb => deb(root)?,
-        Package::Try { inside: false } => trial::in_namespaces(root)?,
-        Package::Try { inside: true } => trial::run(root)?,
+        Package::Release => release(&Workshop::new(root)?)?,
+        Package::Static(choice) => one(&Workshop::new(root)?, choice, archive)?,
+        Package::Deb(choice) => one(&Workshop::new(root)?, choice, debian::pack)?,
+        Package::Image(choice) => one(&Workshop::new(root)?, choice, image::pack)?,
+        Package::Try(options) => trial::run(root, options)?,
         Package::Install { root: target } => install(root, target.as_deref())?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Where the packages are built.
-fn folder(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = root.join("target/package");
-    fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-    Ok(folder)
-}
-
-/// The target of the static program: that of musl, if Rust has its standard library. Only rustup offers it.
-fn static_target(root: &Path) -> anyhow::Result<String> {
-    let musl = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
-    let mut ask = Command::new("rustc");
-    let library =
-        ask.args(["--print", "target-libdir", "--target", &musl]).current_dir(root).output().context("rustc")?;
-    if Path::new(String::from_utf8(library.stdout)?.trim()).is_dir() {
-        need(&["musl-tools"])?;
-        return Ok(musl);
+fn release(workshop: &Workshop) -> anyhow::Result<()> {
+    let programs = program::build(workshop, &Architecture::ALL)?;
+    empty_folder(&workshop.root.join(RELEASE))?;
+    for program in &programs {
+        for pack in [archive, debian::pack, image::pack] {
+            pack(workshop, program)?;
+        }
     }
-    say(&format!("  Rust has no target {musl}: linking glibc statically"));
-    Ok(format!("{}-unknown-linux-gnu", std::env::consts::ARCH))
+    chart(workshop)?;
+    checksums(&workshop.root.join(RELEASE))
 }
 
-/// The static program, with its debug symbols beside it.
-fn build_static(root: &Path) -> anyhow::Result<PathBuf> {
-    let target = static_target(root)?;
-    let folder = folder(root)?;
-    let mut build = Command::new("cargo");
-    build.args(["build", "--release", "--locked", "--package", "conclave", "--target", &target]).args(WITH_S3);
-    // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
-    build.args(["--config", &format!("target.{target}.rustflags = ['-C', 'target-feature=+crt-static']")]);
-    // Other release builds have no line numbers, so this one has a folder of its own.
-    let built = folder.join("build");
-    build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&built);
-    must_succeed(build.current_dir(root))?;
-    let program = folder.join("conclave");
-    fs::copy(built.join(target).join("release/conclave"), &program).context("cannot copy the program")?;
-    split(&program, &folder)?;
-    let headers = Command::new("readelf").arg("--program-headers").arg(&program).output().context("readelf")?;
-    let is_static = headers.status.success() && !String::from_utf8_lossy(&headers.stdout).contains("INTERP");
-    ensure!(is_static, "{} is not static: unset RUSTFLAGS, which replaces the flags of this build", program.display());
-    Ok(program)
+fn one(workshop: &Workshop, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
+    program::build(workshop, &[choice.architecture])?.iter().try_for_each(|program| pack(workshop, program))?;
+    checksums(&workshop.root.join(RELEASE))
 }
 
-/// Moves the debug symbols of a program to `conclave.debug` in `symbols`, and notes in the program that they are there.
-fn split(program: &Path, symbols: &Path) -> anyhow::Result<()> {
-    let objcopy = |arguments: &[&str], files: &[&Path]| {
-        must_succeed(Command::new("objcopy").args(arguments).args(files).current_dir(symbols))
-    };
-    objcopy(&["--only-keep-debug", "--compress-debug-sections"], &[program, Path::new("conclave.debug")])?;
-    objcopy(&["--strip-debug", "--add-gnu-debuglink=conclave.debug"], &[program])
+/// The repository, and the date of all files that are made from it.
+struct Workshop<'a> {
+    root: &'a Path,
+    unix_seconds: u64,
+}
+
+impl<'a> Workshop<'a> {
+    fn new(root: &'a Path) -> anyhow::Result<Self> {
+        fs::create_dir_all(root.join(RELEASE)).with_context(|| format!("cannot make {RELEASE}"))?;
+        let unix_seconds = match std::env::var("SOURCE_DATE_EPOCH") {
+            Ok(text) => text.parse().with_context(|| format!("SOURCE_DATE_EPOCH={text} is no number of seconds"))?,
+            Err(_) if root.join(".git").exists() => {
+                output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?.trim().parse()?
+            }
+            Err(_) => SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
+        };
+        Ok(Self { root, unix_seconds })
+    }
+
+    /// The date as an option of `date` formats it.
+    fn date(&self, format: &str) -> anyhow::Result<String> {
+        let date = output(Command::new("date").args(["--utc", format, &format!("--date=@{}", self.unix_seconds)]))?;
+        Ok(date.trim().to_owned())
+    }
+
+    /// An empty folder for one step.
+    fn folder(&self, name: &str) -> anyhow::Result<PathBuf> {
+        let folder = self.root.join(WORK).join(name);
+        empty_folder(&folder)?;
+        Ok(folder)
+    }
+
+    /// The path of a finished file.
+    fn finished(&self, name: &str) -> PathBuf {
+        self.root.join(RELEASE).join(name)
+    }
+
+    /// Copies files and folders of the repository, or those with absolute paths.
+    fn copy(&self, files: &[impl AsRef<Path>], to: &Path) -> anyhow::Result<()> {
+        fs::create_dir_all(to).with_context(|| format!("cannot make {}", to.display()))?;
+        let files = files.iter().map(|file| self.root.join(file));
+        must_succeed(Command::new("cp").args(["--recursive", "--force"]).args(files).arg(to))
+    }
+
+    /// GNU tar in a folder. The order, dates, owners and modes of its files do not depend on this machine. Later options win.
+    fn tar(&self, folder: &Path, archive: &Path) -> Command {
+        let mut tar = Command::new("tar");
+        tar.args([
+            "--format=gnu",
+            "--sort=name",
+            "--numeric-owner",
+            "--owner=0",
+            "--group=0",
+            "--mode=u=rwX,go=rX,a-s",
+        ]);
+        tar.arg(format!("--mtime=@{}", self.unix_seconds)).arg("--file").arg(archive).current_dir(folder);
+        tar
+    }
+}
+
+/// The name of the archive with the static program without `.tar.gz`, and of the folder in it.
+fn archive_name(architecture: Architecture) -> String {
+    format!("conclave-{VERSION}-linux-{architecture}")
+}
+
+fn archive(workshop: &Workshop, program: &Program) -> anyhow::Result<()> {
+    let (folder, name) = (workshop.folder("archive")?, archive_name(program.architecture));
+    let inside = folder.join(&name);
+    workshop.copy(&["conclave", "completions", licences::FILE].map(|file| program.folder.join(file)), &inside)?;
+    let files = ["LICENSE", "packaging/conclave.toml", "packaging/conclave.service", "packaging/conclave@.service"];
+    workshop.copy(&files, &inside)?;
+    must_succeed(
+        workshop.tar(&folder, &workshop.finished(&format!("{name}.tar.gz"))).args(["--create", "--gzip", &name]),
+    )
+}
+
+/// `helm package` would give the files the present time.
+fn chart(workshop: &Workshop) -> anyhow::Result<()> {
+    let folder = workshop.folder("chart")?;
+    workshop.copy(&["packaging/helm/conclave"], &folder)?;
+    workshop.copy(&["LICENSE"], &folder.join("conclave"))?;
+    must_succeed(workshop.tar(&folder, &workshop.finished(CHART)).args(["--create", "--gzip", "conclave"]))
+}
+
+/// Writes the checksums of all files in a folder, and prints the files.
+fn checksums(folder: &Path) -> anyhow::Result<()> {
+    let files: Vec<PathBuf> = files_in(folder)?.into_iter().filter(|file| !file.ends_with(CHECKSUMS)).collect();
+    let names = files.iter().filter_map(|file| file.file_name());
+    fs::write(folder.join(CHECKSUMS), output(Command::new("sha256sum").args(names).current_dir(folder))?)?;
+    for file in files_in(folder)? {
+        say(&format!("{:>10} bytes  {}", file.metadata()?.len(), file.display()));
+    }
+    Ok(())
 }
 
 fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
@@ -104,36 +189,57 @@ fn install(root: &Path, target: Option<&Path>) -> anyhow::Result<()> {
     must_succeed(install.args(target.iter().flat_map(|target| [Path::new("--root"), target])))
 }
 
-/// Debian's own tools make the package, in a folder with everything that belongs into it.
-fn deb(root: &Path) -> anyhow::Result<()> {
-    need(&["build-essential", "debhelper", "help2man"])?;
-    let program = build_static(root)?;
-    let folder = folder(root)?;
-    let source = folder.join("source");
-    if source.exists() {
-        fs::remove_dir_all(&source).with_context(|| format!("cannot remove {}", source.display()))?;
+fn empty_folder(folder: &Path) -> anyhow::Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder).with_context(|| format!("cannot remove {}", folder.display()))?;
     }
-    fs::create_dir(&source).with_context(|| format!("cannot make {}", source.display()))?;
-    let files = [
-        "packaging/debian",
-        "packaging/conclave.service",
-        "packaging/conclave@.service",
-        "packaging/conclave.toml",
-        "CHANGELOG.md",
-    ];
-    must_succeed(Command::new("cp").arg("--recursive").args(files).arg(&source).current_dir(root))?;
-    must_succeed(Command::new("cp").arg(&program).arg(folder.join("conclave.debug")).arg(&source))?;
-    fs::write(source.join("debian/changelog"), changelog(root)?)?;
-    must_succeed(Command::new("dpkg-buildpackage").args(["--build=binary", "--no-sign"]).current_dir(&source))
+    fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))
 }
 
-/// The version of the package and its date: that of the last commit, so that the same commit gives the same package.
-fn changelog(root: &Path) -> anyhow::Result<String> {
-    let log = Command::new("git").args(["log", "-1", "--format=%cD"]).current_dir(root).output().context("git log")?;
-    ensure!(log.status.success(), "git log: {}", String::from_utf8_lossy(&log.stderr));
-    let date = String::from_utf8(log.stdout)?;
-    let control = fs::read_to_string(root.join("packaging/debian/control"))?;
-    let maintainer = control.lines().find_map(|line| line.strip_prefix("Maintainer: ")).context("no maintainer")?;
-    let version = env!("CARGO_PKG_VERSION");
-    Ok(format!("conclave ({version}-1) unstable; urgency=medium\n\n  * Version {version}.\n\n -- {maintainer}  {date}"))
+/// The files and folders in a folder, sorted.
+fn files_in(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    files.sort();
+    Ok(files)
+}
+
+fn read(file: impl AsRef<Path>) -> anyhow::Result<String> {
+    let bytes = fs::read(&file).with_context(|| format!("cannot read {}", file.as_ref().display()))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// The standard output of a command that must succeed.
+fn output(command: &mut Command) -> anyhow::Result<String> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    let [text, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    ensure!(output.status.success(), "{command:?} failed with {}: {text}{errors}", output.status);
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CHART, CHECKSUMS, Command, RELEASE, Workshop, chart, checksums, fs, output, read};
+
+    #[test]
+    fn the_chart_has_no_date_owner_or_mode_of_the_checkout() {
+        let sums = ["600", "664"].map(|mode| {
+            let root = tempfile::tempdir().unwrap();
+            let workshop = Workshop { root: root.path(), unix_seconds: 1_800_000_000 };
+            let (source, release) = (crate::root(), root.path().join(RELEASE));
+            workshop.copy(&[source.join("packaging"), source.join("LICENSE")], root.path()).unwrap();
+            output(Command::new("chmod").args([mode, "LICENSE"]).current_dir(root.path())).unwrap();
+            fs::create_dir_all(&release).unwrap();
+            chart(&workshop).unwrap();
+            let mut list = Command::new("tar");
+            let list =
+                output(list.args(["--list", "--verbose", "--utc", "--file", CHART]).current_dir(&release)).unwrap();
+            assert!(list.lines().all(|line| line.contains(" 0/0 ") && line.contains("2027-01-15")), "{list}");
+            // The second run must not list the checksums themselves.
+            (0..2).for_each(|_| checksums(&release).unwrap());
+            read(release.join(CHECKSUMS)).unwrap()
+        });
+        assert_eq!(sums[0], sums[1]);
+        assert_eq!(sums[0].split_whitespace().skip(1).collect::<Vec<_>>(), [CHART]);
+    }
 }

@@ -70,7 +70,7 @@ const LINTERS: [Package; 2] = [
 ];
 
 /// What only `cargo xtask package` needs.
-const PACKAGING: [Package; 5] = [
+const PACKAGING: [Package; 14] = [
     Package {
         name: "systemd",
         reason: "the user of the package, and the check of its unit",
@@ -80,6 +80,15 @@ const PACKAGING: [Package; 5] = [
     Package { name: "debhelper", reason: "the Debian package", files: &["bin/dh"] },
     Package { name: "help2man", reason: "the manual page", files: &["bin/help2man"] },
     Package { name: "musl-tools", reason: "the C code of the static program", files: &["bin/musl-gcc"] },
+    Package { name: "gcc-aarch64-linux-gnu", reason: "the program for arm64", files: &["bin/aarch64-linux-gnu-gcc"] },
+    Package { name: "libc6-dev-arm64-cross", reason: "glibc for arm64", files: &["aarch64-linux-gnu/lib/libc.a"] },
+    Package { name: "gcc-x86-64-linux-gnu", reason: "the program for amd64", files: &["bin/x86_64-linux-gnu-gcc"] },
+    Package { name: "libc6-dev-amd64-cross", reason: "glibc for amd64", files: &["x86_64-linux-gnu/lib/libc.a"] },
+    Package { name: "qemu-user", reason: "programs of another architecture", files: &["bin/qemu-aarch64"] },
+    Package { name: "ca-certificates", reason: "the CAs in the image", files: &["share/ca-certificates/mozilla"] },
+    Package { name: "umoci", reason: "the image", files: &["bin/umoci"] },
+    Package { name: "skopeo", reason: "the trial of the image", files: &["bin/skopeo"] },
+    Package { name: "redis-tools", reason: "redis-cli", files: &["bin/redis-cli"] },
 ];
 
 /// The clients of ZooKeeper and etcd that most Python programs use; versions, so that a test fails for our reasons only.

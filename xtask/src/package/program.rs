@@ -1,0 +1,220 @@
+//! Builds of the static program, also for another architecture. Debug symbols get a file of their own: backtraces name functions
+//! without it, and lines of code with it. This module knows no format of a package.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fmt, fs, thread};
+
+use anyhow::{Context as _, ensure};
+use clap::ValueEnum;
+
+use super::{WORK, Workshop, licences, output};
+use crate::cargo::{self, WITH_S3};
+use crate::long::must_succeed;
+use crate::screen::say;
+use crate::test::install::need;
+
+/// The shells, with the names under which they look for completions.
+pub(super) const COMPLETIONS: [(&str, &str); 3] =
+    [("bash", "conclave.bash"), ("zsh", "_conclave"), ("fish", "conclave.fish")];
+
+/// An architecture, named as by Debian and OCI.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Architecture {
+    #[value(alias = "x86_64", alias = "x86-64")]
+    Amd64,
+    #[value(alias = "aarch64")]
+    Arm64,
+}
+
+impl Architecture {
+    pub(super) const ALL: [Self; 2] = [Self::Amd64, Self::Arm64];
+    pub(super) const NATIVE: Self = if cfg!(target_arch = "aarch64") { Self::Arm64 } else { Self::Amd64 };
+
+    /// The name that Rust, GCC and QEMU use.
+    fn processor(self) -> &'static str {
+        match self {
+            Self::Amd64 => "x86_64",
+            Self::Arm64 => "aarch64",
+        }
+    }
+
+    /// The program of QEMU that this machine needs for the architecture.
+    pub(super) fn emulator(self) -> Option<String> {
+        (self != Self::NATIVE).then(|| format!("qemu-{}", self.processor()))
+    }
+
+    /// The command that starts a program on this machine.
+    pub(super) fn start(self, program: &Path) -> Command {
+        let Some(emulator) = self.emulator() else { return Command::new(program) };
+        let mut command = Command::new(emulator);
+        command.arg(program);
+        command
+    }
+
+    /// The name of a program of GCC or binutils.
+    fn tool(self, name: &str) -> String {
+        if self == Self::NATIVE { name.to_owned() } else { format!("{}-linux-gnu-{name}", self.processor()) }
+    }
+
+    /// The largest page of memory that a kernel may have. A program does not start if its segments have a smaller alignment.
+    fn page_bytes(self) -> u64 {
+        match self {
+            Self::Amd64 => 4 << 10,
+            Self::Arm64 => 64 << 10,
+        }
+    }
+}
+
+impl fmt::Display for Architecture {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.to_possible_value().expect("no architecture is skipped").get_name())
+    }
+}
+
+/// The compilers for an architecture.
+pub(super) struct Toolchain {
+    architecture: Architecture,
+    rustc: OsString,
+    /// Rust's name of the target.
+    pub(super) target: String,
+}
+
+impl Toolchain {
+    /// Installs missing Debian packages. The target is that of musl if Rust has it. Debian's `musl-gcc` serves only this machine.
+    fn find(architecture: Architecture) -> anyhow::Result<Self> {
+        let variable = format!("RUSTC_{}", architecture.to_string().to_uppercase());
+        let rustc = env::var_os(&variable).or_else(|| env::var_os("RUSTC")).unwrap_or_else(|| "rustc".into());
+        let [musl, glibc] = ["musl", "gnu"].map(|library| {
+            let target = format!("{}-unknown-linux-{library}", architecture.processor());
+            Self { architecture, rustc: rustc.clone(), target }
+        });
+        if architecture == Architecture::NATIVE && musl.print("target-libdir")?.is_dir() {
+            need(&["musl-tools"])?;
+            return Ok(musl);
+        }
+        ensure!(
+            glibc.print("target-libdir")?.is_dir(),
+            "Rust has no target {0}: run `rustup target add {0}`, or set {variable} to a rustc that has it",
+            glibc.target
+        );
+        match architecture {
+            _ if architecture == Architecture::NATIVE => {}
+            Architecture::Amd64 => need(&["gcc-x86-64-linux-gnu", "libc6-dev-amd64-cross", "qemu-user"])?,
+            Architecture::Arm64 => need(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"])?,
+        }
+        say(&format!("  {architecture}: linking glibc statically"));
+        Ok(glibc)
+    }
+
+    /// A path that `rustc --print` knows.
+    pub(super) fn print(&self, name: &str) -> anyhow::Result<PathBuf> {
+        Ok(output(self.rustc().args(["--print", name, "--target", &self.target]))?.trim().into())
+    }
+
+    pub(super) fn rustc(&self) -> Command {
+        Command::new(&self.rustc)
+    }
+
+    pub(super) fn gcc(&self) -> Command {
+        Command::new(self.architecture.tool("gcc"))
+    }
+
+    /// Builds the program, and returns its path.
+    fn compile(&self, workshop: &Workshop) -> anyhow::Result<PathBuf> {
+        let Self { architecture, target, .. } = self;
+        // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
+        let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
+        flags.push(format!("-Clink-arg=-Wl,-z,max-page-size={}", architecture.page_bytes()));
+        // Panics and backtraces name no folder of this machine.
+        flags.extend(env::var("CARGO_HOME").map(|home| format!("--remap-path-prefix={home}=/cargo")));
+        flags.push(format!("--remap-path-prefix={}=/conclave", workshop.root.display()));
+        let mut build = cargo::command();
+        build.args(["build", "--release", "--locked", "--package", "conclave", "--target", target]).args(WITH_S3);
+        build.args(["--config", &format!("target.{target}.rustflags = {}", serde_json::to_string(&flags)?)]);
+        if *architecture != Architecture::NATIVE {
+            build.args(["--config", &format!("target.{target}.linker = '{}'", architecture.tool("gcc"))]);
+        }
+        // Other release builds have no line numbers, and Cargo locks its folder. So each architecture has a folder of its own.
+        let folder = workshop.root.join(WORK).join("build").join(architecture.to_string());
+        build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&folder);
+        build.env("RUSTC", &self.rustc).env("SOURCE_DATE_EPOCH", workshop.unix_seconds.to_string());
+        must_succeed(build.current_dir(workshop.root))?;
+        Ok(folder.join(target).join("release/conclave"))
+    }
+}
+
+/// A static program that is ready to be packed.
+pub(super) struct Program {
+    pub(super) architecture: Architecture,
+    /// It has `conclave`, `conclave.debug`, `completions` and [`licences::FILE`].
+    pub(super) folder: PathBuf,
+}
+
+/// Builds the programs at the same time, because the last step of a build uses one core.
+pub(super) fn build(workshop: &Workshop, architectures: &[Architecture]) -> anyhow::Result<Vec<Program>> {
+    let toolchains: Vec<_> = architectures.iter().copied().map(Toolchain::find).collect::<anyhow::Result<_>>()?;
+    thread::scope(|scope| {
+        let builds: Vec<_> = toolchains.iter().map(|tools| scope.spawn(move || prepare(workshop, tools))).collect();
+        builds.into_iter().map(|build| build.join().expect("a build does not panic")).collect()
+    })
+}
+
+fn prepare(workshop: &Workshop, toolchain: &Toolchain) -> anyhow::Result<Program> {
+    let architecture = toolchain.architecture;
+    let built = toolchain.compile(workshop)?;
+    let headers = output(Command::new("readelf").args(["--program-headers", "--wide"]).arg(&built))?;
+    check_headers(&headers, architecture)
+        .with_context(|| format!("{}: unset RUSTFLAGS, which replaces the flags of this build", built.display()))?;
+
+    let folder = workshop.folder(&architecture.to_string())?;
+    let objcopy = |options: [&str; 2], file: &str| {
+        must_succeed(
+            Command::new(architecture.tool("objcopy")).args(options).arg(&built).arg(file).current_dir(&folder),
+        )
+    };
+    objcopy(["--only-keep-debug", "--compress-debug-sections"], "conclave.debug")?;
+    objcopy(["--strip-debug", "--add-gnu-debuglink=conclave.debug"], "conclave")?;
+    let publish = |file: &str| match architecture == Architecture::NATIVE {
+        true => workshop.copy(&[folder.join(file)], &workshop.root.join(WORK)),
+        false => Ok(()),
+    };
+    publish("conclave")?;
+    publish("conclave.debug")?;
+
+    fs::create_dir(folder.join("completions"))?;
+    for (shell, file) in COMPLETIONS {
+        let script = output(architecture.start(&folder.join("conclave")).args(["completions", shell]))?;
+        fs::write(folder.join("completions").join(file), script)?;
+    }
+    fs::write(folder.join(licences::FILE), licences::text(workshop.root, toolchain)?)?;
+    publish(licences::FILE)?;
+    Ok(Program { architecture, folder })
+}
+
+/// Checks the program headers, as `readelf --wide` prints them.
+fn check_headers(headers: &str, architecture: Architecture) -> anyhow::Result<()> {
+    ensure!(!headers.contains("INTERP"), "the program is not static");
+    for segment in headers.lines().filter(|line| line.trim_start().starts_with("LOAD")) {
+        let alignment = u64::from_str_radix(segment.rsplit("0x").next().unwrap_or_default().trim(), 16)?;
+        let page = architecture.page_bytes();
+        ensure!(alignment >= page, "a segment is aligned to {alignment} bytes, but a page may have {page}");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Architecture::{Amd64, Arm64};
+    use super::check_headers;
+
+    #[test]
+    fn a_program_needs_no_loader_and_fits_the_largest_pages() {
+        let small = "  LOAD  0x000000 0x0000000000400000 0x0000000000400000 0x07d0e4 0x07d0e4 R E 0x1000\n";
+        assert!(check_headers(small, Amd64).is_ok());
+        assert!(check_headers(small, Arm64).is_err());
+        assert!(check_headers(&small.replace("0x1000", "0x10000"), Arm64).is_ok());
+        assert!(check_headers(&format!("  INTERP  0x000318\n{small}"), Amd64).is_err());
+    }
+}
