@@ -95,12 +95,8 @@ pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString])
         commit.is_none() || std::env::var(PROFILE).ok().is_none_or(|profile| profile == "release"),
         "--commit compares two release builds: unset {PROFILE}"
     );
-    let mut run_it = built(root, "compare")?;
-    match commit {
-        Some(commit) => run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?),
-        None => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
-    };
-    run(root, run_it.args(arguments))
+    let Some(commit) = commit else { return trial(root, "compare", arguments) };
+    run(root, built(root, "compare")?.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?).args(arguments))
 }
 
 /// Builds the server of a commit below `target/commits`, and returns its path.
@@ -144,7 +140,7 @@ fn shown(command: &Command) -> String {
 fn peers_of(program: &str) -> &'static [&'static str] {
     match program {
         "bench ranges" => &["etcd-server"],
-        "bench redis" => &["redis-server"],
+        "bench redis" | "upgrade" => &["redis-server"],
         "faults" | "soak" => &[
             "iproute2",
             "nftables",
@@ -168,11 +164,18 @@ fn peers_of(program: &str) -> &'static [&'static str] {
 /// `cargo xtask failover`, `oracle …`, `storm …`, most of `bench …` and others: a command of [`PACKAGE`], with the real servers that
 /// it needs.
 pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let needs_peers = program != "bench footprint" || arguments.iter().all(|argument| argument != "--guards");
+    let mut run_it = if needs_peers { with_peers(root, program)? } else { built(root, program)? };
+    run(root, run_it.args(arguments))
+}
+
+/// The command of a long run, with the variables that name its real servers. These are installed.
+pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> {
     let mut run_it = built(root, program)?;
     match program {
         "oracle etcd" => run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?),
         "oracle zookeeper" => run_it.env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?),
-        "bench footprint" if arguments.iter().all(|argument| argument != "--guards") => {
+        "compare" | "bench footprint" => {
             run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?)
         }
         "bench workers" => {
@@ -194,11 +197,12 @@ pub(crate) fn trial(root: &Path, program: &str, arguments: &[OsString]) -> anyho
         "storm kafka" | "bench kafka" => run_it.env("CONCLAVE_KAFKA", pinned::kafka(root)?),
         _ => &mut run_it,
     };
-    run(root, run_it.args(arguments))
+    Ok(run_it)
 }
 
 /// `cargo xtask replay …`: recorded requests to a member, whose responses are compared with the recorded ones.
-pub(crate) fn replay(root: &Path, protocol: &str, folder: &Path) -> anyhow::Result<ExitCode> {
+pub(crate) fn replay(root: &Path, protocol: &str, folder: Option<PathBuf>) -> anyhow::Result<ExitCode> {
+    let folder = folder.unwrap_or_else(|| root.join("crates/protocols").join(protocol).join("tests/recorded"));
     let folder = folder.canonicalize().with_context(|| format!("cannot open the folder {}", folder.display()))?;
     trial(root, &format!("replay {protocol}"), &[folder.into_os_string()])
 }

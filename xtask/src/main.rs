@@ -9,9 +9,11 @@ mod example;
 mod guard;
 mod lint;
 mod long;
+mod manual;
 mod mutants;
 mod package;
 mod pinned;
+mod portable;
 mod sanitize;
 mod screen;
 mod test;
@@ -78,13 +80,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos FOLDER`
+    /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos`
     Replay {
         /// The protocol
         #[arg(value_parser = ["nacos"])]
         protocol: String,
-        /// Folder with the recordings
-        folder: PathBuf,
+        /// Folder with the recordings; by default `tests/recorded` of the protocol's crate
+        folder: Option<PathBuf>,
     },
     /// Run a load test while servers are killed: `storm etcd`, `storm zookeeper`, and an hour of kills and pauses: `storm kafka`
     Storm {
@@ -111,6 +113,8 @@ enum Command {
     H2spec,
     /// Run ShellCheck, actionlint, `go vet`, ESLint, `tsc --checkJs`, Ruff and mypy on the scripts in other languages
     Lint,
+    /// Build the manual as a searchable site, in `target/manual`
+    Manual,
     /// Build the console's bundle of CodeMirror again from its pinned packages; needs npm
     Editor,
     /// Add the example protocol to a copy of this tree by two lines, and use it
@@ -152,6 +156,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Type-check the server for macOS, with rustup's target or else conda-forge's compiler
+    Portable,
     /// Run the tests of the module with unsafe code under AddressSanitizer
     Sanitize,
     /// Run the simulator in release mode (see `-- --help`)
@@ -170,12 +176,13 @@ fn main() -> ExitCode {
         Command::Failover => long::trial(&root(), "failover", &[]),
         Command::Compare { commit, arguments } => long::compare(&root(), commit.as_deref(), &arguments),
         Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle {protocol}"), &arguments),
-        Command::Replay { protocol, folder } => long::replay(&root(), &protocol, &folder),
+        Command::Replay { protocol, folder } => long::replay(&root(), &protocol, folder),
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm {protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
         Command::Screenshots { arguments } => long::trial(&root(), "screenshots", &arguments),
         Command::H2spec => long::trial(&root(), "h2spec", &[]),
         Command::Lint => lint::run(&root()),
+        Command::Manual => manual::run(&root()),
         Command::Editor => editor::run(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
@@ -185,6 +192,7 @@ fn main() -> ExitCode {
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),
+        Command::Portable => portable::run(&root()),
         Command::Sanitize => sanitize::run(&root()),
         Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
         Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),

@@ -6,6 +6,7 @@ mod leases;
 mod placement;
 mod state;
 mod storage;
+mod summary;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -18,6 +19,8 @@ use crate::long;
 /// What is measured.
 #[derive(Subcommand)]
 pub(crate) enum Benchmark {
+    /// A few rows of the other benchmarks; writes the first table of `docs/benchmarks.md` and its chart
+    Summary(summary::Options),
     /// The consensus core beside the `raft` crate (TiKV) and `openraft`, in one run; a name measures one of them alone
     Consensus {
         /// What the benchmark is told
@@ -125,6 +128,7 @@ pub(crate) enum Benchmark {
 /// Measures.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode> {
     match benchmark {
+        Benchmark::Summary(options) => summary::run(root, options),
         Benchmark::Consensus { arguments } => consensus::run(root, arguments),
         Benchmark::Storage { arguments } => storage::run(root, arguments),
         Benchmark::Ranges { arguments } => long::trial(root, "bench ranges", arguments),
