@@ -23,6 +23,7 @@ mod everyday;
 mod failover;
 mod flags;
 mod full_disk;
+mod generated;
 mod joining;
 mod kafka;
 mod kafka_balance;

@@ -1,0 +1,184 @@
+//! What is made from the program: the manual's pages of commands and of metrics, and the completions for shells.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::process::output_of;
+use conclave_e2e::{admin, binary};
+use test_kit::Wait;
+
+use crate::manual::root;
+
+const REGENERATE: &str =
+    "cargo build --features s3 && CONCLAVE_WRITE_PAGES=1 cargo test -p conclave-e2e --test cluster generated::";
+
+/// Fails unless the page has this text. With `CONCLAVE_WRITE_PAGES`, it writes the page.
+fn assert_current(name: &str, text: &str) {
+    let path = root().join("docs").join(name);
+    if std::env::var_os("CONCLAVE_WRITE_PAGES").is_some() {
+        std::fs::write(&path, text).unwrap();
+    }
+    let written = std::fs::read_to_string(&path).unwrap();
+    let stale = written.lines().zip(text.lines()).find(|(old, new)| old != new);
+    assert!(written == text, "docs/{name} is stale: {stale:?}\nwrite it anew: {REGENERATE}");
+}
+
+fn conclave(words: &[&str]) -> String {
+    let mut command = Command::new(binary());
+    command.arg0("conclave").args(words).env_clear().env("COLUMNS", "100");
+    output_of(&mut command, "").unwrap()
+}
+
+/// The section of a command, and those of all commands below it.
+fn sections(words: &[&str]) -> String {
+    let help = conclave(&[words, &["--help"]].concat());
+    let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
+    let (level, title) = (if words.len() > 1 { "###" } else { "##" }, [&["conclave"], words].concat().join(" "));
+    let mut text = format!("\n{level} {title}\n\n```text\n{}\n```\n", lines.join("\n"));
+    let listed = lines.iter().skip_while(|line| **line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    // A description goes on in lines with a deeper indent.
+    for name in listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
+        if !name.is_empty() && name != "help" {
+            text += &sections(&[words, &[name]].concat());
+        }
+    }
+    text
+}
+
+#[test]
+fn the_page_of_commands_is_current() {
+    let head = "# Commands\n\nEach command with its options, as `--help` prints them. This page is generated; a test keeps it current.\n";
+    assert_current("commands.md", &(head.to_owned() + &sections(&[])));
+}
+
+#[test]
+fn completions_know_nested_commands_and_those_of_protocols() {
+    for shell in ["zsh", "fish"] {
+        let script = conclave(&["completions", shell]);
+        assert!(["recover-majority", "if-lock"].iter().all(|word| script.contains(word)), "{shell}");
+    }
+    for (line, expected) in
+        [("member rec", "recover-majority"), ("etcd put --if", "--if-lock"), ("config from-z", "from-zoo-cfg")]
+    {
+        let ask = format!(
+            "COMP_WORDS=(conclave {line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))\n\
+             _conclave conclave \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[@]}}\"\n"
+        );
+        let script = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&script, conclave(&["completions", "bash"]) + &ask).unwrap();
+        assert_eq!(output_of(Command::new("bash").arg(script.path()), "").unwrap().trim(), expected);
+    }
+}
+
+const METRICS_HEAD: &str = "\
+# Metrics
+
+All metrics of a member, by their page on the admin address. The etcd port also serves etcd's page, as `/metrics`.
+[Monitoring](monitoring.md#alerts) has the alerts. This page is generated; a test keeps it current.
+
+Histograms and summaries also have the usual series `_count` and `_sum`, and the label `le` or `quantile`. A metric has no series while
+its subject is missing, such as a problem or a group.
+";
+
+/// The labels of the metrics that an idle cluster may show without a series, or without these labels. `*` ends a prefix.
+/// A page names each of its metrics also without a series, except that ZooKeeper's names some only on the leader.
+const RARE: &[(&str, &[&str])] = &[
+    ("conclave_disk_*", &[]),
+    ("conclave_memory_*", &[]),
+    ("conclave_placement_awaited_reports", &["group"]),
+    ("conclave_placement_hand_overs", &["group"]),
+    ("conclave_placement_missing_replicas", &["group"]),
+    ("conclave_placement_moves", &["group"]),
+    ("conclave_placement_planned_copies", &["group"]),
+    ("conclave_placement_shards*", &["group"]),
+    ("conclave_placement_workers", &["group"]),
+    ("conclave_problems", &["protocol", "kind", "severity"]),
+    ("conclave_protocol_quota_bytes", &["protocol"]),
+    ("etcd_debugging_server_alarms", &["server_id", "alarm_type"]),
+    ("etcd_server_client_requests_total", &["type", "client_api_version"]),
+    ("etcd_server_healthcheck", &["type", "name"]),
+    ("etcd_server_healthchecks_total", &["type", "name", "status"]),
+    ("etcd_server_learner_promote_failures", &["Reason"]),
+    ("grpc_server_handled_total", &["grpc_code", "grpc_method", "grpc_service", "grpc_type"]),
+    ("grpc_server_handling_seconds", &["grpc_method", "grpc_service", "grpc_type"]),
+    ("grpc_server_requests_seconds", &["requestClass"]),
+    ("http_server_requests_seconds", &["method", "uri"]),
+    ("quota_exceeded_error_per_namespace", &["key"]),
+    ("rocketmq_has_master", &["set"]),
+    ("rocketmq_in_sync_replicas", &["set"]),
+    ("rocketmq_master_epoch", &["set"]),
+    ("sentinel_down_replicas", &["set"]),
+    ("sentinel_following", &["set"]),
+    ("sentinel_has_master", &["set"]),
+    ("sentinel_master_epoch", &["set"]),
+    ("sentinel_promotable_replicas", &["set"]),
+];
+
+#[derive(Default)]
+struct Metric<'a> {
+    kind: &'a str,
+    help: &'a str,
+    /// `None`: it has no series.
+    labels: Option<BTreeSet<&'a str>>,
+}
+
+/// The metrics of a page. The series of each follow its type.
+fn metrics(page: &str) -> BTreeMap<&str, Metric<'_>> {
+    let (mut metrics, mut current) = (BTreeMap::<&str, Metric<'_>>::new(), "");
+    for line in page.lines() {
+        if let Some((name, help)) = line.strip_prefix("# HELP ").and_then(|rest| rest.split_once(' ')) {
+            metrics.entry(name).or_default().help = help;
+        } else if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
+            metrics.entry(name).or_default().kind = kind;
+            current = name;
+        } else if !line.starts_with('#') {
+            let pairs = line.split_once('{').into_iter().flat_map(|(_, labels)| labels.split("\","));
+            let labels = pairs.filter_map(|pair| Some(pair.split_once('=')?.0));
+            let known = metrics.get_mut(current).unwrap().labels.get_or_insert_default();
+            known.extend(labels.filter(|label| !["le", "quantile"].contains(label)));
+        }
+    }
+    metrics
+}
+
+fn table(page: &str) -> String {
+    let mut text = "| metric | type | labels | meaning |\n|---|---|---|---|\n".to_owned();
+    for (name, Metric { kind, help, mut labels }) in metrics(page) {
+        let is_meant = |rare: &str| rare.strip_suffix('*').map_or(rare == name, |prefix| name.starts_with(prefix));
+        if let Some((_, rare)) = RARE.iter().find(|(rare, _)| is_meant(rare)) {
+            labels.get_or_insert_default().extend(*rare);
+        }
+        let labels = labels.unwrap_or_else(|| panic!("{name} has no series: add its labels to RARE"));
+        assert!(!help.is_empty(), "{name} has no help");
+        let labels: Vec<String> = labels.iter().map(|label| format!("`{label}`")).collect();
+        // In OpenMetrics, only the series of a counter has the ending.
+        let ending = if kind == "counter" && page.ends_with("# EOF\n") { "_total" } else { "" };
+        let cells: [&str; 4] =
+            [&format!("`{name}{ending}`"), kind, &labels.join(", "), &help.trim_end_matches('.').replace('|', "\\|")];
+        text += &format!("| {} |\n", cells.join(" | ")).replace("|  |", "| |");
+    }
+    text
+}
+
+#[test]
+fn the_page_of_metrics_is_current() {
+    let ensemble = Ensemble::start(3).unwrap();
+    let mut text = METRICS_HEAD.to_owned();
+    let (_, index) = admin::get(&ensemble.members()[0].admin, "/").unwrap();
+    let listed = index.lines().filter_map(|line| line.trim().split_once(" metrics of "));
+    let listed = listed.filter(|(path, _)| path.starts_with("/metrics/"));
+    for (path, title) in [("/metrics", "Member")].into_iter().chain(listed) {
+        let path = path.trim();
+        let page = Wait::new(&format!("{path} of the leader")).until(|| -> anyhow::Result<String> {
+            let leader = ensemble.member(&ensemble.leader_known_by("m1")?);
+            let (code, page) = admin::get(&leader.admin, path)?;
+            anyhow::ensure!(code == 200 && admin::status(&leader.admin)?["role"] == "leader", "{code} {page}");
+            Ok(page)
+        });
+        text += &format!("\n## {title}\n\n`{path}`\n\n{}", table(&page.unwrap()));
+    }
+    ensemble.stop().unwrap();
+    assert_current("metrics.md", &text);
+}
