@@ -9,9 +9,9 @@ use std::process::Command;
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
 
-use super::program::Toolchain;
+use super::program::{self, Toolchain};
 use super::{VERSION, files_in, output, read};
-use crate::cargo::{self, WITH_S3};
+use crate::cargo::WITH_S3;
 use crate::editor::BUNDLE;
 
 /// The name of the file in all packages.
@@ -106,7 +106,7 @@ fn editor(root: &Path) -> anyhow::Result<String> {
 
 /// The list of the crates that are linked, and then each of their texts once.
 fn crates(root: &Path, target: &str) -> anyhow::Result<String> {
-    let ask = |arguments: &[&str]| output(cargo::command().args(arguments).arg("--locked").current_dir(root));
+    let ask = |arguments: &[&str]| output(program::cargo().args(arguments).arg("--locked").current_dir(root));
     // The metadata alone would add the features that tests switch on, with their crates.
     let tree = ["tree", "--package=conclave", "--edges=normal,no-proc-macro", "--prefix=none", "--target", target];
     let tree = ask(&[&tree[..], &WITH_S3[..]].concat())?;

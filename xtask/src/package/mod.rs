@@ -80,12 +80,12 @@ fn release(workshop: &Workshop) -> anyhow::Result<()> {
         }
     }
     chart(workshop)?;
-    checksums(&workshop.root.join(RELEASE))
+    finish(&workshop.root.join(RELEASE))
 }
 
 fn one(workshop: &Workshop, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
     program::build(workshop, &[choice.architecture])?.iter().try_for_each(|program| pack(workshop, program))?;
-    checksums(&workshop.root.join(RELEASE))
+    finish(&workshop.root.join(RELEASE))
 }
 
 /// The repository, and the date of all files that are made from it.
@@ -172,11 +172,16 @@ fn chart(workshop: &Workshop) -> anyhow::Result<()> {
     must_succeed(workshop.tar(&folder, &workshop.finished(CHART)).args(["--create", "--gzip", "conclave"]))
 }
 
-/// Writes the checksums of all files in a folder, and prints the files.
+/// Writes the checksums of all files in a folder.
 fn checksums(folder: &Path) -> anyhow::Result<()> {
     let files: Vec<PathBuf> = files_in(folder)?.into_iter().filter(|file| !file.ends_with(CHECKSUMS)).collect();
     let names = files.iter().filter_map(|file| file.file_name());
     fs::write(folder.join(CHECKSUMS), output(Command::new("sha256sum").args(names).current_dir(folder))?)?;
+    Ok(())
+}
+
+fn finish(folder: &Path) -> anyhow::Result<()> {
+    checksums(folder)?;
     for file in files_in(folder)? {
         say(&format!("{:>10} bytes  {}", file.metadata()?.len(), file.display()));
     }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 
 use super::{WORK, Workshop, licences, output};
-use crate::cargo::{self, WITH_S3};
+use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
 use crate::screen::say;
 use crate::test::install::need;
@@ -73,6 +73,13 @@ impl fmt::Display for Architecture {
     }
 }
 
+/// Cargo with the features of the program alone. With those of the whole workspace, it would link crates that only tests need.
+pub(super) fn cargo() -> Command {
+    let mut cargo = crate::cargo::command();
+    cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
+    cargo
+}
+
 /// The compilers for an architecture.
 pub(super) struct Toolchain {
     architecture: Architecture,
@@ -130,7 +137,7 @@ impl Toolchain {
         // Panics and backtraces name no folder of this machine.
         flags.extend(env::var("CARGO_HOME").map(|home| format!("--remap-path-prefix={home}=/cargo")));
         flags.push(format!("--remap-path-prefix={}=/conclave", workshop.root.display()));
-        let mut build = cargo::command();
+        let mut build = cargo();
         build.args(["build", "--release", "--locked", "--package", "conclave", "--target", target]).args(WITH_S3);
         build.args(["--config", &format!("target.{target}.rustflags = {}", serde_json::to_string(&flags)?)]);
         if *architecture != Architecture::NATIVE {
