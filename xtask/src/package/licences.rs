@@ -57,9 +57,12 @@ fn c_library(toolchain: &Toolchain) -> anyhow::Result<String> {
     let sources = output(Command::new("dpkg-query").args(["--show", fields, package]))?;
     let version = sources.split(", ").find_map(|source| source.strip_prefix("glibc (= ")?.strip_suffix(')'));
     let version = version.with_context(|| format!("{package} is not built from glibc, but from {sources}"))?;
+    let system = read("/etc/os-release")?;
+    let distribution = system.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
+    let distribution = distribution.context("/etc/os-release has no PRETTY_NAME")?.trim_matches('"');
     let notice = format!(
         "The program is linked statically with the GNU C Library, which has the GNU Lesser General Public License 2.1 or later.\n\
-         The library is unchanged. Its source is the source package glibc {version} of the system that built the program.\n\
+         The library is unchanged. Its source is the source package glibc {version} of {distribution}.\n\
          You may change the library, link Conclave with your version, and reverse engineer the program to debug your changes.\n\
          To link it again, install your library and run `cargo xtask package static` in the source of Conclave {VERSION}.\n\
          If you pass the program on, offer the sources of glibc and of Conclave in the same place.\n\

@@ -172,10 +172,10 @@ fn chart(workshop: &Workshop) -> anyhow::Result<()> {
     must_succeed(workshop.tar(&folder, &workshop.finished(CHART)).args(["--create", "--gzip", "conclave"]))
 }
 
-/// Writes the checksums of all files in a folder.
+/// Writes the checksums of this version's files in a folder.
 fn checksums(folder: &Path) -> anyhow::Result<()> {
-    let files: Vec<PathBuf> = files_in(folder)?.into_iter().filter(|file| !file.ends_with(CHECKSUMS)).collect();
-    let names = files.iter().filter_map(|file| file.file_name());
+    let files = files_in(folder)?;
+    let names = files.iter().filter_map(|file| file.file_name()?.to_str()).filter(|name| name.contains(VERSION));
     fs::write(folder.join(CHECKSUMS), output(Command::new("sha256sum").args(names).current_dir(folder))?)?;
     Ok(())
 }
@@ -240,7 +240,8 @@ mod tests {
             let list =
                 output(list.args(["--list", "--verbose", "--utc", "--file", CHART]).current_dir(&release)).unwrap();
             assert!(list.lines().all(|line| line.contains(" 0/0 ") && line.contains("2027-01-15")), "{list}");
-            // The second run must not list the checksums themselves.
+            // Neither the file of an older version nor the checksums of the first run are listed.
+            fs::write(release.join("conclave-0.0.1.tgz"), "").unwrap();
             (0..2).for_each(|_| checksums(&release).unwrap());
             read(release.join(CHECKSUMS)).unwrap()
         });

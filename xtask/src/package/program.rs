@@ -135,7 +135,8 @@ impl Toolchain {
         let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
         flags.push(format!("-Clink-arg=-Wl,-z,max-page-size={}", architecture.page_bytes()));
         // Panics and backtraces name no folder of this machine.
-        flags.extend(env::var("CARGO_HOME").map(|home| format!("--remap-path-prefix={home}=/cargo")));
+        let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")));
+        flags.extend(home.map(|home| format!("--remap-path-prefix={home}=/cargo")));
         flags.push(format!("--remap-path-prefix={}=/conclave", workshop.root.display()));
         let mut build = cargo();
         build.args(["build", "--release", "--locked", "--package", "conclave", "--target", target]).args(WITH_S3);
