@@ -341,6 +341,11 @@ pub(crate) fn rustc_for_macos(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(conda(&folder(root).join("rust-macos"), &["rust=1.96.0", "rust-std-aarch64-apple-darwin=1.96.0"])?.join("rustc"))
 }
 
+/// The builder of the manual's site.
+pub(crate) fn mdbook(root: &Path) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join("mdbook"), &["mdbook=0.5.2"])?.join("mdbook"))
+}
+
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };

@@ -35,9 +35,10 @@ const SLOW: &[(&str, &[&str])] = &[
 ];
 
 /// Commands of `cargo xtask` that belong to the slow tests, with their titles. Their options turn off the checks of durations.
-pub(super) const COMMANDS: [(&str, &[&str]); 10] = [
+pub(super) const COMMANDS: [(&str, &[&str]); 11] = [
     ("rolling upgrade", &["upgrade", OLD_VERSIONS[0], "--", "--writes", "10", "--longest-write", "180", "--ttl", "30"]),
     ("lints of other languages", &["lint"]),
+    ("site of the manual", &["manual"]),
     ("oracle of etcd", &["oracle", "etcd", "--operations", "3000", "--quiet-seconds", "0"]),
     ("oracle of ZooKeeper", &["oracle", "zookeeper", "--operations", "3000"]),
     ("oracle of Kafka", &["oracle", "kafka", "--operations", "100"]),

@@ -7,6 +7,7 @@
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
 //! | [`protocols`] | that tables by protocol name all protocols |
+//! | [`manual`] | that the manual lists each page once, stays short, and names tests only for developers |
 //! | [`claims`] | that the tests that pages name exist |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |
 
@@ -14,6 +15,7 @@ mod claims;
 mod facts;
 mod layers;
 mod manifest;
+mod manual;
 mod pages;
 mod protocols;
 mod source;
@@ -53,6 +55,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
         findings.extend(manifest::check(file));
         findings.extend(pages::check(file, &headings, |target| root.join(target).exists()));
     }
+    findings.extend(manual::check(&files));
     findings.extend(source::stale_exceptions(&files));
     findings.extend(protocols::check(&files));
     for finding in &findings {

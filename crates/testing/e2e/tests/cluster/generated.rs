@@ -1,4 +1,4 @@
-//! What is made from the program: the manual's pages of commands and of metrics, and the completions for shells.
+//! Generated texts: the manual's pages of commands and of metrics, and the completions for shells.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::CommandExt as _;
