@@ -29,9 +29,11 @@ smart-punctuation = false
 print.enable = false
 "#;
 
-/// Room for tables, and for 100 columns of text.
+/// Room for tables, and for 100 columns of text. The arrows at the sides would cover it, so they stand below the page.
 const STYLE: &str = "\
 :root { --content-max-width: 1000px; }
+.nav-wide-wrapper { display: none; }
+.nav-wrapper { display: block; }
 table { margin-left: 0; }
 table td, table thead th { padding: 3px 10px; }
 ";
