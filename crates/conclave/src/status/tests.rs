@@ -91,7 +91,7 @@ fn members_of_an_older_version_show_their_own_problems() {
     for part in [
         "no quorum for writes in term 5. The figures are from m2",
         "members that cannot commit writes: 2, on m1, m2",
-        "Other members may still have a quorum.",
+        "Start the stopped members, and check the network and the disks.",
     ] {
         assert!(cut_off.contains(part), "{part:?} is missing in\n{cut_off}");
     }

@@ -28,7 +28,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             Problem::critical(
                 "no_quorum",
                 "members that cannot commit writes",
-                "Other members may still have a quorum. `/health` of each affected member names the reason.",
+                "Start the stopped members, and check the network and the disks. `/health` of each affected member names the reason.",
             ),
             !report.can_commit,
         ),
