@@ -149,6 +149,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     } else {
         terminal::print(&show::text(&arguments.task, &report, like.as_ref(), Style::for_output()));
     }
+    if let Some(warning) = show::warning(&arguments.task, like.as_ref()) {
+        terminal::print_note(warning);
+    }
     Ok(())
 }
 

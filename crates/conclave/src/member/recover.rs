@@ -37,10 +37,9 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
     if finished.with_context(|| format!("cannot finish the recovery of {}", options.data.display()))? {
         take_over::lift_fence(&options.data)?;
         terminal::print_line(&format!(
-            "finished an interrupted recovery: {} is a cluster of its own now. Start it with `conclave serve --config {}`, then \
-             add members with `conclave member add`",
+            "finished an interrupted recovery: {} is a cluster of its own now. {}",
             configuration.member,
-            config.display()
+            next_steps(config)
         ));
         return Ok(());
     }
@@ -93,13 +92,21 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
     let aside = file_owner::write_as_owner(&options.data, found)
         .with_context(|| format!("cannot make {} a new cluster", options.data.display()))?;
     terminal::print_line(&format!(
-        "{name} is a cluster of its own now, starting at revision {revision} or above. Start it with `conclave serve --config {}`, \
-         then add members with `conclave member add`. The old data is in {}. The cluster refuses the lost members if they \
-         return",
-        config.display(),
+        "{name} is a cluster of its own now, starting at revision {revision} or above. {}. The old data is in {}. The cluster \
+         refuses the lost members if they return",
+        next_steps(config),
         aside.display()
     ));
     Ok(())
+}
+
+/// The service comes first: `conclave serve` as root leaves files that the service cannot open.
+fn next_steps(config: &Path) -> String {
+    format!(
+        "Start it with `systemctl start conclave`, or without systemd with `conclave serve --config {}`. Then add members with \
+         `conclave member add`",
+        config.display()
+    )
 }
 
 /// Names the members that `--fence` stops.
@@ -262,6 +269,12 @@ mod tests {
         options.listen_peer = Some("127.0.0.1:0".to_owned());
         node::start(options.clone(), protocols::all()).await.expect("nothing stands against it").stop().await;
         backup::read_survivor(&options.data, &options, &protocols::all()).expect("it is stopped")
+    }
+
+    #[test]
+    fn the_next_steps_name_the_service_and_the_command() {
+        let steps = next_steps(Path::new("m1.toml"));
+        assert!(steps.contains("`systemctl start conclave`") && steps.contains("serve --config m1.toml`"), "{steps}");
     }
 
     #[tokio::test(flavor = "multi_thread")]

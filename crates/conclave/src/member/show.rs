@@ -70,8 +70,9 @@ fn new_member(
         _ => "a learner that becomes a voter when it has caught up",
     };
     format!(
-        "# {} was added with ID {}, as {standing}.\n# This is its configuration. Check the lines marked FILL IN, then \
-         start it with `conclave serve --config FILE`.\n{}",
+        "# {} was added with ID {}, as {standing}.\n# This is its configuration. Check the lines marked FILL IN.\n\
+         # Save it as /etc/conclave/conclave.toml and run `systemctl start conclave`. Without systemd, run \
+         `conclave serve --config FILE`.\n{}",
         member.name,
         member.id,
         configuration(report, member, like, zone)
@@ -83,6 +84,14 @@ const ALONE: &str = "
 # This file lists the members only. Copy the other sections from another member's file: without the keys tls_*, this member
 # does not use TLS. `conclave member add --config FILE` copies them.
 ";
+
+/// The same for standard error, because standard output usually goes into a file.
+pub(super) fn warning(task: &Task, like: Option<&Configuration>) -> Option<&'static str> {
+    (matches!(task, Task::Add { .. }) && like.is_none()).then_some(
+        "warning: without --config, the new file lists the members only, so the member does not use TLS. Copy the other sections \
+         from another member's file",
+    )
+}
 
 /// The configuration file that a new member starts with.
 pub(super) fn configuration(
@@ -159,7 +168,9 @@ mod tests {
         let options = loaded.configuration.node_options();
         assert!(options.join);
         assert_eq!((options.id.0, options.members.len(), options.members[0].priority), (4, 2, 1));
-        assert!(printed.contains("does not use TLS"), "{printed}");
+        assert!(printed.contains("does not use TLS") && printed.contains("`systemctl start conclave`"), "{printed}");
+        assert!(warning(&task, None).unwrap().contains("does not use TLS"));
+        assert_eq!((warning(&task, Some(&loaded.configuration)), warning(&Task::List, None)), (None, None));
     }
 
     #[test]
