@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use node::{DIARY_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER};
+use node::{DIARY_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfinished_recovery};
 use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, fstat, openat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
@@ -41,12 +41,26 @@ pub(crate) fn write_as_owner<T>(data: &Path, write: impl FnOnce() -> anyhow::Res
     }
     let written = write();
     // Also after a failure, so that the owner can run the command again.
-    let tops = created.map_or_else(|| MEMBER_FOLDERS.map(|folder| data.join(folder)).to_vec(), |top| vec![top]);
-    let given = tops.iter().try_for_each(|top| give(CWD, top, (user, group)));
+    let tops = created.map_or_else(|| own_entries(data), |top| Ok(vec![top]));
+    let given = tops.and_then(|tops| tops.iter().try_for_each(|top| give(CWD, top, (user, group))));
     let written = written?;
     let shown = data.display();
     given.with_context(|| format!("cannot give {shown} to its owner: run `chown -R {user}:{group} {shown}`"))?;
     Ok(written)
+}
+
+/// The entries of a data folder that a member or a recovery writes. Others, such as `lost+found`, keep their owner.
+fn own_entries(data: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut own = Vec::new();
+    for entry in std::fs::read_dir(data)? {
+        let path = entry?.path();
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let is_old_data = name.strip_prefix("before-").is_some_and(|seconds| seconds.parse::<u64>().is_ok());
+        if MEMBER_FOLDERS.contains(&name) || is_old_data || name == "replaces" || path == unfinished_recovery(data) {
+            own.push(path);
+        }
+    }
+    Ok(own)
 }
 
 /// Gives away what root owns at and below `name`. The new owner can change the folders meanwhile, so no link is followed.
@@ -81,5 +95,17 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(existing(&folder.path().join("a/b")), folder.path());
         assert_eq!(existing(folder.path()), folder.path());
+    }
+
+    #[test]
+    fn the_files_of_a_recovery_go_to_the_owner_and_foreign_ones_do_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let own = ["before-17", LOG_FOLDER, "recovered.unfinished", "replaces"];
+        for name in own.iter().chain(&["before-upgrade", "lost+found"]) {
+            std::fs::create_dir(folder.path().join(name)).unwrap();
+        }
+        let mut found = own_entries(folder.path()).unwrap();
+        found.sort();
+        assert_eq!(found, own.map(|name| folder.path().join(name)));
     }
 }
