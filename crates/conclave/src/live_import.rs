@@ -46,7 +46,7 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
     crate::runtime()?.block_on(async {
         let reached = connect_cluster(&members.cluster).await?;
         closed_everywhere(name, &reached.members, members.skip_unreachable).await?;
-        Ok(follow(arguments, Arc::new(reached)).await?)
+        Ok(follow(arguments, Arc::new(reached)).await.map_err(protocols::with_login_hint)?)
     })
 }
 
@@ -171,5 +171,19 @@ impl Target for ClusterClient {
 
     fn print(&self, line: &str) {
         terminal::print_line(line);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use frontend::CommandError;
+
+    use super::*;
+
+    #[test]
+    fn only_a_missing_login_gets_the_hint_about_the_user() {
+        let shown = |text: &str| protocols::with_login_hint(CommandError::Remote(text.to_owned())).to_string();
+        assert!(shown("etcdserver: user name is empty").ends_with("add --user root:PASSWORD"));
+        assert_eq!(shown("connection refused"), "connection refused");
     }
 }

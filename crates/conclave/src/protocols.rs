@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use frontend::live::LiveImport;
 use frontend::live::load::Guarded;
-use frontend::{Component, Dataset, FrontEnd, Service, shared_protocols};
+use frontend::{CommandError, Component, Dataset, FrontEnd, Service, shared_protocols};
 
 /// All protocols, in the order in which people read of them.
 pub(crate) static FRONT_ENDS: &[&FrontEnd] = &[
@@ -67,4 +67,14 @@ pub(crate) fn named(name: &str) -> anyhow::Result<&'static FrontEnd> {
         let names: Vec<_> = FRONT_ENDS.iter().map(|front_end| front_end.name).collect();
         anyhow::anyhow!("unknown protocol {name}: use one of {}", names.join(", "))
     })
+}
+
+/// Adds the remedy to the error of a live import whose source requires a login. etcd's own text names none.
+pub(crate) fn with_login_hint(error: CommandError) -> CommandError {
+    match error {
+        CommandError::Remote(text) if text.contains("etcdserver: user name is empty") => {
+            CommandError::Remote(format!("{text}. etcd has authentication enabled: add --user root:PASSWORD"))
+        }
+        other => other,
+    }
 }
