@@ -306,15 +306,19 @@ fn admin_options(
     }
 }
 
-fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
+fn certificate_files(configuration: &Configuration) -> Vec<admin::CertificateFile> {
     let file = |(key, file): (String, String)| {
-        let has_authorities = (key.contains(".tls_") || key.starts_with("tls.")) && key.ends_with("authorities");
-        let is_certificate = has_authorities || key.ends_with(".tls_certificate") || key == "tls.certificate";
+        let has_authorities = key.ends_with("_authorities");
+        let is_certificate = has_authorities || key.ends_with("tls_certificate") || key == "tls.certificate";
         is_certificate.then(|| admin::CertificateFile { key, path: configuration.base.join(file), has_authorities })
     };
+    config::common(configuration).into_iter().filter_map(file).collect()
+}
+
+fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
     admin::HostOptions {
         data: configuration.data_folder(),
-        certificates: config::common(configuration).into_iter().filter_map(file).collect(),
+        certificates: certificate_files(configuration),
         members: crate::cluster::of_configuration(configuration),
         zones: configuration.zones(),
         memory_bytes: configuration.limits.memory_bytes.map(|bytes| bytes.max(configuration.need().memory_bytes())),
@@ -352,4 +356,29 @@ async fn stop(member: node::Running, servers: Servers) {
 async fn ended_within(limit: Duration, mut listeners: JoinSet<()>) -> bool {
     let ended = async { while listeners.join_next().await.is_some() {} };
     timeout(limit, ended).await.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_certificates_of_outgoing_connections_are_watched_too() {
+        use config::Keyed as _;
+        let expected = [
+            ("backup.s3_authorities", true),
+            ("eureka.peer_tls_certificate", false),
+            ("kafka.broker_tls_authorities", true),
+            ("peers.tls_certificate", false),
+            ("sentinel.server_tls_certificate", false),
+            ("tls.client_authorities", true),
+        ];
+        let mut configuration = Configuration::default();
+        for key in expected.iter().map(|(key, _)| *key).chain(["kafka.broker_tls_key"]) {
+            configuration.read(key, "a.pem").unwrap();
+        }
+        let files = certificate_files(&configuration);
+        let watched: Vec<_> = files.iter().map(|file| (file.key.as_str(), file.has_authorities)).collect();
+        assert_eq!(watched, expected);
+    }
 }
