@@ -100,6 +100,13 @@ fn a_second_waiter_gets_the_events_while_the_first_is_busy() {
 }
 
 #[test]
+fn the_address_of_a_listener_is_not_free() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    assert!(!is_free(listener.local_addr().unwrap()));
+    assert!(is_free("127.0.0.1:0".parse().unwrap()));
+}
+
+#[test]
 fn an_unnamed_file_takes_synced_writes_and_leaves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut file = unnamed_file(folder.path()).unwrap();

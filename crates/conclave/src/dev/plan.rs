@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::hash::{BuildHasher as _, Hasher as _};
-use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
@@ -138,7 +137,7 @@ fn fresh_name() -> String {
 /// `dev` holds a name for every port of its members. The system frees the name when `dev` ends.
 fn reserve(port: u16) -> Option<OwnedFd> {
     let held = os::hold_name(&format!("conclave-dev-port-{port}"))?;
-    TcpListener::bind((HOST, port)).is_ok().then_some(held)
+    os::is_free((std::net::Ipv4Addr::LOCALHOST, port).into()).then_some(held)
 }
 
 /// The search for ports. What can be had is a question to the outside, so that tests can answer it.

@@ -72,6 +72,11 @@ pub fn hold_name(name: &str) -> Option<OwnedFd> {
     Some(UnixListener::bind_addr(&abstract_address(name.as_bytes()).ok()?).ok()?.into())
 }
 
+/// Whether no other process listens at the address.
+pub fn is_free(address: std::net::SocketAddr) -> bool {
+    std::net::TcpListener::bind(address).is_ok()
+}
+
 /// Kills this process when the thread that started it ends. The caller must then check that its parent has not ended before.
 pub fn end_with_parent() -> io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)

@@ -11,6 +11,7 @@ mod tests;
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
+use std::net::{TcpListener, TcpStream};
 use std::num::NonZeroU64;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::SocketAddr;
@@ -26,14 +27,19 @@ pub use self::poller::{Events, Poller};
 /// A process looks this often whether its parent has ended.
 const PARENT_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A listener on this machine accepts a connection within this time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// macOS has no hard limit on open files, but may refuse a soft limit above its `OPEN_MAX`.
 const OPEN_MAX: u64 = 10_240;
 
-/// Makes a file durable. On macOS, `fsync` leaves the data in the disk's cache.
+/// Makes a file durable. On macOS, `fsync` leaves the data in the disk's cache, but some file systems have nothing better.
 pub fn sync_data(file: impl AsFd) -> rustix::io::Result<()> {
     #[cfg(target_vendor = "apple")]
-    return rustix::fs::fcntl_fullfsync(file);
-    #[cfg(not(target_vendor = "apple"))]
+    match rustix::fs::fcntl_fullfsync(&file) {
+        Err(Errno::NOTSUP) => {}
+        outcome => return outcome,
+    }
     rustix::fs::fsync(file)
 }
 
@@ -88,6 +94,12 @@ pub fn hold_name(name: &str) -> Option<OwnedFd> {
     rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok().then_some(file)
 }
 
+/// Whether no other process listens at the address. BSD lets a bind succeed beside a listener on all addresses, so this also connects.
+pub fn is_free(address: std::net::SocketAddr) -> bool {
+    let can_bind = TcpListener::bind(address).is_ok();
+    can_bind && TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_err()
+}
+
 /// Starts a thread that kills this process when it gets another parent.
 pub fn end_with_parent() -> io::Result<()> {
     let parent = getppid();
@@ -100,11 +112,14 @@ pub fn end_with_parent() -> io::Result<()> {
     std::thread::Builder::new().name("parent".to_owned()).spawn(watch).map(drop)
 }
 
-/// Raises the limit on open files to the hard limit, or to 10,240 if there is none.
+/// Raises the limit on open files to the hard limit, or to 10,240 if there is none or the system refuses it.
 pub fn raise_open_files_limit() -> io::Result<()> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let current = current.map(|current| current.max(maximum.unwrap_or(OPEN_MAX)));
-    Ok(setrlimit(Resource::Nofile, Rlimit { current, maximum })?)
+    let raise = |limit| {
+        let current = current.map(|current| current.max(limit));
+        setrlimit(Resource::Nofile, Rlimit { current, maximum })
+    };
+    Ok(raise(maximum.unwrap_or(OPEN_MAX)).or_else(|_| raise(OPEN_MAX))?)
 }
 
 /// Unsupported: in POSIX, all threads of a process have one niceness.
