@@ -44,6 +44,17 @@ jobs:
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 
+  macos:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup target add aarch64-apple-darwin
+      - run: cargo xtask portable
+
   dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
