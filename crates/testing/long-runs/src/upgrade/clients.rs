@@ -8,6 +8,7 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::load::Load;
 use conclave_e2e::storm::etcd::{Size, Storm};
 
+use super::protocols::Protocols;
 use super::watched::Watched;
 use crate::command_line::say;
 use crate::storm::zookeeper::clients::{ClientGroup, FOLDER, Observer};
@@ -36,6 +37,7 @@ pub(super) struct Clients {
     load: Load,
     crowd: ClientGroup,
     watched: Watched,
+    protocols: Option<Protocols>,
 }
 
 impl Clients {
@@ -48,19 +50,26 @@ impl Clients {
         let crowd = ClientGroup::start(&addresses, SESSIONS, ttl)?;
         let storm = Storm::begin(&ensemble.etcd(), size(ttl), say).await?;
         say(&format!("{SESSIONS} sessions with an ephemeral node each"))?;
-        Ok(Clients { storm, load, crowd, watched })
+        Ok(Clients { storm, load, crowd, watched, protocols: Protocols::start(ensemble)? })
     }
 
-    /// Waits until each writer of either protocol was acknowledged that many further writes.
+    /// Waits until the fast writers of etcd and ZooKeeper were acknowledged that many further writes. Checks the data of all protocols.
     pub(super) async fn advance(&mut self, further: u64) -> anyhow::Result<()> {
         let lost = self.crowd.lost();
         ensure!(lost == 0, "{lost} sessions ended while their clients lived");
-        self.load.advance(further).await
+        self.load.advance(further).await?;
+        self.protocols.as_mut().map_or(Ok(()), Protocols::advance)
+    }
+
+    /// Checks what holds while a member runs the old version.
+    pub(super) fn check_mixed(&self) -> anyhow::Result<()> {
+        self.protocols.as_ref().map_or(Ok(()), Protocols::check_mixed)
     }
 
     /// Ends all clients and checks that none lost anything. `limit` is the longest time without an answer for a client that writes
     /// through one member, and moves on to the next when it is lost.
     pub(super) async fn end(self, ensemble: &Ensemble, limit: Duration) -> anyhow::Result<()> {
+        self.protocols.map_or(Ok(()), Protocols::end)?;
         let left = Observer::new(&zookeeper(ensemble))?.children(FOLDER)?.len();
         ensure!(left == SESSIONS, "{left} of {SESSIONS} ephemeral nodes are left");
         let _silent = self.crowd.stop()?;

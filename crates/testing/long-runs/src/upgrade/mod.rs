@@ -1,15 +1,21 @@
 //! `cargo xtask upgrade`: the members of a running ensemble are replaced one by one by those of another version, while clients
-//! of both protocols are at work and leaders are killed. Halfway all members go back to the old version.
+//! of all protocols are at work and leaders are killed. Halfway all members go back to the old version.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | [`rolling`] | replaces members, and compares their states |
 //! | [`clients`] | all clients, and what they must not lose |
+//! | [`protocols`] | the writers of all protocols and of placement |
+//! | [`data`] | what each of them writes and checks |
+//! | [`writer`] | the thread of one of them |
 //! | [`watched`] | a watch of ZooKeeper |
 
 mod clients;
+mod data;
+mod protocols;
 mod rolling;
 mod watched;
+mod writer;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,14 +38,17 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
     // m2 leads: a member of the old version sends a snapshot to one of the new version.
     members.replace_by_snapshot("m1", Version::New, "m2").await?;
+    clients.advance(writes).await?;
     members.kill_leader()?;
     clients.advance(writes).await?;
     members.replace("m2", Version::New)?;
     members.finish_too_early()?;
     clients.advance(writes).await?;
+    clients.check_mixed()?;
 
     // m1 leads: a member of the new version sends a snapshot to one of the old version.
     members.replace_by_snapshot("m2", Version::Old, "m1").await?;
+    clients.advance(writes).await?;
     members.kill_leader()?;
     clients.advance(writes).await?;
     members.replace("m1", Version::Old)?;

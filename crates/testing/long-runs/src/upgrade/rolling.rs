@@ -35,6 +35,10 @@ pub(super) struct Rolling {
     versions: BTreeMap<String, Version>,
     /// The newest peer protocol of the old version.
     old_protocol: Option<u64>,
+    /// Whether both versions have the same peer protocol and the same late tables. It is known once they have run together.
+    has_one_level: bool,
+    /// The configuration files as the old version wrote them.
+    files: Vec<String>,
 }
 
 impl Rolling {
@@ -43,7 +47,8 @@ impl Rolling {
         let ensemble = Ensemble::start_by(&old, 3, &SETTINGS)?;
         let versions = ensemble.members().iter().map(|member| (member.name.clone(), Version::Old)).collect();
         let old_protocol = newest_peer_protocol(&ensemble.members()[0])?;
-        Ok(Rolling { ensemble, old, new, versions, old_protocol })
+        let files = files(&ensemble)?;
+        Ok(Rolling { ensemble, old, new, versions, old_protocol, has_one_level: false, files })
     }
 
     pub(super) fn ensemble(&self) -> &Ensemble {
@@ -90,24 +95,26 @@ impl Rolling {
         say(&format!("{leader} ({version:?}) led, was killed and started again"))
     }
 
-    /// `conclave upgrade finish` says what it waits for while a member has an older peer protocol.
+    /// `conclave upgrade finish` says what it waits for while a member has an older peer protocol, or lacks late tables.
     pub(super) fn finish_too_early(&mut self) -> anyhow::Result<()> {
         self.ensemble.use_program(&self.new);
-        if self.has_one_protocol()? {
+        self.has_one_level =
+            self.has_one_protocol()? && self.ensemble.command("upgrade", &["status"])?["finished"] == true;
+        if self.has_one_level {
             let report = self.ensemble.command("upgrade", &["finish"])?;
             ensure!(report["finished"] == true, "{report}");
-            return say("both versions have the same peer protocol, so the upgrade waits for no member");
+            return say("both versions have the same peer protocol and tables, so the upgrade waits for no member");
         }
         let refused = self.ensemble.command("upgrade", &["finish"]).err().context("the upgrade finished too early")?;
         ensure!(refused.to_string().contains("Upgrade all members first"), "{refused:#}");
         say(&refused.to_string())
     }
 
-    /// Ends the upgrade. A member that comes back with an older peer protocol hears why it is refused.
+    /// Ends the upgrade. A member that comes back with a lower level hears why it is refused.
     pub(super) fn finish(&mut self, name: &str) -> anyhow::Result<()> {
         let report = self.ensemble.command("upgrade", &["finish"])?;
         ensure!(report["finished"] == true, "{report}");
-        if self.has_one_protocol()? {
+        if self.has_one_level {
             self.replace(name, Version::Old)?;
             say(&format!("the upgrade is finished, and {name} still works with the old version"))?;
             return self.replace(name, Version::New);
@@ -126,6 +133,7 @@ impl Rolling {
 
     /// Ends all members in order.
     pub(super) fn stop(self) -> anyhow::Result<()> {
+        ensure!(files(&self.ensemble)? == self.files, "the configuration files have changed");
         self.ensemble.stop()
     }
 
@@ -208,6 +216,10 @@ fn newest_peer_protocol(member: &Member) -> anyhow::Result<Option<u64>> {
     let report: Value = serde_json::from_str(&body).unwrap_or_default();
     let own = report["members"].as_array().and_then(|lines| lines.iter().find(|line| line["name"] == member.name));
     Ok(own.and_then(|line| line["newest_peer_protocol"].as_u64()))
+}
+
+fn files(ensemble: &Ensemble) -> std::io::Result<Vec<String>> {
+    ensemble.members().iter().map(|member| std::fs::read_to_string(&member.config)).collect()
 }
 
 fn diary(member: &Member) -> anyhow::Result<String> {

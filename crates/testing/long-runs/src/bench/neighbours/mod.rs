@@ -7,7 +7,7 @@
 //! | [`cluster`] | members, and a cap on their memory |
 //! | [`etcd`], [`zookeeper`], [`kafka`], [`rocketmq`], [`registries`], [`redis`] | the requests of each protocol |
 
-pub(super) mod cluster;
+pub(crate) mod cluster;
 mod etcd;
 mod kafka;
 mod loads;
@@ -16,7 +16,7 @@ mod placement;
 mod quiet;
 mod redis;
 mod registries;
-pub(super) mod rocketmq;
+pub(crate) mod rocketmq;
 mod waits;
 pub(super) mod zookeeper;
 

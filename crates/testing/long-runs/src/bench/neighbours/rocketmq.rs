@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::cluster::{Cluster, connect, exchange, with_length};
 use super::quiet::{Renew, SESSION_SECONDS, Write, reconnecting};
 
-const PUT_KV_CONFIG: i32 = 100;
+pub(crate) const PUT_KV_CONFIG: i32 = 100;
 const REGISTER_BROKER: i32 = 103;
 const WIPE_WRITE_PERM_OF_BROKER: i32 = 205;
 const QUERY_DATA_VERSION: i32 = 322;
@@ -19,7 +19,7 @@ const QUERY_DATA_VERSION: i32 = 322;
 /// The version of a broker's topics.
 pub(crate) const VERSION: &str = r#"{"counter":1,"stateVersion":0,"timestamp":1}"#;
 
-fn frame(code: i32, fields: &Value, body: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(code: i32, fields: &Value, body: &[u8]) -> Vec<u8> {
     let header = json!({"code": code, "opaque": 1, "version": 513, "extFields": fields});
     with_length(&[&with_length(header.to_string().as_bytes()), body].concat())
 }
@@ -51,7 +51,7 @@ impl Broker {
         Ok(Broker { fields, _port: port })
     }
 
-    fn version_query(&self) -> Vec<u8> {
+    pub(crate) fn version_query(&self) -> Vec<u8> {
         frame(QUERY_DATA_VERSION, &self.fields, VERSION.as_bytes())
     }
 
