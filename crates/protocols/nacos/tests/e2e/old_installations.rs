@@ -236,13 +236,12 @@ async fn a_content_of_more_than_a_megabyte_and_a_long_url_are_taken() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_with_long_heads_stay_within_the_memory_of_clients() {
-    // A connection with a grown buffer takes 160 KiB, so the seventh has no room.
+    // A connection with a grown buffer takes 160 KiB, so one of seven has no room.
     let member = Member::with_memory(&[], 1 << 20).await;
     let request = format!("GET /nacos/v1/console/health/liveness?a={} HTTP/1.1\r\nhost: a\r\n\r\n", "x".repeat(40_000));
     let mut sockets = Vec::new();
     for _ in 0..6 {
         let mut socket = TcpStream::connect(&member.address).await.unwrap();
-        // The member has charged the first request when it reads the second.
         for _ in 0..2 {
             socket.write_all(request.as_bytes()).await.unwrap();
             let mut answer = Vec::new();
@@ -254,7 +253,13 @@ async fn connections_with_long_heads_stay_within_the_memory_of_clients() {
     }
     let mut surplus = TcpStream::connect(&member.address).await.unwrap();
     let _ = surplus.write_all(&request.as_bytes()[..30_000]).await;
-    assert!(within(surplus.read_u8()).await.is_err());
+    sockets.push(surplus);
+    // The member charges a connection when its task next waits. On a busy machine, an earlier connection can be the last to do so.
+    let mut reads = tokio::task::JoinSet::new();
+    for mut socket in sockets {
+        reads.spawn(async move { socket.read_u8().await });
+    }
+    assert!(within(reads.join_next()).await.unwrap().unwrap().is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
