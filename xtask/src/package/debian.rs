@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::Context as _;
 
 use super::program::{Architecture, Program};
-use super::{RELEASE, VERSION, WORK, Workshop, files_in, read};
+use super::{RELEASE, Staging, VERSION, WORK, files_in, read};
 use crate::long::must_succeed;
 use crate::test::install::need;
 
@@ -16,10 +16,10 @@ pub(super) fn file_name(package: &str, architecture: Architecture) -> String {
     format!("{package}_{VERSION}-1_{architecture}.deb")
 }
 
-pub(super) fn pack(workshop: &Workshop, program: &Program) -> anyhow::Result<()> {
+pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
     need(&["build-essential", "debhelper", "help2man"])?;
     let architecture = program.architecture;
-    let source = workshop.folder("source")?;
+    let source = staging.folder("source")?;
     let files = [
         "packaging/debian",
         "packaging/conclave.service",
@@ -27,9 +27,9 @@ pub(super) fn pack(workshop: &Workshop, program: &Program) -> anyhow::Result<()>
         "packaging/conclave.toml",
         "CHANGELOG.md",
     ];
-    workshop.copy(&files, &source)?;
-    workshop.copy(&files_in(&program.folder)?, &source)?;
-    fs::write(source.join("debian/changelog"), changelog(workshop)?)?;
+    staging.copy(&files, &source)?;
+    staging.copy(&files_in(&program.folder)?, &source)?;
+    fs::write(source.join("debian/changelog"), changelog(staging)?)?;
     // help2man takes a program without arguments, and names the page after its file.
     let starter = source.join("run/conclave");
     fs::create_dir(source.join("run"))?;
@@ -44,13 +44,13 @@ pub(super) fn pack(workshop: &Workshop, program: &Program) -> anyhow::Result<()>
     build.args(["--build=binary", "--no-sign", "--no-check-builddeps", &format!("--host-arch={architecture}")]);
     must_succeed(build.env("DEB_BUILD_OPTIONS", "crossbuildcanrunhostbinaries").current_dir(&source))?;
     let packages = ["conclave", "conclave-dbg"].map(|package| format!("{WORK}/{}", file_name(package, architecture)));
-    workshop.copy(&packages, &workshop.root.join(RELEASE))
+    staging.copy(&packages, &staging.root.join(RELEASE))
 }
 
 /// The version of the package, and the date that all its files get.
-fn changelog(workshop: &Workshop) -> anyhow::Result<String> {
-    let date = workshop.date("--rfc-email")?;
-    let control = read(workshop.root.join("packaging/debian/control"))?;
+fn changelog(staging: &Staging) -> anyhow::Result<String> {
+    let date = staging.date("--rfc-email")?;
+    let control = read(staging.root.join("packaging/debian/control"))?;
     let maintainer = control.lines().find_map(|line| line.strip_prefix("Maintainer: ")).context("no maintainer")?;
     Ok(format!(
         "conclave ({VERSION}-1) unstable; urgency=medium\n\n  * Version {VERSION}.\n\n -- {maintainer}  {date}\n"

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::Context as _;
 
 use super::program::{Architecture, Program};
-use super::{VERSION, Workshop, files_in, licences, read};
+use super::{Staging, VERSION, files_in, licences, read};
 use crate::long::must_succeed;
 use crate::test::install::need;
 
@@ -21,14 +21,14 @@ pub(super) fn file_name(architecture: Architecture) -> String {
     format!("conclave-{VERSION}-image-{architecture}.tar")
 }
 
-pub(super) fn pack(workshop: &Workshop, program: &Program) -> anyhow::Result<()> {
+pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
     need(&["ca-certificates", "umoci"])?;
-    let folder = workshop.folder("image")?;
-    let dockerfile = read(workshop.root.join("packaging/Dockerfile"))?;
+    let folder = staging.folder("image")?;
+    let dockerfile = read(staging.root.join("packaging/Dockerfile"))?;
     let user = values(&dockerfile, "USER ").next().context("the Dockerfile has no USER")?;
-    layer(workshop, program, user, &folder)?;
+    layer(staging, program, user, &folder)?;
 
-    let (image, created) = (format!("--image=layout:{NAME}"), workshop.date("--iso-8601=seconds")?);
+    let (image, created) = (format!("--image=layout:{NAME}"), staging.date("--iso-8601=seconds")?);
     let umoci = |arguments: &[&str]| must_succeed(Command::new("umoci").args(arguments).current_dir(&folder));
     umoci(&["init", "--layout=layout"])?;
     umoci(&["new", &image])?;
@@ -41,17 +41,17 @@ pub(super) fn pack(workshop: &Workshop, program: &Program) -> anyhow::Result<()>
     }
     must_succeed(configure.args(options(&dockerfile)?).current_dir(&folder))?;
     umoci(&["gc", "--layout=layout"])?;
-    let archive = workshop.finished(&file_name(program.architecture));
-    must_succeed(workshop.tar(&folder.join("layout"), &archive).args(["--create", "oci-layout", "index.json", "blobs"]))
+    let archive = staging.finished(&file_name(program.architecture));
+    must_succeed(staging.tar(&folder.join("layout"), &archive).args(["--create", "oci-layout", "index.json", "blobs"]))
 }
 
 /// Writes `layer.tar` with all files of the image.
-fn layer(workshop: &Workshop, program: &Program, user: &str, folder: &Path) -> anyhow::Result<()> {
+fn layer(staging: &Staging, program: &Program, user: &str, folder: &Path) -> anyhow::Result<()> {
     let files = folder.join("files");
-    workshop.copy(&[program.folder.join("conclave")], &files.join("usr/local/bin"))?;
-    workshop.copy(&["LICENSE".into(), program.folder.join(licences::FILE)], &files.join("usr/share/doc/conclave"))?;
+    staging.copy(&[program.folder.join("conclave")], &files.join("usr/local/bin"))?;
+    staging.copy(&["LICENSE".into(), program.folder.join(licences::FILE)], &files.join("usr/share/doc/conclave"))?;
     let terms = ["/usr/share/doc/ca-certificates/copyright", "/usr/share/common-licenses/MPL-2.0"];
-    workshop.copy(&terms, &files.join("usr/share/doc/ca-certificates"))?;
+    staging.copy(&terms, &files.join("usr/share/doc/ca-certificates"))?;
     for empty in ["etc/conclave", "etc/ssl/certs", "tmp", "var/lib/conclave"] {
         fs::create_dir_all(files.join(empty))?;
     }
@@ -65,7 +65,7 @@ fn layer(workshop: &Workshop, program: &Program, user: &str, folder: &Path) -> a
     ] {
         fs::write(files.join(file), text)?;
     }
-    let tar = |arguments: &[&str]| must_succeed(workshop.tar(&files, &folder.join("layer.tar")).args(arguments));
+    let tar = |arguments: &[&str]| must_succeed(staging.tar(&files, &folder.join("layer.tar")).args(arguments));
     tar(&["--create", "--exclude=var/lib/conclave", "etc", "usr", "var"])?;
     tar(&["--append", "--mode=1777", "tmp"])?;
     tar(&["--append", &format!("--owner={user}"), &format!("--group={user}"), "var/lib/conclave"])

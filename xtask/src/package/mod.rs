@@ -57,44 +57,44 @@ pub(crate) struct Choice {
 }
 
 /// Makes files in [`RELEASE`] from a program.
-type Packer = fn(&Workshop, &Program) -> anyhow::Result<()>;
+type Packer = fn(&Staging, &Program) -> anyhow::Result<()>;
 
 pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     match package {
-        Package::Release => release(&Workshop::new(root)?)?,
-        Package::Static(choice) => one(&Workshop::new(root)?, choice, archive)?,
-        Package::Deb(choice) => one(&Workshop::new(root)?, choice, debian::pack)?,
-        Package::Image(choice) => one(&Workshop::new(root)?, choice, image::pack)?,
+        Package::Release => release(&Staging::new(root)?)?,
+        Package::Static(choice) => one(&Staging::new(root)?, choice, archive)?,
+        Package::Deb(choice) => one(&Staging::new(root)?, choice, debian::pack)?,
+        Package::Image(choice) => one(&Staging::new(root)?, choice, image::pack)?,
         Package::Try(options) => trial::run(root, options)?,
         Package::Install { root: target } => install(root, target.as_deref())?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn release(workshop: &Workshop) -> anyhow::Result<()> {
-    let programs = program::build(workshop, &Architecture::ALL)?;
-    empty_folder(&workshop.root.join(RELEASE))?;
+fn release(staging: &Staging) -> anyhow::Result<()> {
+    let programs = program::build(staging, &Architecture::ALL)?;
+    empty_folder(&staging.root.join(RELEASE))?;
     for program in &programs {
         for pack in [archive, debian::pack, image::pack] {
-            pack(workshop, program)?;
+            pack(staging, program)?;
         }
     }
-    chart(workshop)?;
-    finish(&workshop.root.join(RELEASE))
+    chart(staging)?;
+    finish(&staging.root.join(RELEASE))
 }
 
-fn one(workshop: &Workshop, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
-    program::build(workshop, &[choice.architecture])?.iter().try_for_each(|program| pack(workshop, program))?;
-    finish(&workshop.root.join(RELEASE))
+fn one(staging: &Staging, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
+    program::build(staging, &[choice.architecture])?.iter().try_for_each(|program| pack(staging, program))?;
+    finish(&staging.root.join(RELEASE))
 }
 
 /// The repository, and the date of all files that are made from it.
-struct Workshop<'a> {
+struct Staging<'a> {
     root: &'a Path,
     unix_seconds: u64,
 }
 
-impl<'a> Workshop<'a> {
+impl<'a> Staging<'a> {
     fn new(root: &'a Path) -> anyhow::Result<Self> {
         fs::create_dir_all(root.join(RELEASE)).with_context(|| format!("cannot make {RELEASE}"))?;
         let unix_seconds = match std::env::var("SOURCE_DATE_EPOCH") {
@@ -153,23 +153,21 @@ fn archive_name(architecture: Architecture) -> String {
     format!("conclave-{VERSION}-linux-{architecture}")
 }
 
-fn archive(workshop: &Workshop, program: &Program) -> anyhow::Result<()> {
-    let (folder, name) = (workshop.folder("archive")?, archive_name(program.architecture));
+fn archive(staging: &Staging, program: &Program) -> anyhow::Result<()> {
+    let (folder, name) = (staging.folder("archive")?, archive_name(program.architecture));
     let inside = folder.join(&name);
-    workshop.copy(&["conclave", "completions", licences::FILE].map(|file| program.folder.join(file)), &inside)?;
+    staging.copy(&["conclave", "completions", licences::FILE].map(|file| program.folder.join(file)), &inside)?;
     let files = ["LICENSE", "packaging/conclave.toml", "packaging/conclave.service", "packaging/conclave@.service"];
-    workshop.copy(&files, &inside)?;
-    must_succeed(
-        workshop.tar(&folder, &workshop.finished(&format!("{name}.tar.gz"))).args(["--create", "--gzip", &name]),
-    )
+    staging.copy(&files, &inside)?;
+    must_succeed(staging.tar(&folder, &staging.finished(&format!("{name}.tar.gz"))).args(["--create", "--gzip", &name]))
 }
 
 /// `helm package` would give the files the present time.
-fn chart(workshop: &Workshop) -> anyhow::Result<()> {
-    let folder = workshop.folder("chart")?;
-    workshop.copy(&["packaging/helm/conclave"], &folder)?;
-    workshop.copy(&["LICENSE"], &folder.join("conclave"))?;
-    must_succeed(workshop.tar(&folder, &workshop.finished(CHART)).args(["--create", "--gzip", "conclave"]))
+fn chart(staging: &Staging) -> anyhow::Result<()> {
+    let folder = staging.folder("chart")?;
+    staging.copy(&["packaging/helm/conclave"], &folder)?;
+    staging.copy(&["LICENSE"], &folder.join("conclave"))?;
+    must_succeed(staging.tar(&folder, &staging.finished(CHART)).args(["--create", "--gzip", "conclave"]))
 }
 
 /// Writes the checksums of this version's files in a folder.
@@ -224,18 +222,18 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CHART, CHECKSUMS, Command, RELEASE, Workshop, chart, checksums, fs, output, read};
+    use super::{CHART, CHECKSUMS, Command, RELEASE, Staging, chart, checksums, fs, output, read};
 
     #[test]
     fn the_chart_has_no_date_owner_or_mode_of_the_checkout() {
         let sums = ["600", "664"].map(|mode| {
             let root = tempfile::tempdir().unwrap();
-            let workshop = Workshop { root: root.path(), unix_seconds: 1_800_000_000 };
+            let staging = Staging { root: root.path(), unix_seconds: 1_800_000_000 };
             let (source, release) = (crate::root(), root.path().join(RELEASE));
-            workshop.copy(&[source.join("packaging"), source.join("LICENSE")], root.path()).unwrap();
+            staging.copy(&[source.join("packaging"), source.join("LICENSE")], root.path()).unwrap();
             output(Command::new("chmod").args([mode, "LICENSE"]).current_dir(root.path())).unwrap();
             fs::create_dir_all(&release).unwrap();
-            chart(&workshop).unwrap();
+            chart(&staging).unwrap();
             let mut list = Command::new("tar");
             let list =
                 output(list.args(["--list", "--verbose", "--utc", "--file", CHART]).current_dir(&release)).unwrap();

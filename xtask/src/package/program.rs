@@ -9,7 +9,7 @@ use std::{env, fmt, fs, thread};
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 
-use super::{WORK, Workshop, licences, output};
+use super::{Staging, WORK, licences, output};
 use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
 use crate::screen::say;
@@ -129,7 +129,7 @@ impl Toolchain {
     }
 
     /// Builds the program, and returns its path.
-    fn compile(&self, workshop: &Workshop) -> anyhow::Result<PathBuf> {
+    fn compile(&self, staging: &Staging) -> anyhow::Result<PathBuf> {
         let Self { architecture, target, .. } = self;
         // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
         let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
@@ -137,7 +137,7 @@ impl Toolchain {
         // Panics and backtraces name no folder of this machine.
         let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")));
         flags.extend(home.map(|home| format!("--remap-path-prefix={home}=/cargo")));
-        flags.push(format!("--remap-path-prefix={}=/conclave", workshop.root.display()));
+        flags.push(format!("--remap-path-prefix={}=/conclave", staging.root.display()));
         let mut build = cargo();
         build.args(["build", "--release", "--locked", "--package", "conclave", "--target", target]).args(WITH_S3);
         build.args(["--config", &format!("target.{target}.rustflags = {}", serde_json::to_string(&flags)?)]);
@@ -145,10 +145,10 @@ impl Toolchain {
             build.args(["--config", &format!("target.{target}.linker = '{}'", architecture.tool("gcc"))]);
         }
         // Other release builds have no line numbers, and Cargo locks its folder. So each architecture has a folder of its own.
-        let folder = workshop.root.join(WORK).join("build").join(architecture.to_string());
+        let folder = staging.root.join(WORK).join("build").join(architecture.to_string());
         build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&folder);
-        build.env("RUSTC", &self.rustc).env("SOURCE_DATE_EPOCH", workshop.unix_seconds.to_string());
-        must_succeed(build.current_dir(workshop.root))?;
+        build.env("RUSTC", &self.rustc).env("SOURCE_DATE_EPOCH", staging.unix_seconds.to_string());
+        must_succeed(build.current_dir(staging.root))?;
         Ok(folder.join(target).join("release/conclave"))
     }
 }
@@ -161,22 +161,22 @@ pub(super) struct Program {
 }
 
 /// Builds the programs at the same time, because the last step of a build uses one core.
-pub(super) fn build(workshop: &Workshop, architectures: &[Architecture]) -> anyhow::Result<Vec<Program>> {
+pub(super) fn build(staging: &Staging, architectures: &[Architecture]) -> anyhow::Result<Vec<Program>> {
     let toolchains: Vec<_> = architectures.iter().copied().map(Toolchain::find).collect::<anyhow::Result<_>>()?;
     thread::scope(|scope| {
-        let builds: Vec<_> = toolchains.iter().map(|tools| scope.spawn(move || prepare(workshop, tools))).collect();
+        let builds: Vec<_> = toolchains.iter().map(|tools| scope.spawn(move || prepare(staging, tools))).collect();
         builds.into_iter().map(|build| build.join().expect("a build does not panic")).collect()
     })
 }
 
-fn prepare(workshop: &Workshop, toolchain: &Toolchain) -> anyhow::Result<Program> {
+fn prepare(staging: &Staging, toolchain: &Toolchain) -> anyhow::Result<Program> {
     let architecture = toolchain.architecture;
-    let built = toolchain.compile(workshop)?;
+    let built = toolchain.compile(staging)?;
     let headers = output(Command::new("readelf").args(["--program-headers", "--wide"]).arg(&built))?;
     check_headers(&headers, architecture)
         .with_context(|| format!("{}: unset RUSTFLAGS, which replaces the flags of this build", built.display()))?;
 
-    let folder = workshop.folder(&architecture.to_string())?;
+    let folder = staging.folder(&architecture.to_string())?;
     let objcopy = |options: [&str; 2], file: &str| {
         must_succeed(
             Command::new(architecture.tool("objcopy")).args(options).arg(&built).arg(file).current_dir(&folder),
@@ -185,7 +185,7 @@ fn prepare(workshop: &Workshop, toolchain: &Toolchain) -> anyhow::Result<Program
     objcopy(["--only-keep-debug", "--compress-debug-sections"], "conclave.debug")?;
     objcopy(["--strip-debug", "--add-gnu-debuglink=conclave.debug"], "conclave")?;
     let publish = |file: &str| match architecture == Architecture::NATIVE {
-        true => workshop.copy(&[folder.join(file)], &workshop.root.join(WORK)),
+        true => staging.copy(&[folder.join(file)], &staging.root.join(WORK)),
         false => Ok(()),
     };
     publish("conclave")?;
@@ -196,7 +196,7 @@ fn prepare(workshop: &Workshop, toolchain: &Toolchain) -> anyhow::Result<Program
         let script = output(architecture.start(&folder.join("conclave")).args(["completions", shell]))?;
         fs::write(folder.join("completions").join(file), script)?;
     }
-    fs::write(folder.join(licences::FILE), licences::text(workshop.root, toolchain)?)?;
+    fs::write(folder.join(licences::FILE), licences::text(staging.root, toolchain)?)?;
     publish(licences::FILE)?;
     Ok(Program { architecture, folder })
 }
