@@ -11,6 +11,7 @@ permissions:
 
 jobs:
   package:
+    # The two link steps run at once, and need a runner with 24 GiB of memory. Name its label here.
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:
