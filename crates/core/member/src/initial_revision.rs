@@ -68,4 +68,12 @@ mod tests {
         assert_eq!(peers.classify(NodeId(4), mark(1 << 40)), PeerKind::Unknown);
         assert_eq!(peers.classify(NodeId(4), ensemble), PeerKind::Newer);
     }
+
+    #[test]
+    fn only_a_founded_ensemble_has_removed_anybody() {
+        for (own, expected) in [(0, PeerKind::Unknown), (mark(1 << 40), PeerKind::Unknown), (77, PeerKind::Removed)] {
+            let peers = Peers { ensemble_id: own, list: Vec::new(), last_id: 3, ..Peers::default() };
+            assert_eq!([0, 77].map(|greeting| peers.classify(NodeId(2), greeting)), [expected; 2], "{own:x}");
+        }
+    }
 }

@@ -72,6 +72,28 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     }
 }
 
+/// A survivor is such a founder from its start until its first entry. Here the founder stays one, because its peer never runs.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_stops_no_member_of_a_running_ensemble() {
+    let folder = tempfile::tempdir().unwrap();
+    let [absent, serving, founder] = [1, 2, 3].map(|id| member_address(id, &free_address()));
+    let mut running = run(&options(2, &folder.path().join("m2"), &[serving])).await;
+    let handle = running.handle();
+    handle.change_members(MembershipChange::Add { member: founder.clone(), learner: true }).await.unwrap().unwrap();
+
+    let place = format!("at {}:", founder.peer);
+    let refusal = [place.as_str(), "unknown member 2"];
+    let founder = run(&options(3, &folder.path().join("m3"), &[absent, founder])).await;
+    tokio::select! {
+        end = running.failed() => panic!("{end}"),
+        () = test_kit::line_with(&refusal) => {}
+    }
+    handle.barrier().await.unwrap();
+    for running in [founder, running] {
+        running.stop().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_follow() {
     const REVISION: u64 = 7 << 32;

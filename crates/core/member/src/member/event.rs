@@ -358,20 +358,24 @@ pub enum PeerKind {
     Newer,
     /// It was removed.
     Removed,
-    /// Nothing is known of it, and it knows nothing of the ensemble: it was not added yet.
+    /// Nothing is known of it: it was not added yet, or this member belongs to no founded ensemble.
     Unknown,
 }
 
 impl Peers {
     /// What a member is that greets with this number and this number of its ensemble (0, or the mark of a founder's first
     /// revision: it knows none). Members of another ensemble are another question.
+    ///
+    /// **Only a founded ensemble has removed anybody.** Before that, the peer may belong to another ensemble that serves clients,
+    /// such as the one that a survivor has left. It would stop for good.
     #[must_use]
     pub fn classify(&self, id: NodeId, ensemble_id: u64) -> PeerKind {
+        let is_founded = |ensemble_id| ensemble_id != 0 && !is_mark(ensemble_id);
         if self.list.iter().any(|member| member.id == id) {
             PeerKind::Known
         } else if id.0 <= self.last_id {
-            PeerKind::Removed
-        } else if ensemble_id != 0 && !is_mark(ensemble_id) {
+            if is_founded(self.ensemble_id) { PeerKind::Removed } else { PeerKind::Unknown }
+        } else if is_founded(ensemble_id) {
             PeerKind::Newer
         } else {
             PeerKind::Unknown
