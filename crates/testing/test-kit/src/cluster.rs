@@ -155,7 +155,7 @@ impl Cluster {
         self
     }
 
-    /// Starts all members. Waits until each one is connected with all others, and is [ready](Member::until_ready).
+    /// Starts all members. Waits until each one is connected with all others, uses all features, and is [ready](Member::until_ready).
     pub async fn start(self) -> Vec<Member> {
         let mut members = Vec::new();
         for plan in &self.plans {
@@ -164,6 +164,9 @@ impl Cluster {
         for member in &members {
             let handle = member.handle();
             wait_for_status(&handle, "all peers", |status| status.members.iter().all(|peer| peer.connected)).await;
+            // The founding entry brings the level. A follower can serve reads before it has applied that entry.
+            let newest = member.plan.options.of_member(false).peer_version;
+            wait_for_status(&handle, "the newest level", |status| status.peer_version == newest).await;
             member.until_ready().await;
         }
         members

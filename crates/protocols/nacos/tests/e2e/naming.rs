@@ -1,5 +1,7 @@
 //! Service discovery over gRPC: registrations, subscriptions and their pushes, on one member and on three.
 
+use std::time::{Duration, Instant};
+
 use node::StreamId;
 use registry::{EndSession, Limits, Publisher, ServiceName};
 use serde_json::{Value, json};
@@ -341,12 +343,13 @@ async fn a_beat_at_a_follower_renews_the_lease_at_the_leader_and_writes_no_log_e
     let (handle, service) = (follower.handle(), ServiceName::new("public", "DEFAULT_GROUP", "orders"));
     let (view, address) = (handle.view(), registry::Address::new("127.0.0.1", 80, "DEFAULT"));
     let registry::Beat::Touch(lease, 5000) = registry::beat(&view, &service, &address) else { panic!("no lease") };
-    let remaining = async || handle.remaining(lease).await.ok().flatten().map(|left| left.ttl_milliseconds);
+    let remaining = async || Duration::from_millis(handle.remaining(lease).await.unwrap().unwrap().ttl_milliseconds);
+    // Without a renewal, the lease ends before this time. The leader hears of a beat only with the next heartbeat.
+    let left = remaining().await;
+    let first_end = Instant::now() + left + Duration::from_millis(100);
     eventually("a renewal", async || {
-        let before = remaining().await;
         ok(follower, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
-        let after = remaining().await;
-        before.is_some() && after > before
+        Instant::now() + remaining().await > first_end
     })
     .await;
     assert_eq!(handle.view().hash(), view.hash());
