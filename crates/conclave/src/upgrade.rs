@@ -87,7 +87,7 @@ fn text(report: &UpgradeReport, style: Style) -> String {
         let _ = writeln!(text, "{:>3}  {:<12}  {}", member.id, member.name, version(member));
     }
     text += &match &report.waits {
-        _ if report.finished => "No upgrade is in progress. Older versions are refused.\n".to_owned(),
+        _ if report.finished => "No upgrade is in progress. Versions that cannot read this cluster are refused.\n".to_owned(),
         Some(why) => format!("Waiting: {why}.\n"),
         None => "All members are upgraded. Finish with `conclave upgrade finish`; until then, they can go back to the old version.\n"
             .to_owned(),
@@ -144,6 +144,9 @@ mod tests {
         let ready = report([Some(("0.2.0", 4)); 2]);
         assert!(shown(&ready).contains("Finish with `conclave upgrade finish`"));
         let finished = UpgradeReport { finished: true, ..ready };
-        assert!(shown(&finished).ends_with("No upgrade is in progress. Older versions are refused.\n"));
+        assert!(
+            shown(&finished)
+                .ends_with("No upgrade is in progress. Versions that cannot read this cluster are refused.\n")
+        );
     }
 }
