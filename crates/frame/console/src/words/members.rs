@@ -124,7 +124,9 @@ super::words! {
     FILE_NOTE:
         "Save this file on the new machine, and check the lines marked FILL IN:",
         "请将此文件保存到新机器上，并检查标有 FILL IN 的行：";
-    THEN_START: "Then start the member:", "然后启动节点：";
+    THEN_START:
+        "Then start the member's service. Without a service, run this as the owner of the data folder:",
+        "然后启动该节点的服务。如果没有服务，请以数据目录所有者的身份运行：";
 
     RECOVERY: "If the quorum is lost for good", "如果多数派已永久丢失";
     START_FIRST:

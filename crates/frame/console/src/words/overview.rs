@@ -91,8 +91,8 @@ super::words! {
     disconnected(member): "{member} is not connected.", "{member} 未连接。";
     disconnected_since(member, time): "{member} is not connected (since {time}).", "{member} 自 {time} 起未连接。";
     DISCONNECTED_ADVICE:
-        "Start it with conclave serve, or check the network. If it is lost, replace it.",
-        "请用 conclave serve 启动它，或检查网络。如果它已无法恢复，请替换该节点。";
+        "Start its service, or check the network. If it is lost, replace it.",
+        "请启动它的服务，或检查网络。如果它已无法恢复，请替换该节点。";
     BEHIND_ADVICE: "If that lasts, check its disk and its network.", "如果持续落后，请检查它的磁盘和网络。";
     quota_full(keys): "A quota is full: {keys}.", "配额已用尽：{keys}。";
     soft_quota(keys): "The data exceed {keys}.", "数据量已超过 {keys}。";
