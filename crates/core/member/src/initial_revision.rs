@@ -70,10 +70,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_founded_ensemble_has_removed_anybody() {
+    fn a_founder_stops_no_member_of_a_founded_ensemble() {
         for (own, expected) in [(0, PeerKind::Unknown), (mark(1 << 40), PeerKind::Unknown), (77, PeerKind::Removed)] {
             let peers = Peers { ensemble_id: own, list: Vec::new(), last_id: 3, ..Peers::default() };
-            assert_eq!([0, 77].map(|greeting| peers.classify(NodeId(2), greeting)), [expected; 2], "{own:x}");
+            assert_eq!(peers.classify(NodeId(2), 77), expected, "{own:x}");
+            assert_eq!(peers.classify(NodeId(4), 77), PeerKind::Newer, "it may lead the ensemble of this founder");
         }
     }
 }

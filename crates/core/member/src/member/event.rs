@@ -344,6 +344,8 @@ pub struct Peers {
     pub list: Vec<MemberAddress>,
     /// Whoever has a number up to this one and is not in the list was removed.
     pub last_id: u64,
+    /// This member is the only one of an ensemble that begins with the data of another, and is not founded yet.
+    pub is_survivor: bool,
     /// What the members use: a peer that does not understand it is not let in.
     pub level: FeatureLevel,
 }
@@ -358,7 +360,7 @@ pub enum PeerKind {
     Newer,
     /// It was removed.
     Removed,
-    /// Nothing is known of it: it was not added yet, or this member belongs to no founded ensemble.
+    /// Nothing is known of it: it was not added yet, or belongs to another ensemble.
     Unknown,
 }
 
@@ -366,15 +368,19 @@ impl Peers {
     /// What a member is that greets with this number and this number of its ensemble (0, or the mark of a founder's first
     /// revision: it knows none). Members of another ensemble are another question.
     ///
-    /// **Only a founded ensemble has removed anybody.** Before that, the peer may belong to another ensemble that serves clients,
-    /// such as the one that a survivor has left. It would stop for good.
+    /// Before its founding, a member cannot tell ensembles by their numbers. It has removed nobody, so **it stops no member of a founded
+    /// ensemble.** A survivor lets none in either: they belong to the ensemble that it has left. A peer without an ensemble is still
+    /// told that its number is used, so that it waits and founds none.
     #[must_use]
     pub fn classify(&self, id: NodeId, ensemble_id: u64) -> PeerKind {
         let is_founded = |ensemble_id| ensemble_id != 0 && !is_mark(ensemble_id);
         if self.list.iter().any(|member| member.id == id) {
             PeerKind::Known
+        } else if is_founded(ensemble_id) && !is_founded(self.ensemble_id) && (self.is_survivor || id.0 <= self.last_id)
+        {
+            PeerKind::Unknown
         } else if id.0 <= self.last_id {
-            if is_founded(self.ensemble_id) { PeerKind::Removed } else { PeerKind::Unknown }
+            PeerKind::Removed
         } else if is_founded(ensemble_id) {
             PeerKind::Newer
         } else {

@@ -16,7 +16,7 @@ use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::numbering::{ID_MAX, id_of};
 use crate::release::{FIRST_VERSION, FeatureLevel};
 use crate::roster::{MemberRecord, Roster};
-use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, Refused, initial_revision};
+use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, Refused, initial_revision, restored};
 
 /// A member that was removed goes on for so many heartbeats, so that what it says last arrives.
 const RETIRE_HEARTBEATS: u64 = 2;
@@ -55,7 +55,9 @@ pub(super) struct MembershipState {
     introduce_at: Option<u64>,
     /// When this member stops because it belongs no more, in nanoseconds.
     retires_at: Option<u64>,
-    /// It was told that its number is that of a removed member, and waits until it is added under another one.
+    /// It was told that its number is that of a removed member.
+    has_used_number: bool,
+    /// It takes no part in consensus until it is added under another number.
     waits: bool,
     pub(super) joining: Joining,
 }
@@ -86,6 +88,7 @@ impl MembershipState {
             proposed_identity: None,
             introduce_at: Some(0),
             retires_at: None,
+            has_used_number: false,
             waits: false,
             joining,
         }
@@ -321,14 +324,24 @@ impl Member {
     }
 
     /// A peer knows that this member belongs no more.
+    ///
+    /// A joining member names no ensemble by its number yet, so the peer may be of another one, such as a drill. That must not keep
+    /// it from following its leader.
     pub(super) fn expelled(&mut self, now: Now, by: NodeId) {
+        let (is_joining, auto_join) =
+            (self.options.join && self.membership.roster.identity == 0, self.options.limits.auto_join);
         if self.is_blank() {
             // Its folder is new, and only its id is that of a removed member: it waits until it is added.
-            if !std::mem::replace(&mut self.membership.waits, true) && !self.options.limits.auto_join {
+            self.membership.waits |= auto_join || !is_joining;
+            if !std::mem::replace(&mut self.membership.has_used_number, true) && !auto_join {
                 let id = id_of(self.options.id);
                 let text = format!("waits for `conclave member add`: the previous member with ID {id} was removed");
                 self.diary.note(DiaryKind::Membership, text);
             }
+            return;
+        }
+        // After a real removal, its connections close, and the peer says it again.
+        if is_joining && !self.ensemble.connected.is_empty() {
             return;
         }
         if self.membership.retires_at.is_none() {
@@ -381,10 +394,12 @@ impl Member {
         // If the founding entry is lost, the next leader picks another number. Its members would refuse this one for good.
         let uncommitted =
             proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
+        let certain = Roster::of(applied);
         Peers {
             ensemble_id: uncommitted.map_or(roster.identity, |(_, before)| before),
             list: self.known_members(),
-            last_id: Roster::of(applied).last_id,
+            last_id: certain.last_id,
+            is_survivor: restored::is_marked(&certain) && certain.members.keys().eq([&self.options.id]),
             level: roster.level.clone(),
         }
     }

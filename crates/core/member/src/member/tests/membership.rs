@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft::NodeId;
+use raft::{Ballot, Index, Lane, LogId, NodeId, Recovered, SnapshotMeta, Term};
+use state::State;
 
-use super::{Answer, Ensemble, Event, Limits, RequestTag};
+use super::{Answer, Ensemble, Event, Limits, Member, RequestTag, SPECS, protocols};
 use crate::member::PeerKind;
 use crate::release::{QUESTIONS_VERSION, Release};
-use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing};
+use crate::roster::Roster;
+use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing, restored};
 
 /// Asks through one member for the removal of another, and goes on until there is an answer, and no turn further.
 pub(super) fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Result<Answer, Failure> {
@@ -192,6 +194,56 @@ fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
         assert_eq!(membership.retires_at(), u64::MAX, "it takes itself for removed");
         ensemble.restart();
     }
+}
+
+#[test]
+fn a_survivor_neither_stops_nor_follows_the_members_of_its_old_ensemble() {
+    const OLD_ENSEMBLE: u64 = 77;
+    let ensemble = Ensemble::apart(2, Limits::default(), Timing::default());
+    let peers_of = |id: u64| {
+        let options = ensemble.seat(NodeId(id)).member.options.clone();
+        let membership = restored::mark(Roster::founding_behind(&options.members[..1], 3));
+        let base = SnapshotMeta { last: LogId { term: Term(1), index: Index(1) }, membership };
+        let ballot = Ballot { term: Term(1), vote: None };
+        let recovered = Recovered { ballot, base: base.clone(), loaded: Some(base), ..Recovered::default() };
+        Member::restore(options, protocols(), recovered, State::new(&SPECS), ensemble.now, 1).peers()
+    };
+    let survivor = peers_of(1);
+    assert_eq!([3, 4].map(|old| survivor.classify(NodeId(old), OLD_ENSEMBLE)), [PeerKind::Unknown; 2]);
+    assert_eq!(survivor.classify(NodeId(3), 0), PeerKind::Removed, "an emptied member must found no ensemble");
+    // A later member gets the same snapshot. It must still let in the leader of today.
+    assert_eq!(peers_of(2).classify(NodeId(4), 78), PeerKind::Newer);
+}
+
+/// The file of the new member lists a learner with which somebody runs a drill.
+#[test]
+fn another_ensemble_keeps_no_member_from_joining() {
+    let (first, new, drill) = (NodeId(1), NodeId(2), NodeId(3));
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    let mut seat = Ensemble::apart(3, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
+    seat.member.options.join = true;
+    let member = seat.member.options.members[1].clone();
+    change(&mut ensemble, first, MembershipChange::Add { member, learner: true }).expect("it is added");
+    ensemble.seats.insert(new, seat);
+    ensemble.wipe(new);
+    ensemble.step(new, Event::Removed { by: drill });
+
+    // It has the leader's term, and none of its entries.
+    ensemble.stalled_lanes.push((first, new, Lane::Bulk));
+    ensemble.connect(&[first, new]);
+    ensemble.pass(Duration::from_millis(500));
+    let member = &ensemble.seat(new).member;
+    assert!(!member.is_blank() && member.peers().ensemble_id == 0);
+    ensemble.step(new, Event::Removed { by: drill });
+    assert_eq!(ensemble.seat(new).member.membership.retires_at(), u64::MAX, "it takes itself for removed");
+
+    ensemble.stalled_lanes.clear();
+    ensemble.cut(new, true);
+    ensemble.cut(new, false);
+    ensemble.pass(Duration::from_secs(5));
+    assert_ne!(ensemble.seat(new).member.membership.ensemble_id(), 0);
+    ensemble.step(new, Event::Removed { by: first });
+    assert_ne!(ensemble.seat(new).member.membership.retires_at(), u64::MAX, "it ignores its own ensemble");
 }
 
 #[test]
