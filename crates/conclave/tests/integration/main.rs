@@ -1,6 +1,7 @@
 //! Tests of the program as a process.
 
 mod crash_sites;
+mod etcd_client;
 mod healing;
 mod kit;
 mod preflight;

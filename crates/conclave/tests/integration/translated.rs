@@ -5,10 +5,10 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
-use etcd_client::Client;
 use test_kit::{MemberProcess, WAIT_TIMEOUT, eventually};
 
 use crate::conclave;
+use crate::etcd_client::Client;
 
 /// An address of this machine that no other process of these tests uses: the original ports are free there. There are four.
 fn machine(number: u32) -> String {
@@ -56,15 +56,12 @@ fn large_requests_get_room_in_all_limits() {
 }
 
 async fn put(address: &str, value: &str) {
-    let attempt = async || Client::connect([address], None).await.ok()?.put("k", value, None).await.ok();
+    let attempt = async || Client::new(&[address]).put("k", value).await.ok();
     eventually(&format!("a write at {address}"), attempt).await;
 }
 
 async fn get(address: &str) -> String {
-    let attempt = async || {
-        let found = Client::connect([address], None).await.ok()?.get("k", None).await.ok()?;
-        Some(found.kvs().first()?.value_str().ok()?.to_owned())
-    };
+    let attempt = async || Client::new(&[address]).get("k").await.ok()?;
     eventually(&format!("a read at {address}"), attempt).await
 }
 
@@ -95,11 +92,10 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
     // What `etcdctl member add` prints, and the keys that the guide for it adds.
     let (peer, client) = (format!("http://{host}:42380"), format!("{host}:42379"));
     let add = async || {
-        let mut client = Client::connect([&clients[1]], None).await.ok()?;
+        let client = Client::new(&[&clients[1]]);
         // It may be there already, by an attempt whose answer was lost.
-        let _ = client.member_add([peer.as_str()], None).await;
-        let listed = client.member_list().await.ok()?;
-        listed.members().iter().any(|member| member.peer_urls().contains(&peer)).then_some(())
+        let _ = client.add_member(&peer).await;
+        client.peer_urls().await.ok()?.contains(&peer).then_some(())
     };
     eventually("a place for another member", add).await;
     let variables = format!(

@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use etcd_client::{Client, GetOptions};
+use etcd::wire::etcdserverpb::RangeRequest;
 use test_kit::{Random, WAIT_TIMEOUT, eventually, wait_until};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+
+use crate::etcd_client::Client;
 
 /// Writers of either kind.
 const WRITERS: usize = 2;
@@ -69,7 +71,7 @@ impl Load {
         for writer in 0..WRITERS * 2 {
             let (tell, idle) = watch::channel(false);
             load.idle.push(idle);
-            let client = load.runtime.block_on(Client::connect(endpoints, None)).expect("a client");
+            let client = load.runtime.block_on(async { Client::new(endpoints) });
             let (told, promises) = (load.at_work.subscribe(), load.promises.clone());
             let long = writer >= WRITERS;
             load.runtime.spawn(async move {
@@ -110,12 +112,12 @@ impl Load {
     /// Puts so many long values under keys of their own, which makes the state larger.
     pub(crate) fn grow(&self, endpoint: &str, keys: u64) {
         self.runtime.block_on(async {
-            let mut client = Client::connect([endpoint], None).await.expect("a client");
+            let client = Client::new(&[endpoint]);
             for key in 0..keys {
                 let key = format!("grown/{key:04}");
                 let value = value(&key, key.len() as u64, true);
                 // A member that was too busy to be heard of loses its leadership, and with it what was under way.
-                eventually("a put", async || client.put(key.clone(), value.clone(), None).await).await;
+                eventually("a put", async || client.put(key.clone(), value.clone()).await).await;
             }
         });
     }
@@ -173,8 +175,7 @@ impl Writer {
     }
 
     async fn put(&self, key: &str, value: Vec<u8>) -> bool {
-        let mut client = self.client.kv_client();
-        matches!(timeout(ATTEMPT, client.put(key, value, None)).await, Ok(Ok(_)))
+        matches!(timeout(ATTEMPT, self.client.put(key, value)).await, Ok(Ok(_)))
     }
 
     fn note(&self, key: &str, change: impl FnOnce(&mut AcknowledgedWrite)) {
@@ -184,18 +185,18 @@ impl Writer {
 }
 
 /// Everything below `load/`, as this member has it.
-async fn read_all(endpoint: &str) -> Result<BTreeMap<String, Vec<u8>>, etcd_client::Error> {
-    let mut client = Client::connect([endpoint], None).await?;
+async fn read_all(endpoint: &str) -> Result<BTreeMap<String, Vec<u8>>, tonic::Status> {
+    let client = Client::new(&[endpoint]);
     let mut found = BTreeMap::new();
     let mut from = b"load/".to_vec();
     loop {
-        let options = GetOptions::new().with_range("load0").with_limit(PAGE);
-        let page = client.get(from, Some(options)).await?;
-        for pair in page.kvs() {
-            found.insert(String::from_utf8_lossy(pair.key()).into_owned(), pair.value().to_vec());
+        let request = RangeRequest { key: from.into(), range_end: "load0".into(), limit: PAGE, ..Default::default() };
+        let page = client.range(request).await?;
+        for pair in &page.kvs {
+            found.insert(String::from_utf8_lossy(&pair.key).into_owned(), pair.value.to_vec());
         }
-        match page.kvs().last() {
-            Some(last) if page.more() => from = [last.key(), b"\0"].concat(),
+        match page.kvs.last() {
+            Some(last) if page.more => from = [&last.key[..], b"\0"].concat(),
             _ => return Ok(found),
         }
     }

@@ -2,12 +2,11 @@
 
 use std::process::Output;
 
-use etcd_client::{Compare, CompareOp, Txn, TxnOp};
 use test_kit::{HttpAnswer, wait_until};
-use zookeeper_client::{Acls, CreateMode};
 
-use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER};
+use super::{ADMIN, ETCD, SingleMember};
 use crate::conclave;
+use crate::etcd_client::Client;
 
 const ACCOUNTS: &str = "\n[admin]\noperators_file = \"operators\"\nreaders_file = \"readers\"\n";
 
@@ -113,8 +112,8 @@ async fn a_stranger_on_the_etcd_port_changes_no_member_where_the_admin_address_r
     let mut member = SingleMember::new();
     member.sections = "\n[admin]\nanonymous_role = \"local\"\n".to_owned();
     member.start("true");
-    let mut etcd = etcd_client::Client::connect([&member.addresses[ETCD]], None).await.unwrap();
-    let refusal = etcd.member_add(["http://127.0.0.1:1"], None).await.unwrap_err().to_string();
+    let etcd = Client::new(&[&member.addresses[ETCD]]);
+    let refusal = etcd.add_member("http://127.0.0.1:1").await.unwrap_err().to_string();
     assert!(refusal.contains("etcd.member_changes = true"), "{refusal}");
     member.wait_for_audit(&["protocol=\"etcd\"", "MemberAdd", "outcome=\"denied\""]);
 
@@ -124,35 +123,6 @@ async fn a_stranger_on_the_etcd_port_changes_no_member_where_the_admin_address_r
     assert!(backup(&[]).await == 200 && backup(&[("x-forwarded-for", "192.0.2.1")]).await == 403);
     let status = printed(&member.tell(&["status"], false));
     assert!(status.contains("A STRANGER CAN") && status.contains("make itself root"), "{status}");
-}
-
-#[tokio::test]
-async fn lines_name_what_was_written_or_denied_and_no_secret() {
-    let mut member = SingleMember::new();
-    member.sections = "\n[audit]\nlevel = \"writes\"\nfile = \"audit.log\"\n".to_owned();
-    member.start("true");
-    let put = |key| [TxnOp::put(key, "secret", None)];
-    let transaction =
-        Txn::new().when([Compare::version("z", CompareOp::Equal, 1)]).and_then(put("never")).or_else(put("taken"));
-    etcd_client::Client::connect([&member.addresses[ETCD]], None).await.unwrap().txn(transaction).await.unwrap();
-
-    let connect = async || zookeeper_client::Client::connect(&member.addresses[ZOOKEEPER]).await.unwrap();
-    let client = connect().await;
-    client.auth("digest", b"secret").await.unwrap();
-    client.create("/p", b"", &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
-    client.create("/p/n", b"secret", &CreateMode::PersistentSequential.with_acls(Acls::creator_all())).await.unwrap();
-    assert!(connect().await.get_data("/p/n0000000000").await.is_err());
-
-    let expected = [
-        r#""operation":"Txn","subjects":["taken"],"outcome":"ok""#,
-        r#""subjects":["/p/n0000000000"],"outcome":"ok""#,
-        r#""operation":"GetData","subjects":["/p/n0000000000"],"outcome":"denied""#,
-    ];
-    let lines = wait_until("the lines of these requests", || {
-        let lines = std::fs::read_to_string(member.folder.path().join("audit.log")).unwrap();
-        if expected.iter().all(|part| lines.contains(part)) { Ok(lines) } else { Err(lines) }
-    });
-    assert!(!lines.contains("secret"), "{lines}");
 }
 
 #[test]

@@ -3,10 +3,10 @@
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 
-use etcd_client::Client;
 use test_kit::{WAIT_TIMEOUT, wait_until};
 
 use super::{ADMIN, ETCD, PEER, SingleMember, ZOOKEEPER};
+use crate::etcd_client::Client;
 
 fn idle(address: &str, count: usize) -> Vec<TcpStream> {
     (0..count).map(|_| TcpStream::connect(address).expect("the port is open")).collect()
@@ -32,8 +32,8 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     );
     solo.start("ulimit -n 512");
     let runtime = tokio::runtime::Runtime::new().expect("threads");
-    let mut client = runtime.block_on(Client::connect([&solo.addresses[ETCD]], None)).expect("the port is open");
-    runtime.block_on(client.put("first", "v", None)).expect("it is written");
+    let client = runtime.block_on(async { Client::new(&[&solo.addresses[ETCD]]) });
+    runtime.block_on(client.put("first", "v")).expect("it is written");
     let segments = || std::fs::read_dir(solo.folder.path().join("data/log")).expect("the log").count();
     let before = segments();
 
@@ -48,7 +48,7 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     wait_until("evicted handshakes", || solo.metric("client_connections_refused_total", "peer") > 0);
 
     for number in 0..120 {
-        runtime.block_on(client.put(format!("k{number}"), vec![7; 50_000], None)).expect("it is written");
+        runtime.block_on(client.put(format!("k{number}"), vec![7; 50_000])).expect("it is written");
     }
     assert!(segments() > before, "the log made new files");
     assert!(until_closed(&solo.addresses[ZOOKEEPER], "srvr").contains("Mode: "));

@@ -19,11 +19,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use etcd_client::Client;
 use rustix::fs::OFlags;
 use test_kit::{Authority, MemberProcess, WAIT_TIMEOUT, http_request, wait_until};
 
 use crate::conclave;
+use crate::etcd_client::Client;
 
 /// The positions in [`SingleMember::addresses`].
 const PEER: usize = 0;
@@ -200,9 +200,9 @@ fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
     let write = |number: usize| {
         let (address, written) = (solo.addresses[1].clone(), Arc::clone(&written));
         async move {
-            let mut client = Client::connect([address], None).await.expect("the port is open");
+            let client = Client::new(&[address]);
             loop {
-                match client.put(format!("k{number}"), "v", None).await {
+                match client.put(format!("k{number}"), "v").await {
                     Ok(_) => written.fetch_add(1, Ordering::Relaxed),
                     Err(error) => return error.to_string(),
                 };

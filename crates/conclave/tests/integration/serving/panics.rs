@@ -3,11 +3,11 @@
 use std::io::{Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 
-use etcd_client::Client;
 use rustix::process::Signal;
 use test_kit::{http_request, wait_until};
 
 use super::{ADMIN, ETCD, SingleMember, ZOOKEEPER};
+use crate::etcd_client::Client;
 
 fn started() -> SingleMember {
     let mut solo = SingleMember::new();
@@ -44,8 +44,8 @@ fn page_status(solo: &SingleMember) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
     let mut solo = started();
-    let mut neighbour = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
-    let (watcher, mut events) = neighbour.watch("k", None).await.unwrap().split();
+    let neighbour = Client::new(&[&solo.addresses[ETCD]]);
+    let mut events = neighbour.watch("k").await.unwrap();
     let panics =
         |solo: &SingleMember| ["zookeeper", "etcd"].map(|protocol| solo.metric("protocol_panics_total", protocol));
 
@@ -69,9 +69,9 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
     wait_until("the second restart", || solo.log().matches("the server for zookeeper failed").count() == 2);
     wait_until("the port", || zookeeper_answers(&solo));
 
-    neighbour.put("k", "v", None).await.unwrap();
-    while events.message().await.unwrap().expect("the watch has stayed open").events().is_empty() {}
-    drop((neighbour, events, watcher));
+    neighbour.put("k", "v").await.unwrap();
+    while events.message().await.unwrap().expect("the watch has stayed open").events.is_empty() {}
+    drop((neighbour, events));
     assert!(solo.stop().success());
     assert!(solo.log().contains("panic in zookeeper, the member continues: a test asked"), "{}", solo.log());
 }
@@ -79,13 +79,13 @@ async fn a_panic_in_a_connection_a_page_or_a_server_ends_only_that() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_in_a_decision_fails_its_request_and_writes_nothing() {
     let mut solo = started();
-    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
-    client.put("k", "before", None).await.unwrap();
+    let client = Client::new(&[&solo.addresses[ETCD]]);
+    client.put("k", "before").await.unwrap();
     arm(&solo, "etcd:decision");
-    client.put("k", "lost", None).await.unwrap_err();
+    client.put("k", "lost").await.unwrap_err();
     assert_eq!(solo.metric("protocol_panics_total", "etcd"), 1);
-    assert_eq!(client.get("k", None).await.unwrap().kvs()[0].value(), b"before");
-    client.put("k", "after", None).await.unwrap();
+    assert_eq!(client.get("k").await.unwrap().as_deref(), Some("before"));
+    client.put("k", "after").await.unwrap();
     wait_until("the counted work", || solo.metric("protocol_work_total", "etcd") > 0);
     drop(client);
     assert!(solo.stop().success());
@@ -111,8 +111,8 @@ fn a_panic_in_the_members_code_aborts_the_process_on_a_protocols_thread_too() {
 async fn a_protocol_that_blocks_its_threads_stops_no_other_protocol_no_probe_and_no_shutdown() {
     let mut solo = started();
     arm(&solo, "zookeeper:threads");
-    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
-    client.put("k", "v", None).await.unwrap();
+    let client = Client::new(&[&solo.addresses[ETCD]]);
+    client.put("k", "v").await.unwrap();
     wait_until("its health", || solo.get("/health").expect("it answers").starts_with("HTTP/1.0 200"));
     assert!(solo.stop().success());
 }
@@ -126,8 +126,8 @@ async fn a_service_starts_again_after_a_panic_and_has_a_row_only_while_it_is_in_
     wait_until("the restart", || solo.log().contains("the server for placement failed"));
     assert_eq!(["placement", "etcd"].map(|name| solo.metric("protocol_panics_total", name)), [1, 0]);
 
-    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.unwrap();
-    client.put("/conclave/placement/g/spec", r#"{"shards":{"job":2},"stateful":false}"#, None).await.unwrap();
+    let client = Client::new(&[&solo.addresses[ETCD]]);
+    client.put("/conclave/placement/g/spec", r#"{"shards":{"job":2},"stateful":false}"#).await.unwrap();
     let gauge = "conclave_placement_shards_without_primary{group=\"g\"} 2";
     wait_until("the status", || solo.get("/metrics/placement").expect("it answers").contains(gauge));
     wait_until("the row", || is_listed(&solo));

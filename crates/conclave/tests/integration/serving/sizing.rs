@@ -1,8 +1,7 @@
 //! Tests of a member's threads, and of the quota that follows from `limits.memory_bytes`.
 
-use etcd_client::Client;
-
 use super::{ETCD, SingleMember};
+use crate::etcd_client::Client;
 
 #[test]
 fn a_machine_with_many_cores_gets_a_bounded_number_of_threads() {
@@ -19,9 +18,9 @@ async fn the_least_memory_takes_the_largest_writes_until_its_quota_refuses_them(
     let mut solo = SingleMember::new();
     solo.sections = "\n[limits]\nmemory_bytes = \"256MiB\"\nrequest_timeout = \"2m\"\n".to_owned();
     solo.start("true");
-    let mut client = Client::connect([&solo.addresses[ETCD]], None).await.expect("it listens");
+    let client = Client::new(&[&solo.addresses[ETCD]]);
     for taken in 0..32_u8 {
-        if let Err(refusal) = client.put([taken], vec![0; 1_500_000], None).await {
+        if let Err(refusal) = client.put([taken], vec![0; 1_500_000]).await {
             assert!(taken >= 14 && refusal.to_string().contains("database space exceeded"), "{taken}: {refusal}");
             test_kit::wait_until("the name of the key", || solo.log().contains("raise limits.memory_bytes"));
             return;

@@ -5,6 +5,7 @@
 
 mod activity;
 mod admin;
+mod audit;
 mod backups;
 mod bad_input;
 mod browser;
