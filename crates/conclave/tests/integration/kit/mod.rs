@@ -5,6 +5,7 @@ mod activity;
 mod audit;
 mod browser;
 mod connection;
+mod failover;
 mod member;
 #[path = "../../../src/protocols.rs"]
 #[allow(dead_code, reason = "the tests need only the list")]
