@@ -16,6 +16,9 @@ const TEST_KIT: &str = "testing/test-kit";
 /// A protocol may run on its members, in tests only.
 const SIM: &str = "testing/sim";
 
+/// Every crate may use it, because it has no code.
+const WORKSPACE_HACK: &str = "base/workspace-hack";
+
 /// Only the binary may use it.
 const CONSOLE: &str = "frame/console";
 
@@ -76,7 +79,7 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
             let other = folder(root, &dependency["path"]);
             let is_simulation = other == SIM && layer_of(name) == "protocols" && dependency["kind"] == "dev";
             let is_for_tests = dependency["kind"] == "dev" || layer_of(name) == "testing";
-            let is_exception = is_simulation || (other == TEST_KIT && is_for_tests);
+            let is_exception = is_simulation || other == WORKSPACE_HACK || (other == TEST_KIT && is_for_tests);
             let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
             if (!is_exception && !is_below) || (other == CONSOLE && name != "conclave") {
                 findings.push(format!("{name} may not depend on {other} (xtask/src/tidy/layers.rs)"));

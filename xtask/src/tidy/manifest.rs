@@ -11,6 +11,8 @@ pub(super) fn check(file: &File) -> Vec<String> {
         "Cargo.toml" => reasons(file, "[workspace.dependencies]"),
         // A workspace of its own, for what the project is compared with and must never be built with.
         path if path.starts_with("bench/") && path.ends_with("/Cargo.toml") => reasons(file, "[dependencies]"),
+        // It only adds features to crates that our dependencies bring.
+        "crates/base/workspace-hack/Cargo.toml" => Vec::new(),
         path if path.ends_with("/Cargo.toml") => member(file),
         _ => Vec::new(),
     }

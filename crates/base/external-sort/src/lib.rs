@@ -5,8 +5,6 @@
 //! record    u32 length of the key, u32 length of the value, key, value; all numbers little-endian
 //! ```
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod merge;
 mod scratch;
 

@@ -7,8 +7,6 @@
 //!
 //! The library `picky-krb` encrypts, computes checksums and decodes the messages; `key` and `encoding` wrap it. The time is passed in.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod accept;
 mod encoding;
 mod handshake;
@@ -17,7 +15,6 @@ mod keytab;
 mod names;
 mod refusal;
 mod replays;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;

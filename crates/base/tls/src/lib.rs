@@ -9,8 +9,6 @@
 //!
 //! It knows files and connections; it may not know a protocol, a port, or what an identity may do.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod acceptor;
 mod authorities;
 mod chain;

@@ -13,8 +13,6 @@
 //! bucket         as a value: u64 root, u64 sequence; with root 0 the only page follows
 //! ```
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
-
 mod meta;
 mod page;
 mod read;

@@ -21,8 +21,6 @@
 //!
 //! It may not know Conclave: no state, no tables. Whatever the files hold, the answer is a tree or an error.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod change;
 mod collect;
 mod compression;

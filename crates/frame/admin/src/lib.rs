@@ -26,8 +26,6 @@
 //!
 //! It knows no protocol and no configuration file.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod access;
 mod accounts;
 pub mod activity;

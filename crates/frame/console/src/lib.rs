@@ -13,8 +13,6 @@
 //!
 //! It knows no protocol: it reads each one through [`frontend::ProtocolView`].
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod assets;
 mod charts;
 mod cluster;

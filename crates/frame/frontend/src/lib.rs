@@ -28,8 +28,6 @@
 //!
 //! It knows no protocol.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 pub mod access;
 pub mod audit;
 pub mod command;

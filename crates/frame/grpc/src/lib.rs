@@ -16,8 +16,6 @@
 //! [`budget`] charges open calls and buffers to `limits.client_memory_bytes`. A service reserves the memory of a large request before it
 //! reads behind the message's prefix: until then, the client has only the initial window.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that finds the impossible should stop"))]
-
 mod body;
 pub mod budget;
 mod connection;

@@ -25,8 +25,6 @@
 //! | `read`, `explain` | reads of a state, and the answers of `conclave why` |
 //! | [`eureka`] | the values, requests and reads of Eureka's front end |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod client;
 mod command;
 pub mod eureka;

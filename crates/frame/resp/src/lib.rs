@@ -13,8 +13,6 @@
 //!
 //! It knows no key, no table and no command that reads or changes data.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 pub mod errors;
 mod glob;
 mod inline;

@@ -21,8 +21,6 @@
 //!
 //! It must not know other protocols, nor how the log, the members or the files work.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that finds the impossible should stop"))]
-
 mod auth;
 mod browser;
 mod cli;

@@ -3,8 +3,6 @@
 //! It has no table of its own. Its instances lie in the crate `registry`, beside those of other protocols, and `mapping` converts
 //! between the registry's values and Eureka's. `docs/protocols.md` has the job of each other module.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod auth;
 mod browser;
 mod error;

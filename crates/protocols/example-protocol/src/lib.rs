@@ -14,8 +14,6 @@
 //!
 //! Any other answer begins with `error:`. `docs/protocols.md` has the job of each module.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod browser;
 mod command;
 mod explain;

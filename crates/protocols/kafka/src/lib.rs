@@ -17,8 +17,6 @@
 //! | [`view`], [`metrics`], [`explain`], [`pages`] | data for the admin address, `conclave status` and `conclave why` |
 //! | [`browser`], [`labels`] | brokers, topics and partitions in the console |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod auth;
 mod balance;
 mod browser;
@@ -39,7 +37,6 @@ mod sample;
 mod serve;
 mod settings;
 mod tables;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod translate;
 mod view;

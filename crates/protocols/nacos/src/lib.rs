@@ -3,8 +3,6 @@
 //! Each subject has one set of operations in `serve`, which knows no transport. `serve::grpc` and `serve::http` parse a request, call
 //! an operation, and write its answer. Services and instances lie in the crate `registry`. `docs/protocols.md` has the job of each module.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod audit;
 mod auth;
 mod bridge;

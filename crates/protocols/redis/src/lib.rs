@@ -2,8 +2,6 @@
 //!
 //! It is no cache: each write is a commit. `docs/redis.md` lists the commands, and `docs/protocols.md` has the job of each module.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod browser;
 mod command;
 mod explain;

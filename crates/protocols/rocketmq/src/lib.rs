@@ -15,8 +15,6 @@
 //! | `migration`, `translate` | broker sets that come from other controllers, and `conclave config from-rocketmq` |
 //! | `sample` | sample requests, for the tests that every protocol gets |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod browser;
 mod command;
 mod error;

@@ -2,8 +2,6 @@
 //!
 //! The servers keep the data. `docs/redis.md` describes the behaviour, and `docs/protocols.md` has the job of each module.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod browser;
 mod command;
 mod controller;

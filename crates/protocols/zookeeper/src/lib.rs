@@ -17,8 +17,6 @@
 //!
 //! `docs/zookeeper.md` lists the differences to the real server, and `tests/checklist.md` the features with their tests.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod auth;
 mod browser;
 mod command;

@@ -12,8 +12,6 @@
 //!
 //! It is a client of etcd inside the process. It has no port, table or protocol number.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that unwraps nothing has failed"))]
-
 mod browser;
 mod cli;
 mod driver;

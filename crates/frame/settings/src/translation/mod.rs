@@ -18,7 +18,6 @@ pub mod members;
 pub mod properties;
 pub mod request_limits;
 pub mod setting;
-#[cfg(feature = "testing")]
 pub mod testing;
 pub mod values;
 
