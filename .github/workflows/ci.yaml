@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      # The tests install packages of Debian 12 as root, and make network namespaces. An init process collects the killed servers.
+      # The tests unpack packages of Debian 12, and make network namespaces as root. An init process collects the killed servers.
       image: rust:1.95-bookworm
       options: --privileged --init
     steps:
@@ -41,6 +41,7 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 

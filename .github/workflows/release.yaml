@@ -26,6 +26,9 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: >-
+          apt-get update && apt-get install --yes --no-install-recommends build-essential debhelper default-jre-headless
+          gcc-aarch64-linux-gnu help2man libc6-dev-arm64-cross qemu-user skopeo systemd umoci
       - run: rustup target add aarch64-unknown-linux-gnu
       - run: cargo xtask package release
       - run: cargo xtask package try

@@ -7,12 +7,22 @@ use std::process::Command;
 use anyhow::Context as _;
 use serde_json::Value;
 
-/// The arguments that give the server backups in S3. The tests have them by `--all-features`.
+/// The arguments that give the server backups in S3.
 pub(crate) const WITH_S3: [&str; 2] = ["--features", "s3"];
 
 /// Cargo, as a shell would start it.
 pub(crate) fn command() -> Command {
-    let mut cargo = Command::new("cargo");
+    without_package_variables(Command::new("cargo"))
+}
+
+/// The same with only the processor time that tests beside it leave.
+pub(crate) fn with_low_priority() -> Command {
+    let mut nice = Command::new("nice");
+    nice.arg("cargo");
+    without_package_variables(nice)
+}
+
+fn without_package_variables(mut cargo: Command) -> Command {
     for name in package_variables() {
         cargo.env_remove(name);
     }

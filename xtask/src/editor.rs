@@ -55,7 +55,7 @@ export { tags } from "@lezer/highlight";
 
 /// Writes [`BUNDLE`]. The same pins give the same bytes.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
-    let folder = root.join("target/clients/editor");
+    let folder = root.join("target/tools/editor");
     pinned::npm(&folder, &[PACKAGES.as_slice(), &[BUNDLER]].concat())?;
     fs::write(folder.join("entry.js"), ENTRY)?;
     let mut bundler = Command::new(folder.join("node_modules/.bin/esbuild"));

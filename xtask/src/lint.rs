@@ -9,10 +9,6 @@ use anyhow::Context as _;
 
 use crate::long::must_succeed;
 use crate::pinned::{self, SCRIPTS};
-use crate::test::install;
-
-/// The Debian packages that the linters need.
-pub(crate) const PACKAGES: [&str; 4] = ["shellcheck", "golang-go", "npm", "python3-venv"];
 
 /// Test scripts in [`SCRIPTS`] that are older than the linters. The list only shrinks.
 const EXEMPT: [&str; 18] = [
@@ -47,11 +43,11 @@ struct Sources {
 
 /// Installs the linters, and fails at the first finding.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
-    install::need(&PACKAGES)?;
+    pinned::debian::SHELLCHECK.unpack(root)?;
     let sources = Sources::find(root)?;
-    must_succeed(Command::new("shellcheck").args(&sources.shell).current_dir(root))?;
-    // It finds the workflows itself, and fails if there are none.
-    must_succeed(Command::new(pinned::actionlint(root)?).current_dir(root))?;
+    must_succeed(Command::new(pinned::folder(root).join("bin/shellcheck")).args(&sources.shell).current_dir(root))?;
+    // It finds the workflows itself, fails if there are none, and checks their commands with ShellCheck.
+    must_succeed(Command::new(pinned::actionlint(root)?).env("PATH", pinned::search_path(root)?).current_dir(root))?;
     javascript(root, &sources.javascript)?;
     python(root, &sources.python)?;
     folders(&sources.go).into_iter().try_for_each(|package| pinned::vet(root, package))?;
@@ -60,14 +56,10 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
 
 impl Sources {
     fn find(root: &Path) -> anyhow::Result<Sources> {
-        let list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
-        let listed = Command::new("git").args(list).current_dir(root).output().context("git cannot be started")?;
-        anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
         let mut sources = Sources::default();
-        for path in String::from_utf8(listed.stdout)?.split_terminator('\0').map(PathBuf::from) {
+        for path in crate::git::files(root)?.into_iter().map(PathBuf::from) {
             let is_exempt = EXEMPT.iter().any(|exempt| path == Path::new(SCRIPTS).join(exempt));
-            // Git still lists a file that was just deleted.
-            if !root.join(&path).is_file() || is_exempt || path == Path::new(crate::editor::BUNDLE) {
+            if is_exempt || path == Path::new(crate::editor::BUNDLE) {
                 continue;
             }
             let content = std::fs::read(root.join(&path)).with_context(|| format!("cannot read {}", path.display()))?;
@@ -127,7 +119,7 @@ fn python(root: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
             "--scripts-are-modules",
             "--no-error-summary",
             "--cache-dir",
-            "target/clients/mypy-cache",
+            "target/tools/mypy-cache",
         ]);
         mypy.arg("--python-executable").arg(pinned::placement::python(root)?);
         mypy.env("MYPYPATH", pinned::placement::LIBRARY);

@@ -9,9 +9,10 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context as _;
 
+use crate::pinned::Tool;
 use crate::screen::say;
-use crate::test::install;
-use crate::{cargo, pinned};
+use crate::test::{self, Build};
+use crate::{cargo, git, pinned};
 
 /// The package and the program of the long runs.
 pub(crate) const PACKAGE: &str = "conclave-long-runs";
@@ -19,35 +20,10 @@ pub(crate) const PACKAGE: &str = "conclave-long-runs";
 /// The variable that chooses Cargo's profile.
 pub(crate) const PROFILE: &str = "CONCLAVE_PROFILE";
 
-/// The ClickHouse that is tried: its server as a Python library. A version, so that it fails for our reasons only.
-const CLICKHOUSE: &str = "chdb-core==26.9.0";
-
-/// A whole server, as Debian packages it. Its program is unpacked, not installed, so that no service comes along; what it
-/// is linked with is installed.
-const CLICKHOUSE_PACKAGE: (&str, &str) = ("clickhouse-server", "clickhouse-common");
-
-/// `cargo xtask clickhouse`: real ClickHouses on three members as their Keeper. Not part of the test command, because it
-/// takes 180 MB from PyPI and 100 MB of Debian's packages; they stay under `target`, but for the libraries.
+/// `cargo xtask clickhouse`: real ClickHouses on three members as their Keeper.
 pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
-    let folder = root.join("target/clickhouse");
-    let python = folder.join("bin/python");
-    if !folder.join("installed").exists() {
-        must_succeed(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&folder))?;
-        must_succeed(Command::new(&python).args(["-m", "pip", "install", "-q", "--no-deps", CLICKHOUSE]))?;
-        std::fs::write(folder.join("installed"), CLICKHOUSE)?;
-    }
-    let server = folder.join("usr/sbin/clickhouse-server");
-    if !server.exists() {
-        let (package, libraries) = CLICKHOUSE_PACKAGE;
-        must_succeed(Command::new("apt-get").args(["update", "-q"]))?;
-        must_succeed(Command::new("apt-get").args(["install", "-q", "-y", "--no-install-recommends", libraries]))?;
-        must_succeed(Command::new("apt-get").args(["download", "-q", package]).current_dir(&folder))?;
-        let unpack = format!("dpkg -x {package}_*.deb . && rm {package}_*.deb");
-        must_succeed(Command::new("sh").args(["-c", &unpack]).current_dir(&folder))?;
-    }
-    let mut run_it = built(root, "clickhouse")?;
-    run_it.env("CONCLAVE_CLICKHOUSE", python).env("CONCLAVE_CLICKHOUSE_SERVER", server);
-    run(root, &mut run_it)
+    let [python, server] = pinned::clickhouse(root)?;
+    run(root, built(root, "clickhouse")?.env("CONCLAVE_CLICKHOUSE", python).env("CONCLAVE_CLICKHOUSE_SERVER", server))
 }
 
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
@@ -100,25 +76,21 @@ pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString])
 }
 
 /// Builds the server of a commit below `target/commits`, and returns its path.
-fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
-    let mut resolve = Command::new("git");
-    resolve.args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).current_dir(root);
-    let resolved = resolve.output().context("git cannot be started")?;
-    anyhow::ensure!(
-        resolved.status.success(),
-        "{commit} is no commit of this repository: see `git log`. A shallow clone needs `git fetch --unshallow`"
-    );
-    let hash = String::from_utf8(resolved.stdout)?.trim().to_owned();
+pub(crate) fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
+    let hash = git::resolve(root, commit)?;
     let tree = root.join("target/commits").join(&hash);
     if !tree.join("Cargo.toml").exists() {
         // Forced, because git still knows a tree that went away with `target`.
         let mut checkout = Command::new("git");
-        must_succeed(checkout.args(["worktree", "add", "--force", "--detach"]).arg(&tree).arg(hash).current_dir(root))?;
+        must_succeed(
+            checkout.args(["worktree", "add", "--quiet", "--force", "--detach"]).arg(&tree).arg(hash).current_dir(root),
+        )?;
     }
-    let mut build = cargo::command();
-    build.args(["build", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
+    let mut build = cargo::with_low_priority();
+    build.args(["build", "--quiet", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
     // It is built once, and nobody debugs it.
     build.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    build.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1").env("MALLOC_CONF", "thp:always,metadata_thp:always");
     must_succeed(build.current_dir(&tree))?;
     Ok(tree.join("target").join(cargo::folder_of(profile)).join("conclave"))
 }
@@ -129,34 +101,24 @@ pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The command with the variables that it sets.
+/// The command with the variables that it sets, except the long `PATH`.
 fn shown(command: &Command) -> String {
-    let variables = command.get_envs().filter_map(|(name, value)| Some(format!("{}={:?}", name.display(), value?)));
+    let variables = command.get_envs().filter(|(name, _)| *name != "PATH");
+    let variables = variables.filter_map(|(name, value)| Some(format!("{}={:?}", name.display(), value?)));
     let words = std::iter::once(command.get_program()).chain(command.get_args()).map(|word| format!("{word:?}"));
     variables.chain(words).collect::<Vec<_>>().join(" ")
 }
 
-/// The Debian packages with the real servers or clients that a long run needs.
-fn peers_of(program: &str) -> &'static [&'static str] {
+/// The servers and clients that a long run finds by their paths. Variables name the others.
+fn tools_of(program: &str) -> &'static [Tool] {
     match program {
-        "bench ranges" => &["etcd-server"],
-        "bench redis" | "upgrade" => &["redis-server"],
-        "faults" | "soak" => &[
-            "iproute2",
-            "nftables",
-            "redis-server",
-            "strace",
-            "util-linux",
-            "maven",
-            "default-jdk-headless",
-            "postgresql-15",
-            "etcd-client",
-            "python3-venv",
-        ],
-        "chart" => &["iproute2", "nftables", "util-linux", "curl", "openssl"],
-        "clients" | "bench workers" => &["etcd-client"],
-        "bench console" => &["chromium", "chromium-driver"],
-        "screenshots" => &["chromium", "chromium-driver", "fonts-noto-cjk", "npm"],
+        "bench ranges" => &[Tool::Etcd],
+        "bench redis" | "upgrade" => &[Tool::Redis],
+        "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
+        "chart" | "kubernetes" => &[Tool::Utilities],
+        "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],
+        "bench workers" => &[Tool::Etcd, Tool::GoWorkers],
+        "bench console" | "screenshots" => &[Tool::Chromium],
         _ => &[],
     }
 }
@@ -178,11 +140,7 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
         "compare" | "bench footprint" => {
             run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?)
         }
-        "bench workers" => {
-            let programs = root.join("target/clients/programs");
-            pinned::placement::build_go_workers(root, &programs)?;
-            run_it.env("CONCLAVE_GO", programs).env("CONCLAVE_PYTHON", pinned::placement::python(root)?)
-        }
+        "bench workers" => run_it.env("CONCLAVE_PYTHON", pinned::placement::python(root)?),
         "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
@@ -207,14 +165,17 @@ pub(crate) fn replay(root: &Path, protocol: &str, folder: Option<PathBuf>) -> an
     trial(root, &format!("replay {protocol}"), &[folder.into_os_string()])
 }
 
-/// The command of a long run, such as `oracle etcd`. Its program and the server are built, and their Debian packages installed.
+/// The command of a long run, such as `oracle etcd`. Its program and the server are built, and its tools installed.
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
-    install::need(&[&install::BUILT_WITH, peers_of(program)].concat())?;
+    [Tool::Protoc].iter().chain(tools_of(program)).try_for_each(|tool| tool.install(root))?;
     let server = std::env::var_os("CONCLAVE_BINARY").map(PathBuf::from);
     let usual = profile_of(program, server.is_some());
     let profile = std::env::var(PROFILE).unwrap_or_else(|_| usual.to_owned());
     if profile == "test" {
-        crate::test::build_everything(root)?;
+        if server.is_none() {
+            test::build(root, Build::Full)?;
+        }
+        test::build(root, Build::LongRuns)?;
     } else if program == "oracle kafka" {
         // The decisions alone are compared, so no server is built.
         build(root, &profile, &["--package", PACKAGE, "--features", "kafka-oracle"])?;
@@ -229,6 +190,7 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     let programs = cargo::programs(root, &profile)?;
     let mut command = Command::new(programs.join(PACKAGE));
     command.args(program.split(' ')).env("CONCLAVE_BINARY", server.unwrap_or_else(|| programs.join("conclave")));
+    command.env("PATH", pinned::search_path(root)?);
     Ok(command)
 }
 

@@ -1,4 +1,4 @@
-//! Every script of the project, in Rust: `cargo xtask test` proves the whole, `cargo xtask tidy` its order.
+//! Every script of the project, in Rust: `cargo xtask test` runs the tests, and `cargo xtask tidy` checks the repository.
 //!
 //! It knows the repository's layout and the commands of its tools; it links no crate of the project.
 
@@ -6,9 +6,11 @@ mod bench;
 mod cargo;
 mod editor;
 mod example;
+mod git;
 mod guard;
 mod lint;
 mod long;
+mod machine;
 mod manual;
 mod mutants;
 mod package;
@@ -39,12 +41,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Install missing tools, then run the checks and tests
-    Test {
-        /// Run the slow tests instead: crash sites, damaged files, the model check, known bugs, oracles, the upgrade and others
-        #[arg(long)]
-        slow: bool,
-    },
+    /// Run the quick tests, which need only Rust and a C compiler; options choose further suites
+    Test(test::Options),
     /// Check the repository: dependencies between crates, file heads and sizes, words, libraries
     Tidy,
     /// Measure the downtime for writes when the leader is killed, hangs or shuts down
@@ -197,10 +195,7 @@ fn main() -> ExitCode {
         Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
         Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),
         Command::Mutants(wishes) => guard::run(arguments.guarded_by, || mutants::run(root(), wishes)),
-        Command::Test { slow } => {
-            let selection = if slow { test::Selection::Slow } else { test::Selection::Ordinary };
-            guard::run(arguments.guarded_by, || test::run(root(), selection))
-        }
+        Command::Test(options) => guard::run(arguments.guarded_by, || test::run(root(), options)),
     };
     outcome.unwrap_or_else(|error| {
         screen::complain(&format!("error: {error:#}"));
@@ -208,9 +203,12 @@ fn main() -> ExitCode {
     })
 }
 
-/// The names of all commands.
+/// The names of all commands, and each benchmark as `bench NAME`.
 fn scripts() -> BTreeSet<String> {
-    Arguments::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
+    let xtask = Arguments::command();
+    let benchmarks = xtask.find_subcommand("bench").into_iter().flat_map(clap::Command::get_subcommands);
+    let benchmarks = benchmarks.map(|benchmark| format!("bench {}", benchmark.get_name()));
+    xtask.get_subcommands().map(|command| command.get_name().to_owned()).chain(benchmarks).collect()
 }
 
 /// The repository's root.

@@ -57,6 +57,14 @@ impl Turns {
         let _ = self.0.send(kept);
         KEPT.scope(lines, suite).await
     }
+
+    /// Runs work in the background. It takes its turn when it has ended, so it holds back the lines of no suite.
+    pub(crate) async fn take_last<F: Future>(&self, work: F) -> F::Output {
+        let (lines, kept) = unbounded_channel();
+        let output = KEPT.scope(lines, work).await;
+        let _ = self.0.send(kept);
+        output
+    }
 }
 
 /// Does work whose suites run side by side, until all of it is done and shown.

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use super::program::{Architecture, Program};
 use super::{RELEASE, Staging, VERSION, WORK, files_in, read};
 use crate::long::must_succeed;
-use crate::test::install::need;
+use crate::machine::require_packages;
 
 /// The file of the package `conclave` or `conclave-dbg`.
 pub(super) fn file_name(package: &str, architecture: Architecture) -> String {
@@ -17,7 +17,7 @@ pub(super) fn file_name(package: &str, architecture: Architecture) -> String {
 }
 
 pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
-    need(&["build-essential", "debhelper", "help2man"])?;
+    require_packages(&["build-essential", "debhelper", "help2man"])?;
     let architecture = program.architecture;
     let source = staging.folder("source")?;
     let files = [

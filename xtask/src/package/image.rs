@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use super::program::{Architecture, Program};
 use super::{Staging, VERSION, files_in, licences, read};
 use crate::long::must_succeed;
-use crate::test::install::need;
+use crate::machine::require_packages;
 
 /// The name under which tools load the image.
 pub(super) const NAME: &str = concat!("localhost/conclave:", env!("CARGO_PKG_VERSION"));
@@ -22,7 +22,7 @@ pub(super) fn file_name(architecture: Architecture) -> String {
 }
 
 pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
-    need(&["ca-certificates", "umoci"])?;
+    require_packages(&["ca-certificates", "umoci"])?;
     let folder = staging.folder("image")?;
     let dockerfile = read(staging.root.join("packaging/Dockerfile"))?;
     let user = values(&dockerfile, "USER ").next().context("the Dockerfile has no USER")?;

@@ -12,8 +12,8 @@ use clap::ValueEnum;
 use super::{Staging, WORK, licences, output};
 use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
+use crate::machine::require_packages;
 use crate::screen::say;
-use crate::test::install::need;
 
 /// The shells, with the names under which they look for completions.
 pub(super) const COMPLETIONS: [(&str, &str); 3] =
@@ -89,7 +89,7 @@ pub(super) struct Toolchain {
 }
 
 impl Toolchain {
-    /// Installs missing Debian packages. The target is that of musl if Rust has it. Debian's `musl-gcc` serves only this machine.
+    /// Fails if Debian packages are missing. The target is that of musl if Rust has it. Debian's `musl-gcc` serves only this machine.
     fn find(architecture: Architecture) -> anyhow::Result<Self> {
         let variable = format!("RUSTC_{}", architecture.to_string().to_uppercase());
         let rustc = env::var_os(&variable).or_else(|| env::var_os("RUSTC")).unwrap_or_else(|| "rustc".into());
@@ -98,7 +98,7 @@ impl Toolchain {
             Self { architecture, rustc: rustc.clone(), target }
         });
         if architecture == Architecture::NATIVE && musl.print("target-libdir")?.is_dir() {
-            need(&["musl-tools"])?;
+            require_packages(&["musl-tools"])?;
             return Ok(musl);
         }
         ensure!(
@@ -108,8 +108,8 @@ impl Toolchain {
         );
         match architecture {
             _ if architecture == Architecture::NATIVE => {}
-            Architecture::Amd64 => need(&["gcc-x86-64-linux-gnu", "libc6-dev-amd64-cross", "qemu-user"])?,
-            Architecture::Arm64 => need(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"])?,
+            Architecture::Amd64 => require_packages(&["gcc-x86-64-linux-gnu", "libc6-dev-amd64-cross", "qemu-user"])?,
+            Architecture::Arm64 => require_packages(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"])?,
         }
         say(&format!("  {architecture}: linking glibc statically"));
         Ok(glibc)

@@ -1,11 +1,9 @@
 //! Clients of Eureka in pinned versions, and Debian's Prometheus.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::{Jar, copied, folder, npm, python_with};
-use crate::screen::say;
-use crate::test::install::{self, Mark};
+use super::{Jar, copied, debian, folder, npm, python_with};
 
 const WEB: Jar = ("org.springframework.boot", "spring-boot-starter-web", "3.5.16");
 
@@ -81,7 +79,7 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
         variables.push(("CONCLAVE_EUREKA_NODE", folder));
     }
     if wanted("eureka-prometheus") {
-        variables.push(("CONCLAVE_PROMETHEUS", prometheus(root)?));
+        variables.push(("CONCLAVE_PROMETHEUS", debian::PROMETHEUS.unpack(root)?.join("usr/bin/prometheus")));
     }
     Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
 }
@@ -90,17 +88,4 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
 fn copy_script(root: &Path, folder: &Path) -> anyhow::Result<()> {
     std::fs::copy(root.join("crates/testing/e2e/scripts/eureka/eureka.mjs"), folder.join("eureka.mjs"))?;
     Ok(())
-}
-
-/// The program of Debian's package. The package is only unpacked: its installation would start a service.
-fn prometheus(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = folder(root).join("prometheus");
-    let mark = Mark { file: folder.join("unpacked"), content: "prometheus".to_owned() };
-    if !mark.stands() {
-        say("  unpacking Debian's Prometheus");
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(install::unpack(&folder, &["prometheus"]))?;
-        mark.set()?;
-    }
-    Ok(folder.join("usr/bin/prometheus"))
 }

@@ -4,10 +4,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{GoProgram, Jar, copied, folder, go, npm};
+use super::{GoProgram, Jar, copied, folder, go, install_once, npm, python_in};
 use crate::long::must_succeed;
-use crate::screen::say;
-use crate::test::install::{self, Mark};
 
 pub(super) const GO: GoProgram = GoProgram {
     name: "nacos-go",
@@ -108,8 +106,7 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
         variables.push(("CONCLAVE_NACOS_GO", go(root, &GO)?));
     }
     if wanted("nacos-python") {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        variables.push(("CONCLAVE_NACOS_PYTHON", runtime.block_on(install::nacos_python(root))?));
+        variables.push(("CONCLAVE_NACOS_PYTHON", python(root)?));
     }
     if wanted("nacos-rust") {
         variables.push(("CONCLAVE_NACOS_RUST", rust(root)?));
@@ -121,6 +118,11 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
         variables.push(("CONCLAVE_NACOS_NODE", folder));
     }
     Ok(variables.into_iter().map(|(variable, path)| (variable, path.into_os_string())).collect())
+}
+
+/// The Python interpreter with the official client, which needs a newer protobuf than etcd's client takes.
+pub(super) fn python(root: &Path) -> anyhow::Result<PathBuf> {
+    python_in(root, "nacos-python", "nacos-sdk-python==3.2.0")
 }
 
 fn copy_source(root: &Path, name: &str, folder: &Path) -> anyhow::Result<()> {
@@ -146,11 +148,8 @@ fn rust(root: &Path) -> anyhow::Result<PathBuf> {
 /// The program `rnacos`, another project's server for the clients of Nacos.
 pub(crate) fn rnacos(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = folder(root).join("rnacos");
-    let mark = Mark { file: folder.join("installed"), content: RNACOS.to_owned() };
-    if !mark.stands() {
-        say(&format!("  building {RNACOS}, which takes minutes"));
-        must_succeed(Command::new("cargo").args(["install", "--quiet", "--force", RNACOS, "--root"]).arg(&folder))?;
-        mark.set()?;
-    }
+    install_once(&folder, RNACOS, || {
+        must_succeed(Command::new("cargo").args(["install", "--quiet", RNACOS, "--root"]).arg(&folder))
+    })?;
     Ok(folder.join("bin/rnacos"))
 }

@@ -15,8 +15,9 @@ const REQUIREMENTS: &str = "examples/placement/python/requirements.txt";
 /// The library for Python. Tests and linters use it in place.
 pub(crate) const LIBRARY: &str = "workers/python";
 
-/// Builds the workers in Go into the folder `programs`.
-pub(crate) fn build_go_workers(root: &Path, programs: &Path) -> anyhow::Result<()> {
+/// Builds the workers in Go into `target/tools/programs`.
+pub(super) fn build_go_workers(root: &Path) -> anyhow::Result<()> {
+    let programs = super::folder(root).join("programs");
     GO_WORKERS.iter().try_for_each(|(folder, name)| {
         must_succeed(go_tool(root).current_dir(root.join(folder)).args(["build", "-o"]).arg(programs.join(name)))
     })

@@ -3,8 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::{GoProgram, Jar, conda, copied, folder, go, npm, python_with};
-use crate::test::install;
+use super::{GoProgram, Jar, conda, copied, debian, folder, go, npm, python_with};
 
 /// Servers from conda-forge: the variable that names the program, its name, which is also that of its package, and its version.
 const SERVERS: [(&str, &str, &str); 2] =
@@ -69,7 +68,7 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<Vec<(&'
     let wanted = |library: &str| any_begins(&format!("sentinel-{library}")) || any_begins(&format!("locks-{library}"));
     let mut variables = Vec::new();
     if any_begins("sentinel-") {
-        install::need(&["redis-server"])?;
+        debian::REDIS.unpack(root)?;
         for (variable, name, version) in SERVERS {
             let programs = conda(&folder(root).join(format!("{name}-{version}")), &[&format!("{name}={version}")])?;
             variables.push((variable, programs.join(name)));

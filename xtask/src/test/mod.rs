@@ -1,275 +1,230 @@
-//! `cargo xtask test`: installs what is missing, then the checks and tests, and a table of how long each took. With `--slow` it runs
-//! the other tests of the same build.
+//! `cargo xtask test`: chooses suites, checks that the machine can run them, runs them, and prints one table.
 //!
-//! The tests with real clients mostly wait. So they are built first, beside the installation of the clients, and run while all other
-//! tests are built and run.
+//! | module | job |
+//! |---|---|
+//! | [`suites`], [`suite`] | the list of all suites with their tiers, and the suite of each test |
+//! | [`changed`] | the suites for a change |
+//! | [`build`] | Cargo's builds, with Clippy |
+//! | [`runner`] | installs, builds and runs suites side by side |
+//! | [`journal`] | outcomes for `--resume` |
+//! | [`step`], [`count`] | one command, and its numbers of tests |
 
+mod build;
+pub(crate) mod changed;
 mod count;
-pub(crate) mod install;
-mod programs;
-mod slow;
+mod journal;
+mod runner;
+#[cfg(test)]
+mod shared_build;
 mod step;
+pub(crate) mod suite;
+pub(crate) mod suites;
 
-use std::cell::RefCell;
-use std::future::Future;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 
-use crate::screen::{Turns, in_turns, say};
-use crate::{cargo, lint, long, pinned};
+use crate::machine;
+use crate::pinned::Tool;
+use crate::screen::say;
+pub(crate) use build::Build;
 use count::Count;
-use programs::{Program, Targets};
-pub(crate) use slow::Selection;
-use step::Step;
+use journal::{Journal, Outcome};
+use suite::{Suite, Tier};
+use suites::SUITES;
 
-/// The seeds that an ordinary and a slow run simulate, and the simulated seconds of each.
-const SEEDS: [&str; 2] = ["10", "100"];
-const SECONDS: &str = "60";
-
-/// The program of the tests with real clients.
-const CLUSTER_TESTS: &str = "e2e/cluster";
-
-/// How many tests of one program run at a time. Most of them wait for timers, so these are more than a small machine has cores.
-const TEST_THREADS: &str = "4";
-const ORDINARY_CLUSTER_TEST_THREADS: &str = "6";
-
-/// What one part came to.
-struct Part {
-    title: &'static str,
-    took: Duration,
-    count: Count,
+/// The options of `cargo xtask test`. Several choices add up.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Run these suites; `--all --list` has their names
+    suites: Vec<String>,
+    /// Run the second part of `.ci/run`: real clients, crash sites, the upgrade and the other linters
+    #[arg(long)]
+    ci: bool,
+    /// Run the long suites that the changes since a commit can break; by default since the upstream branch
+    #[arg(long, value_name = "COMMIT")]
+    #[expect(clippy::option_option, reason = "clap's type for an option whose value may be left out")]
+    changed: Option<Option<String>>,
+    /// Run the suites of `--ci`, and all that `--changed` can choose
+    #[arg(long)]
+    slow: bool,
+    /// Run every suite, also the fault lab, the soak and the benchmarks; takes many hours
+    #[arg(long)]
+    all: bool,
+    /// Leave out the suites that have passed on the same source files
+    #[arg(long)]
+    resume: bool,
+    /// Leave out the suites that need root
+    #[arg(long)]
+    without_root: bool,
+    /// Only print the chosen suites, and check that this machine can run them
+    #[arg(long, conflicts_with = "no_run")]
+    list: bool,
+    /// Only install and build what the chosen suites need
+    #[arg(long)]
+    no_run: bool,
 }
 
-/// One run of the command.
-struct Run<'a> {
-    root: &'a Path,
-    /// The folder of the programs that Cargo builds.
-    binaries: PathBuf,
-    selection: Selection,
-    turns: Turns,
-    parts: RefCell<Vec<Part>>,
-}
-
-/// Runs these tests. What fails does not keep the rest from running, except for what nothing can run without.
-pub(crate) async fn run(root: PathBuf, selection: Selection) -> anyhow::Result<ExitCode> {
+/// Runs the chosen suites. A failed one does not keep the others from running.
+pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitCode> {
     let begin = Instant::now();
-    let parts = in_turns(async |turns| {
-        let run =
-            Run { root: &root, binaries: cargo::programs(&root, "test")?, selection, turns, parts: RefCell::default() };
-        run.everything().await?;
-        anyhow::Ok(run.parts.into_inner())
-    });
-    Ok(close(&parts.await?, begin.elapsed()))
-}
-
-/// Builds the server and the long runs as the slow tests do.
-pub(crate) fn build_everything(root: &Path) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(programs::built(root, Targets::Everything)).map(drop)
-}
-
-impl Run<'_> {
-    async fn everything(&self) -> anyhow::Result<()> {
-        install::packages_named(&install::BUILT_WITH).await?;
-        let builds = async {
-            let program = self.first_build().await?;
-            // After an ordinary run, the first build has nothing to do. The next one keeps the cores busy during the installation.
-            let others = match self.selection {
-                Selection::Ordinary => Vec::new(),
-                Selection::Slow => self.build("build and lint: long runs", Targets::Everything).await?,
-            };
-            Ok((program, others))
-        };
-        let (clients, (program, others)) = tokio::try_join!(self.clients(), builds)?;
-        let selected = self.selection.arguments(CLUSTER_TESTS).context("no test with real clients is selected")?;
-        let shared = [selected, slow::ALONE.iter().flat_map(|(_, tests)| ["--skip", tests]).collect()].concat();
-        let shared = self.cluster_tests("real clients, real kills", &program, &shared, &clients);
-        if self.selection == Selection::Ordinary {
-            return tokio::try_join!(self.ordinary_tests(), shared).map(drop);
+    let mut chosen = choose(&root, &options)?;
+    let left_out: Vec<_> = chosen.extract_if(.., |suite| suite.needs_root && options.without_root).collect();
+    if options.list {
+        for suite in &chosen {
+            let rights = if suite.needs_root { "needs root" } else { "" };
+            say(format!("  {:<24} {:<8} {rights}", suite.name, suite.tier).trim_end());
         }
-        tokio::try_join!(self.slow_tests(others), shared)?;
-        self.commands().await?;
-        for (title, tests) in slow::ALONE {
-            self.cluster_tests(title, &program, &[tests], &clients).await?;
-        }
-        Ok(())
     }
-
-    /// Installs the real clients: the Python interpreter, the folder of Go programs that use them, and the jars of Kafka and
-    /// RocketMQ.
-    async fn clients(&self) -> anyhow::Result<[PathBuf; 3]> {
-        let mut clients = None;
-        let install = async {
-            say("\ninstall: what the tests need and is missing");
-            install::packages().await?;
-            let root = self.root.to_owned();
-            let jars = move || pinned::rocketmq_servers(&root).and_then(|_| pinned::kafka(&root));
-            let kafka = async { tokio::task::spawn_blocking(jars).await? };
-            let (python, nacos) = (install::python(self.root), install::nacos_python(self.root));
-            let (python, go, kafka, _) = tokio::try_join!(python, install::go(self.root), kafka, nacos)?;
-            if self.selection == Selection::Slow {
-                install::packages_named(&lint::PACKAGES).await?;
-                install::kerberos(self.root).await?;
-                let root = self.root.to_owned();
-                tokio::task::spawn_blocking(move || pinned::helm(&root, 3).and_then(|_| pinned::helm(&root, 4)))
-                    .await??;
-                let root = self.root.to_owned();
-                tokio::task::spawn_blocking(move || pinned::seaweedfs(&root)).await??;
-                let (root, programs) = (self.root.to_owned(), go.clone());
-                tokio::task::spawn_blocking(move || pinned::placement::build_go_workers(&root, &programs)).await??;
-            }
-            clients = Some([python, go, kafka]);
-            Ok(Count::default())
-        };
-        self.part("install", install).await?;
-        clients.context("nothing was installed")
-    }
-
-    /// The quick checks, which often fail, then the build of the tests with real clients.
-    async fn first_build(&self) -> anyhow::Result<Program> {
-        let format = self.step(step::cargo(&["fmt", "--all", "--", "--check", "-l"]).titled("format"));
-        tokio::try_join!(format, self.step(xtask(&["tidy"]).titled("tidy")))?;
-        let programs = self.build("build and lint: server", Targets::Cluster).await?;
-        programs
-            .into_iter()
-            .find(|program| program.name == CLUSTER_TESTS)
-            .context("the tests with real clients were not built")
-    }
-
-    async fn build(&self, title: &'static str, targets: Targets) -> anyhow::Result<Vec<Program>> {
-        let mut programs = Vec::new();
-        let build = async {
-            let lints;
-            (programs, lints) = programs::built(self.root, targets).await?;
-            Ok(lints)
-        };
-        self.part(title, build).await?;
-        Ok(programs)
-    }
-
-    /// The ordinary tests without real clients.
-    async fn ordinary_tests(&self) -> anyhow::Result<()> {
-        let programs = self.build("build and lint: tests", Targets::Ordinary).await?;
-        let others = async {
-            self.step(programs::documentation_tests().titled("examples in the docs")).await?;
-            self.simulation(SEEDS[0]).await
-        };
-        tokio::try_join!(self.tests(programs), others).map(drop)
-    }
-
-    /// The slow tests without real clients.
-    async fn slow_tests(&self, mut programs: Vec<Program>) -> anyhow::Result<()> {
-        programs.extend(self.build("build and lint: model", Targets::Model).await?);
-        self.tests(programs).await?;
-        self.simulation(SEEDS[1]).await
-    }
-
-    /// The commands of the slow part, on the programs of this build.
-    async fn commands(&self) -> anyhow::Result<()> {
-        two_at_a_time(slow::COMMANDS, async |(title, arguments)| {
-            let command =
-                xtask(arguments).with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave"));
-            self.step(command.titled(title)).await
-        })
-        .await
-    }
-
-    async fn simulation(&self, seeds: &str) -> anyhow::Result<()> {
-        let arguments = ["--seeds", seeds, "--simulate", SECONDS, "--jobs", "2"];
-        self.step(step::command(&self.binaries.join("conclave-sim"), &arguments).titled("simulation")).await
-    }
-
-    async fn tests(&self, mut programs: Vec<Program>) -> anyhow::Result<()> {
-        programs.retain(|program| program.name != CLUSTER_TESTS);
-        // Cargo's order differs from run to run.
-        programs.sort_by(|one, other| one.name.cmp(&other.name));
-        let (begin, sum) = (Instant::now(), RefCell::new(Count::default()));
-        two_at_a_time(programs, async |program| {
-            let Some(selected) = self.selection.arguments(&program.name) else { return Ok(()) };
-            let step =
-                step::command(&program.path, &["--quiet", "--test-threads", TEST_THREADS]).and(&selected).counted();
-            let run = async {
-                say(&format!("\ntests of {}: {}", program.name, step.shown()));
-                step.run(&program.folder).await
-            };
-            let count = self.turns.take(run).await?;
-            sum.borrow_mut().add(count);
-            Ok(())
-        })
-        .await?;
-        self.parts.borrow_mut().push(Part { title: "unit and script tests", took: begin.elapsed(), count: sum.take() });
-        Ok(())
-    }
-
-    async fn cluster_tests(
-        &self,
-        title: &'static str,
-        program: &Program,
-        selected: &[&str],
-        [python, go, kafka]: &[PathBuf; 3],
-    ) -> anyhow::Result<()> {
-        let threads = if self.selection == Selection::Slow { TEST_THREADS } else { ORDINARY_CLUSTER_TEST_THREADS };
-        let cluster_tests = step::command(&program.path, &["--test-threads", threads]).and(selected).counted();
-        let binary = self.binaries.join("conclave");
-        let cluster_tests =
-            cluster_tests.with("CONCLAVE_BINARY", binary).with("CONCLAVE_PYTHON", python).with("CONCLAVE_GO", go);
-        let cluster_tests = cluster_tests.with("CONCLAVE_KAFKA", kafka);
-        self.step(cluster_tests.titled(title)).await
-    }
-
-    async fn step(&self, step: Step) -> anyhow::Result<()> {
-        let run = async {
-            say(&format!("\n{}: {}", step.title, step.shown()));
-            step.run(self.root).await
-        };
-        self.part(step.title, run).await
-    }
-
-    /// Shows what a part prints when its turn comes, and notes what it came to.
-    async fn part(&self, title: &'static str, work: impl Future<Output = anyhow::Result<Count>>) -> anyhow::Result<()> {
-        let begin = Instant::now();
-        let count = self.turns.take(work).await?;
-        self.parts.borrow_mut().push(Part { title, took: begin.elapsed(), count });
-        Ok(())
-    }
-}
-
-fn xtask(arguments: &[&str]) -> Step {
-    step::cargo(&["xtask"]).and(arguments)
-}
-
-/// Does the work for each item, in their order.
-async fn two_at_a_time<T>(
-    items: impl IntoIterator<Item = T>,
-    work: impl AsyncFn(T) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    let items = RefCell::new(items.into_iter());
-    let worker = async || {
-        for item in std::iter::from_fn(|| items.borrow_mut().next()) {
-            work(item).await?;
-        }
-        anyhow::Ok(())
+    // The quick tier also runs in a copy of the source without git.
+    let journal = match Journal::open(&root) {
+        Err(error) if options.resume => return Err(error),
+        journal => journal.ok(),
     };
-    tokio::try_join!(worker(), worker()).map(drop)
+    let earlier = |suite: &Suite| journal.as_ref().filter(|_| options.resume)?.passed(suite.name);
+    let open: Vec<&Suite> = chosen.iter().copied().filter(|suite| earlier(suite).is_none()).collect();
+    check_machine(&open)?;
+    if options.list {
+        return Ok(ExitCode::SUCCESS);
+    }
+    if options.no_run {
+        runner::prepare(&root, &open).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let outcomes = runner::run(&root, &open, journal.as_ref(), options.resume).await?;
+    let sum = print_table(&chosen, &outcomes, earlier);
+    for suite in left_out {
+        say(&format!("  {:<24} {:<8} left out: it needs root", suite.name, suite.tier));
+    }
+    say(&format!("\nThis run took {} s, with its builds. Suites run side by side.", begin.elapsed().as_secs()));
+    say(&format!("{} passed, {} failed", sum.passed, sum.failed));
+    Ok(if sum.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Prints the table and the sum. Parts that ran side by side take longer than all together.
-fn close(parts: &[Part], took: Duration) -> ExitCode {
-    say("");
-    let mut sum = Count::default();
-    for Part { title, took, count } in parts {
-        let verdict = if count.failed > 0 { "FAILED" } else { "ok" };
-        let seconds = took.as_secs_f64();
-        say(&format!(
-            "  {title:<26} {seconds:>7.1} s   {:>5} passed {:>3} failed   {verdict}",
-            count.passed, count.failed
-        ));
-        sum.add(*count);
+/// Builds for a long run with the profile of the tests.
+pub(crate) fn build(root: &Path, build: Build) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(build.run(root)).map(drop)
+}
+
+/// The suites of these options, in the order of the list.
+fn choose(root: &Path, options: &Options) -> anyhow::Result<Vec<&'static Suite>> {
+    let mut names: BTreeSet<&str> = BTreeSet::new();
+    for name in &options.suites {
+        let suite = SUITES.iter().find(|suite| suite.name == name);
+        names.insert(suite.with_context(|| format!("unknown suite {name}: see `cargo xtask test --all --list`"))?.name);
     }
-    say(&format!("  {:<26} {:>7.1} s", "all", took.as_secs_f64()));
-    say(&format!("\n{} passed, {} failed", sum.passed, sum.failed));
-    if sum.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    if let Some(commit) = &options.changed {
+        names.extend(changed::choose(root, commit.as_deref())?.iter().map(|suite| suite.name));
+    }
+    let has_choice = options.ci || options.slow || options.changed.is_some() || !options.suites.is_empty();
+    let is_chosen = |suite: &&Suite| {
+        let has_tier = match suite.tier {
+            Tier::Quick => !has_choice,
+            Tier::Ci => options.ci || options.slow,
+            Tier::Changed => options.slow,
+            Tier::Release => false,
+        };
+        options.all || has_tier || names.contains(suite.name)
+    };
+    Ok(SUITES.iter().filter(is_chosen).collect())
+}
+
+/// Fails with everything that this machine lacks for the suites.
+fn check_machine(suites: &[&Suite]) -> anyhow::Result<()> {
+    let mut users: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for suite in suites {
+        let mut programs: BTreeSet<&str> = suite.programs.iter().copied().collect();
+        programs.extend(suite.tools.iter().flat_map(|tool| tool.programs()));
+        for build in suite.builds {
+            programs.extend(["cc", "clippy-driver"]);
+            programs.extend(Tool::Protoc.programs().iter().filter(|_| build.needs_protoc()));
+        }
+        for program in programs.into_iter().filter(|program| !machine::has_program(program)) {
+            users.entry(program).or_default().push(suite.name);
+        }
+    }
+    let mut problems: Vec<String> = Vec::new();
+    for (program, suites) in users {
+        problems.push(format!("  {program} is not on the PATH. These suites need it: {}", suites.join(", ")));
+    }
+    let as_root: Vec<&str> = suites.iter().filter(|suite| suite.needs_root).map(|suite| suite.name).collect();
+    if !as_root.is_empty() && !rustix::process::geteuid().is_root() {
+        problems.push(format!("  These suites need root: {}. Run as root, or add --without-root", as_root.join(", ")));
+    }
+    ensure!(
+        problems.is_empty(),
+        "this machine cannot run all chosen suites (see docs/testing.md):\n{}",
+        problems.join("\n")
+    );
+    Ok(())
+}
+
+/// Prints a row for each suite and a sum for each tier, and returns the sum of all.
+fn print_table(
+    suites: &[&Suite],
+    outcomes: &BTreeMap<&str, Outcome>,
+    earlier: impl Fn(&Suite) -> Option<Outcome>,
+) -> Count {
+    say(&format!("\n  {:<24} {:<8} {:>8} {:>7} {:>7}", "suite", "tier", "seconds", "passed", "failed"));
+    let mut tiers: BTreeMap<Tier, Count> = BTreeMap::new();
+    for suite in suites {
+        let now = outcomes.get(suite.name).copied();
+        let Outcome { count, took } = now.or_else(|| earlier(suite)).expect("each suite has run, now or earlier");
+        let Count { passed, failed } = count;
+        let verdict = match now {
+            _ if failed > 0 => "FAILED",
+            Some(_) => "ok",
+            None => "ok in an earlier run",
+        };
+        say(&format!(
+            "  {:<24} {:<8} {:>8} {passed:>7} {failed:>7}   {verdict}",
+            suite.name,
+            suite.tier,
+            took.as_secs()
+        ));
+        tiers.entry(suite.tier).or_default().add(count);
+    }
+    let mut sum = Count::default();
+    for (tier, count) in tiers {
+        say(&format!("  {:<24} {tier:<8} {:>8} {:>7} {:>7}", "sum", "", count.passed, count.failed));
+        sum.add(count);
+    }
+    sum
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::suite::Tier::{self, Changed, Ci, Quick, Release};
+    use super::{Options, SUITES, choose};
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    fn names(words: &str) -> anyhow::Result<Vec<&'static str>> {
+        let options = Line::parse_from(["test"].into_iter().chain(words.split_whitespace())).options;
+        Ok(choose(&crate::root(), &options)?.iter().map(|suite| suite.name).collect())
+    }
+
+    fn of(tiers: &[Tier]) -> Vec<&'static str> {
+        SUITES.iter().filter(|suite| tiers.contains(&suite.tier)).map(|suite| suite.name).collect()
+    }
+
+    #[test]
+    fn options_choose_their_tiers() {
+        assert_eq!(names("").unwrap(), of(&[Quick]));
+        assert_eq!(names("--ci").unwrap(), of(&[Ci]));
+        assert_eq!(names("--slow").unwrap(), of(&[Ci, Changed]));
+        assert_eq!(names("--all").unwrap(), of(&[Quick, Ci, Changed, Release]));
+        assert_eq!(names("kit tidy").unwrap(), ["tidy", "kit"]);
+        assert!(names("kti").unwrap_err().to_string().starts_with("unknown suite kti"));
+    }
 }

@@ -14,7 +14,6 @@ use crate::screen::{complain, say};
 
 /// A command to run.
 pub(super) struct Step {
-    pub(super) title: &'static str,
     program: PathBuf,
     arguments: Vec<OsString>,
     variables: Vec<(&'static str, OsString)>,
@@ -29,7 +28,6 @@ pub(super) fn cargo(arguments: &[&str]) -> Step {
 /// A step that calls a program.
 pub(super) fn command(program: &Path, arguments: &[&str]) -> Step {
     Step {
-        title: "",
         program: program.to_owned(),
         arguments: arguments.iter().map(OsString::from).collect(),
         variables: Vec::new(),
@@ -38,11 +36,6 @@ pub(super) fn command(program: &Path, arguments: &[&str]) -> Step {
 }
 
 impl Step {
-    pub(super) fn titled(mut self, title: &'static str) -> Step {
-        self.title = title;
-        self
-    }
-
     pub(super) fn and(mut self, arguments: &[&str]) -> Step {
         self.arguments.extend(arguments.iter().map(OsString::from));
         self

@@ -9,14 +9,15 @@ use tempfile::TempDir;
 
 use crate::java::{QUICK_START, compile_classes};
 use crate::process::{CommandOutput, Process, run};
-use crate::python;
+use crate::zookeeper::server::debian_classes;
+use crate::{python, tool};
 
 /// Runs etcdctl against these endpoints and returns what it printed. `input` goes to its standard input.
 ///
 /// # Errors
 /// Fails if it reports an error.
 pub fn etcdctl(endpoints: &str, arguments: &[&str], input: &str) -> anyhow::Result<String> {
-    etcdctl_at(Path::new("etcdctl"), endpoints, arguments, input)
+    etcdctl_at(&tool("bin/etcdctl"), endpoints, arguments, input)
 }
 
 /// The same by the etcdctl at this path.
@@ -35,7 +36,7 @@ pub fn etcdctl_at(program: &Path, endpoints: &str, arguments: &[&str], input: &s
 /// # Errors
 /// Fails if it cannot be started.
 pub fn etcdctl_going_on(endpoints: &str, arguments: &[&str]) -> anyhow::Result<Process> {
-    Process::start("etcdctl", etcdctl_command(Path::new("etcdctl"), endpoints).args(arguments))
+    Process::start("etcdctl", etcdctl_command(&tool("bin/etcdctl"), endpoints).args(arguments))
 }
 
 fn etcdctl_command(program: &Path, endpoints: &str) -> Command {
@@ -72,7 +73,7 @@ pub fn zkcli_read_only(server: &str, commands: &[&str]) -> anyhow::Result<String
 }
 
 fn run_zkcli(arguments: &[&str], commands: &[&str], options: &str) -> anyhow::Result<String> {
-    let mut command = Command::new("/usr/share/zookeeper/bin/zkCli.sh");
+    let mut command = Command::new(tool("bin/zkCli.sh"));
     let options = format!("-Xmx64m {} {options}", QUICK_START.join(" "));
     command.args(arguments).env("JVMFLAGS", options);
     let CommandOutput { success, output, errors, .. } = run(&mut command, &format!("{}\nquit\n", commands.join("\n")))?;
@@ -87,7 +88,7 @@ fn run_zkcli(arguments: &[&str], commands: &[&str], options: &str) -> anyhow::Re
 /// Fails if it cannot be started.
 pub fn c_client(server: &str) -> anyhow::Result<Process> {
     let mut command = Command::new("sh");
-    command.args(["-c", "exec /usr/lib/zookeeper/bin/cli_mt \"$0\" 2>&1", server]);
+    command.args(["-c", "exec \"$0\" \"$1\" 2>&1"]).arg(tool("bin/cli_mt")).arg(server);
     Process::start("cli_mt", &mut command)
 }
 
@@ -120,26 +121,9 @@ pub fn go_program(name: &str, arguments: &[String]) -> anyhow::Result<Process> {
     Process::start(name, &mut command)
 }
 
-/// What Curator consists of and is built on, as Debian's packages call it.
-const CURATOR: [&str; 17] = [
-    "curator-client",
-    "curator-framework",
-    "curator-recipes",
-    "curator-x-discovery",
-    "zookeeper",
-    "zookeeper-jute",
-    "guava",
-    "slf4j-api",
-    "slf4j-nop",
-    "netty-all",
-    "netty-handler",
-    "netty-transport",
-    "jackson-core",
-    "jackson-databind",
-    "jackson-annotations",
-    "metrics-core",
-    "snappy-java",
-];
+/// The jars of Curator, and those that it needs beside ZooKeeper's.
+const CURATOR: [&str; 6] =
+    ["curator-client", "curator-framework", "curator-recipes", "curator-x-discovery", "guava", "slf4j-nop"];
 
 /// Our Java program that goes through Curator's recipes.
 pub struct Curator {
@@ -154,7 +138,8 @@ impl Curator {
     /// Fails if there is no compiler, or it finds fault.
     pub fn compile() -> anyhow::Result<Curator> {
         let classes = tempfile::tempdir()?;
-        let jars = CURATOR.map(|name| format!("/usr/share/java/{name}.jar")).join(":");
+        let jar = |name| format!("{}/{name}.jar", tool("debian/zookeeper/usr/share/java").display());
+        let jars = format!("{}:{}", CURATOR.map(jar).join(":"), debian_classes());
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/curator");
         let sources = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
         compile_classes(&jars, classes.path(), &sources)?;

@@ -19,9 +19,9 @@ use test_kit::Wait;
 pub use self::controllers::{CLUSTER_ID, Controllers, KafkaControllers, controller_addresses, format_storage};
 pub use self::tools::{Tools, administer};
 use crate::ensemble::Ensemble;
+use crate::free_addresses;
 use crate::java::compile_classes;
 use crate::process::Process;
-use crate::{chosen, free_addresses};
 
 /// Java that starts quickly: none of these processes lives long.
 pub const JAVA: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.apache.logging.log4j.level=INFO"];
@@ -53,11 +53,9 @@ pub struct Setup {
 
 impl Setup {
     /// The release that the tests use, without users.
-    ///
-    /// # Errors
-    /// Fails if its jars are not there.
-    pub fn usual() -> anyhow::Result<Setup> {
-        Ok(Setup { jars: jars()?, heap: 320, properties: String::new(), has_users: false, racks: &[] })
+    #[must_use]
+    pub fn usual() -> Setup {
+        Setup { jars: jars(), heap: 320, properties: String::new(), has_users: false, racks: &[] }
     }
 
     /// The same with little memory and few threads, for many brokers or long runs.
@@ -67,7 +65,7 @@ impl Setup {
     pub fn small() -> anyhow::Result<Setup> {
         let properties =
             "log.cleaner.dedupe.buffer.size=4194304\nnum.network.threads=2\nnum.io.threads=4\nbackground.threads=2\n";
-        Ok(Setup { heap: 160, properties: properties.to_owned(), ..Setup::usual()? })
+        Ok(Setup { heap: 160, properties: properties.to_owned(), ..Setup::usual() })
     }
 }
 
@@ -82,14 +80,10 @@ struct Broker {
     serves: bool,
 }
 
-/// The jars of a release in the folder `CONCLAVE_KAFKA`, or where `cargo xtask test` puts them.
-///
-/// # Errors
-/// Fails if they are not there.
-pub fn jars() -> anyhow::Result<String> {
-    let folder = chosen("CONCLAVE_KAFKA", "target/clients/kafka/jars");
-    ensure!(folder.exists(), "{} is missing: cargo xtask test makes it", folder.display());
-    Ok(format!("{}/*", folder.display()))
+/// The class path of the pinned release, or that of the folder `CONCLAVE_KAFKA`.
+#[must_use]
+pub fn jars() -> String {
+    format!("{}/*", crate::chosen_tool("CONCLAVE_KAFKA", "kafka/jars").display())
 }
 
 /// A server that dies with the thread that starts it, even if that is killed outright.
@@ -129,7 +123,7 @@ impl Brokers {
     /// # Errors
     /// Fails if one does not.
     pub fn start(ensemble: &Ensemble, count: usize) -> anyhow::Result<Brokers> {
-        Brokers::start_under(&Controllers::of(ensemble)?, count, Setup::usual()?)
+        Brokers::start_under(&Controllers::of(ensemble)?, count, Setup::usual())
     }
 
     /// The same under these controllers.

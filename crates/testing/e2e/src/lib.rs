@@ -64,61 +64,63 @@ pub use test_kit::WAIT_TIMEOUT;
 #[must_use]
 pub fn binary() -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    let binary = chosen("CONCLAVE_BINARY", target.join("debug/conclave"));
-    assert!(binary.exists(), "{} is missing: cargo test --workspace --no-run", binary.display());
+    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(target).join("debug/conclave");
+    let binary = std::env::var_os("CONCLAVE_BINARY").map_or(built, PathBuf::from);
+    assert!(binary.exists(), "{} is missing: `cargo build --features s3` builds it", binary.display());
     binary
 }
 
-/// The Python interpreter that has kazoo and etcd3: `CONCLAVE_PYTHON`, or the one that `cargo xtask test` installs.
+/// A file or folder that `cargo xtask` installs below `target/tools`, such as `bin/etcdctl`.
+///
+/// # Panics
+/// If it is not there.
+#[must_use]
+pub fn tool(path: &str) -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).expect("this crate lies in crates/testing");
+    let tool = root.join("target/tools").join(path);
+    assert!(tool.exists(), "{} is missing: `cargo xtask test --slow --no-run` installs it", tool.display());
+    tool
+}
+
+/// The path in this variable, or else the [`tool`].
+fn chosen_tool(variable: &str, path: &str) -> PathBuf {
+    std::env::var_os(variable).map_or_else(|| tool(path), PathBuf::from)
+}
+
+/// The `PATH` for shells that call the installed tools by their names.
+#[must_use]
+pub fn search_path() -> String {
+    format!("{}:{}", tool("bin").display(), std::env::var("PATH").unwrap_or_default())
+}
+
+/// The Python interpreter that has kazoo and etcd3, or `CONCLAVE_PYTHON`.
 #[must_use]
 pub fn python() -> PathBuf {
-    let python = chosen("CONCLAVE_PYTHON", "target/venv/bin/python");
-    assert!(python.exists(), "{} is missing: cargo xtask test makes it", python.display());
-    python
+    chosen_tool("CONCLAVE_PYTHON", "python/bin/python")
 }
 
-/// One of our programs with etcd's Go client: in the folder `CONCLAVE_GO`, or where `cargo xtask test` builds it.
-///
-/// # Panics
-/// If it was not built.
+/// One of our programs in Go.
 #[must_use]
 pub fn go_program(name: &str) -> PathBuf {
-    let program = chosen("CONCLAVE_GO", "target/go/programs").join(name);
-    assert!(program.exists(), "{} is missing: cargo xtask test builds it", program.display());
-    program
+    tool(&format!("programs/{name}"))
 }
 
-/// The class path of RocketMQ: the folder `CONCLAVE_ROCKETMQ`, or the one that `cargo xtask test` fills.
-///
-/// # Panics
-/// If it is not there.
+/// The class path of RocketMQ, or that of the folder `CONCLAVE_ROCKETMQ`.
 #[must_use]
 pub fn rocketmq_jars() -> String {
-    let jars = chosen("CONCLAVE_ROCKETMQ", "target/clients/rocketmq/jars");
-    assert!(jars.exists(), "{} is missing: cargo xtask test makes it", jars.display());
-    format!("{}/*", jars.display())
+    format!("{}/*", chosen_tool("CONCLAVE_ROCKETMQ", "rocketmq/jars").display())
 }
 
-/// Helm 3 or 4: `CONCLAVE_HELM3` or `CONCLAVE_HELM4`, or the one that `cargo xtask test --slow` installs.
-///
-/// # Panics
-/// If it is not there.
+/// Helm 3 or 4, or `CONCLAVE_HELM3` or `CONCLAVE_HELM4`.
 #[must_use]
 pub fn helm(version: u8) -> PathBuf {
-    let helm = chosen(&format!("CONCLAVE_HELM{version}"), format!("target/clients/helm{version}/bin/helm"));
-    assert!(helm.exists(), "{} is missing: cargo xtask test --slow installs it", helm.display());
-    helm
+    chosen_tool(&format!("CONCLAVE_HELM{version}"), &format!("helm{version}/bin/helm"))
 }
 
 /// The folder of our programs in other languages.
 #[must_use]
 pub fn scripts() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")
-}
-
-fn chosen(variable: &str, otherwise: impl AsRef<Path>) -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
-    std::env::var_os(variable).map_or_else(|| root.join(otherwise), PathBuf::from)
 }
 
 /// So many addresses on which nobody listens.

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
@@ -180,8 +180,7 @@ impl S3Server {
     /// Fails if it does not start.
     pub fn restart(&mut self) -> anyhow::Result<()> {
         self.kill();
-        let program = crate::chosen("CONCLAVE_WEED", "target/clients/seaweedfs/bin/weed");
-        ensure!(program.exists(), "{} is missing: cargo xtask test --slow installs it", program.display());
+        let program = crate::chosen_tool("CONCLAVE_WEED", "seaweedfs/bin/weed");
         let log = self.folder.path().join("log");
         let mut command = self.command(&program);
         // It takes keys from the variables of AWS too, and files from the home folder.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::process::output_of;
-use crate::python;
+use crate::{python, tool};
 
 /// The user `nobody`, as whom root runs PostgreSQL.
 pub const NOBODY: u32 = 65534;
@@ -48,12 +48,25 @@ pub fn python_job() -> Command {
     python_worker("examples/placement/python/worker.py")
 }
 
-/// Copies the PostgreSQL example with all packages that it needs, so that any user can run it with [`SYSTEM_PYTHON`].
+/// Copies the PostgreSQL example with the server and all packages that it needs, so that any user can run it with [`SYSTEM_PYTHON`]
+/// and [`postgresql_variables`].
 ///
 /// # Errors
 /// Fails if a copy does.
 pub fn copy_postgresql_example(folder: &Path) -> anyhow::Result<()> {
     output_of(Command::new("cp").arg("-rT").arg(root().join("examples/placement/postgresql")).arg(folder), "")?;
     output_of(Command::new(python()).args(["-c", COPY_PACKAGES]).arg(folder).env("PYTHONPATH", library()), "")?;
+    output_of(Command::new("cp").arg("-aT").arg(tool("debian/postgresql")).arg(folder.join("postgresql")), "")?;
     output_of(Command::new("chmod").args(["-R", "a+rX"]).arg(folder), "").map(drop)
+}
+
+/// The variables by which a copy of the example in this folder finds its PostgreSQL.
+#[must_use]
+pub fn postgresql_variables(folder: &Path) -> [(&'static str, String); 2] {
+    let unpacked = folder.join("postgresql").display().to_string();
+    let libraries = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
+    [
+        ("PGBIN", format!("{unpacked}/usr/lib/postgresql/15/bin")),
+        ("LD_LIBRARY_PATH", format!("{unpacked}/usr/{libraries}:{unpacked}/{libraries}")),
+    ]
 }

@@ -23,10 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// For etcd, ZooKeeper, Redis and Nacos: a command that writes `$VALUE` under `$KEY`, and one that prints it on a line of its own.
 const CLIENTS: [[&str; 2]; 4] = [
     ["etcdctl --endpoints $HOST:2379 put $KEY $VALUE", "etcdctl --endpoints $HOST:2379 get $KEY"],
-    [
-        "/usr/share/zookeeper/bin/zkCli.sh -server $HOST:2181 create /$KEY $VALUE",
-        "/usr/share/zookeeper/bin/zkCli.sh -server $HOST:2181 get /$KEY",
-    ],
+    ["zkCli.sh -server $HOST:2181 create /$KEY $VALUE", "zkCli.sh -server $HOST:2181 get /$KEY"],
     ["redis-cli -e -h $HOST set $KEY $VALUE nx px 3600000", "redis-cli -e -h $HOST get $KEY"],
     [
         "curl --fail --silent $HOST:8848/nacos/v1/cs/configs -d dataId=$KEY -d group=trial -d content=$VALUE",

@@ -16,9 +16,10 @@ use super::program::{Architecture, COMPLETIONS};
 use super::{CHART, CHECKSUMS, RELEASE, archive_name, debian, empty_folder, image, licences, output, read};
 use crate::cargo::{self, WITH_S3};
 use crate::long::must_succeed;
+use crate::machine::require_packages;
 use crate::pinned;
+use crate::pinned::Tool;
 use crate::screen::say;
-use crate::test::install::need;
 
 /// The current folder in the namespaces. It is in memory.
 const FOLDER: &str = "/run/trial";
@@ -41,22 +42,22 @@ pub(super) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         return inside(root, files, options.git);
     }
     ensure!(rustix::process::geteuid().is_root(), "the trials need root, for their namespaces");
-    need(&["curl", "etcd-client", "iproute2", "redis-tools", "zookeeper"])?;
+    [Tool::Etcd, Tool::Redis, Tool::Utilities, Tool::ZooKeeper].iter().try_for_each(|tool| tool.install(root))?;
     if options.git {
         let folder = env::temp_dir().join(format!("conclave-install-{}", std::process::id()));
         fs::create_dir(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-        let outcome = install(root, &folder, options.debug).and_then(|()| in_namespaces(&folder, &["--git"]));
+        let outcome = install(root, &folder, options.debug).and_then(|()| in_namespaces(root, &folder, &["--git"]));
         fs::remove_dir_all(&folder)?;
         return outcome;
     }
     let release = root.join(RELEASE);
     ensure!(release.join(CHECKSUMS).exists(), "there is no package yet: run `cargo xtask package release`, or `deb`");
-    need(&["qemu-user", "skopeo", "systemd", "umoci"])?;
+    require_packages(&["qemu-user", "skopeo", "systemd", "umoci"])?;
     must_succeed(Command::new("sha256sum").args(["--check", "--strict", CHECKSUMS]).current_dir(&release))?;
     if release.join(CHART).exists() {
         chart(root, &release.join(CHART))?;
     }
-    in_namespaces(&release, &[])
+    in_namespaces(root, &release, &[])
 }
 
 fn install(root: &Path, folder: &Path, debug: bool) -> anyhow::Result<()> {
@@ -79,9 +80,11 @@ fn chart(root: &Path, archive: &Path) -> anyhow::Result<()> {
 }
 
 /// Starts this program again, in namespaces of its own.
-fn in_namespaces(files: &Path, arguments: &[&str]) -> anyhow::Result<()> {
+fn in_namespaces(root: &Path, files: &Path, arguments: &[&str]) -> anyhow::Result<()> {
     let mut unshare = Command::new("unshare");
-    unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+    unshare
+        .args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"])
+        .env("PATH", pinned::search_path(root)?);
     must_succeed(unshare.arg(env::current_exe()?).args(["package", "try"]).args(arguments).arg("--inside").arg(files))
 }
 

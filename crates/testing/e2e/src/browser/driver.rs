@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use ureq::Agent;
 
-use crate::WAIT_TIMEOUT;
 use crate::process::Process;
+use crate::{WAIT_TIMEOUT, tool};
 
 const ARGUMENTS: [&str; 12] = [
     "--headless",
@@ -45,11 +45,12 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn start() -> anyhow::Result<Driver> {
         let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
-        let mut command = Command::new("chromedriver");
+        let mut command = Command::new(tool("bin/chromedriver"));
         command.arg(format!("--port={}", address.rsplit(':').next().unwrap_or_default())).stderr(Stdio::null());
         command.envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
-        let mut process = Process::start("chromedriver", &mut command)
-            .context("Debian's packages chromium and chromium-driver are needed: cargo xtask test installs them")?;
+        // Chromium finds the fonts for Chinese there.
+        command.env("XDG_DATA_HOME", tool("debian/chromium/usr/share"));
+        let mut process = Process::start("chromedriver", &mut command)?;
         process.wait_for_line("open port", |line| line.contains("started successfully"))?;
 
         let mut builder = ClientBuilder::new(HttpConnector::new());
@@ -93,7 +94,10 @@ fn capabilities(folder: &TempDir) -> Map<String, Value> {
     });
     let milliseconds = WAIT_TIMEOUT.as_secs() * 1000;
     Map::from_iter([
-        ("goog:chromeOptions".to_owned(), json!({"args": arguments, "prefs": preferences})),
+        (
+            "goog:chromeOptions".to_owned(),
+            json!({"binary": tool("bin/chromium"), "args": arguments, "prefs": preferences}),
+        ),
         ("goog:loggingPrefs".to_owned(), json!({"browser": "ALL", "performance": "ALL"})),
         ("timeouts".to_owned(), json!({"script": milliseconds, "pageLoad": milliseconds})),
     ])

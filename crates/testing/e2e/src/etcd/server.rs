@@ -42,7 +42,7 @@ impl RealServer {
         let url = |address: &str| format!("http://{address}");
         // It ends with the thread that started it, even if that is killed outright.
         let mut command = Command::new("setpriv");
-        let program = std::env::var_os("CONCLAVE_ETCD").unwrap_or_else(|| "etcd".into());
+        let program = crate::chosen_tool("CONCLAVE_ETCD", "bin/etcd");
         command.args(["--pdeathsig", "KILL", "--"]).arg(program);
         command.arg("--data-dir").arg(folder.join("data"));
         command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);

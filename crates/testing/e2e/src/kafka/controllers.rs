@@ -93,7 +93,7 @@ impl KafkaControllers {
         let properties = &alone.properties[0];
         std::fs::write(properties, std::fs::read_to_string(properties)? + property)?;
         let java = [&AS_SHIPPED[..], &["-Xmx2G", "-Dorg.apache.logging.log4j.level=ERROR"]].concat();
-        alone.processes.push(server("controller 3001", &java, &jars()?, properties)?);
+        alone.processes.push(server("controller 3001", &java, &jars(), properties)?);
         Ok(alone)
     }
 
@@ -102,7 +102,7 @@ impl KafkaControllers {
     /// # Errors
     /// Fails if Kafka's tool reports an error.
     pub fn formatted(addresses: &[String]) -> anyhow::Result<KafkaControllers> {
-        let (folder, jars) = (tempfile::tempdir()?, jars()?);
+        let (folder, jars) = (tempfile::tempdir()?, jars());
         let listed = addresses.join(",");
         let initial = addresses.iter().zip(DIRECTORIES).zip(3001..);
         let initial = initial.map(|((address, directory), id)| format!("{id}@{address}:{directory}"));
@@ -129,7 +129,7 @@ impl KafkaControllers {
     /// # Errors
     /// Fails if one does not.
     pub fn run(&mut self) -> anyhow::Result<()> {
-        let jars = jars()?;
+        let jars = jars();
         for (id, properties) in (3001..).zip(&self.properties) {
             self.processes.push(server(&format!("controller {id}"), &AS_SHIPPED, &jars, properties)?);
         }

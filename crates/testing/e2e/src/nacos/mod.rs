@@ -44,14 +44,10 @@ pub fn source(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/nacos").join(name)
 }
 
-/// The command of our Python program. The interpreter is `CONCLAVE_NACOS_PYTHON`, or the one that `cargo xtask test` installs.
-///
-/// # Panics
-/// If the interpreter is missing.
+/// The command of our Python program. The interpreter is `CONCLAVE_NACOS_PYTHON`, or the installed one.
 #[must_use]
 pub fn python_client() -> Command {
-    let python = crate::chosen("CONCLAVE_NACOS_PYTHON", "target/clients/nacos-python/bin/python");
-    assert!(python.exists(), "{} is missing: cargo xtask test makes it", python.display());
+    let python = crate::chosen_tool("CONCLAVE_NACOS_PYTHON", "nacos-python/bin/python");
     let mut command = Command::new(python);
     command.arg("-u").arg(source("client.py"));
     command

@@ -20,7 +20,7 @@ use crate::ensemble::Ensemble;
 /// The program of the server: `CONCLAVE_REDIS_SERVER`, or that of Debian's package `redis-server`.
 #[must_use]
 pub fn debian_server() -> PathBuf {
-    std::env::var_os("CONCLAVE_REDIS_SERVER").map_or_else(|| PathBuf::from("redis-server"), PathBuf::from)
+    crate::chosen_tool("CONCLAVE_REDIS_SERVER", "bin/redis-server")
 }
 
 /// Starts an ensemble, and waits until the Sentinel port of each member answers.

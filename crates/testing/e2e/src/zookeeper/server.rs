@@ -11,16 +11,19 @@ use test_kit::Wait;
 use super::connection::{Connection, Session};
 use crate::process::Process;
 
-/// Debian's: its code and what it needs.
-const CLASSES: &str = "/etc/zookeeper/conf:/usr/share/java/zookeeper.jar";
-
 /// `user:hash` of who may do anything, on both sides: `super:admin`.
 pub const SUPER_DIGEST: &str = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
 /// The class path of the server that the tests use.
 #[must_use]
 pub fn classes() -> OsString {
-    std::env::var_os("CONCLAVE_ZOOKEEPER").unwrap_or_else(|| CLASSES.into())
+    std::env::var_os("CONCLAVE_ZOOKEEPER").unwrap_or_else(|| debian_classes().into())
+}
+
+/// The class path of Debian's ZooKeeper.
+#[must_use]
+pub fn debian_classes() -> String {
+    format!("{}/*", crate::tool("debian/zookeeper/jars").display())
 }
 
 /// The use of a real server, which decides its settings.

@@ -152,7 +152,9 @@ fn repeat_behind_a_proxy(rule: &str) {
          server m1 {target}\n"
     );
     std::fs::write(&file, configuration).unwrap();
-    let _proxy = Process::start("haproxy", Command::new("/usr/sbin/haproxy").arg("-db").arg("-f").arg(file)).unwrap();
+    let _proxy =
+        Process::start("haproxy", Command::new(conclave_e2e::tool("bin/haproxy")).arg("-db").arg("-f").arg(file))
+            .unwrap();
     wait_until("the port of haproxy", || TcpStream::connect(&address));
     let mut browser = Browser::start().unwrap();
     browser.log_in(ensemble.member("m1"), Some(&format!("http://{address}/a/b"))).unwrap();

@@ -96,7 +96,8 @@ fn stop(server: &RealServer, signal: Signal) {
 /// Has etcd's own tool look at a snapshot and make a data folder from it, and etcd serve that.
 fn started_from(snapshot: &Path, folder: &Path) -> RealServer {
     let offline = |arguments: &[&str]| {
-        let printed = run(Command::new("etcdctl").env("ETCDCTL_API", "3").args(arguments), "").unwrap();
+        let printed =
+            run(Command::new(conclave_e2e::tool("bin/etcdctl")).env("ETCDCTL_API", "3").args(arguments), "").unwrap();
         assert!(printed.success, "{}", printed.errors);
     };
     offline(&["snapshot", "status", text(snapshot)]);

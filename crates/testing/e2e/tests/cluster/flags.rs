@@ -7,7 +7,7 @@ use conclave_e2e::process::run;
 
 #[test]
 fn every_flag_of_the_real_server_is_translated_or_named_with_its_reason() {
-    let help = run(Command::new("etcd").arg("--help"), "").unwrap();
+    let help = run(Command::new(conclave_e2e::tool("bin/etcd")).arg("--help"), "").unwrap();
     let text = help.output + &help.errors;
     let flags: Vec<&str> = text
         .lines()

@@ -37,7 +37,7 @@ fn brokers_lose_nothing_when_a_broker_and_the_leading_member_are_killed() {
 fn the_tools_of_kafka_administer_a_cluster_with_users_and_acls() {
     let ensemble = Ensemble::start_with(1, &["kafka.authorization=true", "kafka.super_users=User:ANONYMOUS"]).unwrap();
     let controllers = Controllers::of(&ensemble).unwrap();
-    let setup = Setup { has_users: true, ..Setup::usual().unwrap() };
+    let setup = Setup { has_users: true, ..Setup::usual() };
     let brokers = Brokers::start_under(&controllers, 2, setup).unwrap();
     administer(&brokers, &controllers.addresses).unwrap();
     drop(brokers);

@@ -17,14 +17,13 @@ const SERVICE: &str = "zookeeper/127.0.0.1";
 /// The realm EXAMPLE.TEST, with all its files in one folder.
 struct Realm {
     folder: TempDir,
-    /// The Debian packages that `cargo xtask test --slow` unpacks.
+    /// The unpacked Debian packages.
     packages: PathBuf,
 }
 
 impl Realm {
     fn start() -> (Realm, Process) {
-        let packages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../target/kerberos/usr");
-        assert!(packages.exists(), "{} is missing: cargo xtask test --slow unpacks it", packages.display());
+        let packages = conclave_e2e::tool("debian/kerberos/usr");
         let realm = Realm { folder: tempfile::tempdir().unwrap(), packages };
         let ([address], folder, libraries) = (free_addresses(), realm.folder.path().display(), realm.libraries("."));
         let configuration = format!(

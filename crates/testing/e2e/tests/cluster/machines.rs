@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use conclave_e2e::binary;
 use conclave_e2e::ensemble::STEADY;
 use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::{binary, search_path};
 use tempfile::TempDir;
 
 pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -101,7 +101,7 @@ impl Machines {
         ]);
         // It ends all processes of the shell, which would keep its output open.
         enter.args(["timeout", "170", "sh", "-euc", &format!("cd \"$HOME\"\n{commands}")]);
-        enter.env_clear().env("PATH", format!("{folder}/bin:/run/bin:{}:/usr/sbin", std::env::var("PATH").unwrap()));
+        enter.env_clear().env("PATH", format!("{folder}/bin:/run/bin:{}:/usr/sbin", search_path()));
         enter.env("HOME", format!("{folder}/workstation")).env("MACHINES", self.folder.path());
         run(enter.env("BINARY", binary().canonicalize().unwrap()), input).unwrap()
     }

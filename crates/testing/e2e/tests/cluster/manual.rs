@@ -14,12 +14,9 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::etcd::server::RealServer as RealEtcd;
 use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::server::RealServer as RealZooKeeper;
-use conclave_e2e::{binary, free_addresses, python};
+use conclave_e2e::{binary, free_addresses, python, search_path};
 
 const HOST: &str = "127.0.0.1:";
-
-/// The commands of Debian's ZooKeeper.
-const ZOOKEEPER: &str = "/usr/share/zookeeper/bin";
 
 /// Where pages expect an etcd cluster that is to be replaced.
 const OLD_ETCD: &str = "127.0.0.1:12379";
@@ -100,8 +97,7 @@ fn run_page(page: &Path, blocks: &[Block]) {
     symlink(binary().canonicalize().unwrap(), programs.path().join("conclave")).unwrap();
     // Pages run the examples from the root of the repository, with the Python clients installed.
     symlink(root().join("examples"), ensemble.data().join("examples")).unwrap();
-    let (ours, usual) = (programs.path().display(), std::env::var("PATH").unwrap_or_default());
-    let path = format!("{ours}:{}:{usual}:{ZOOKEEPER}", python().parent().unwrap().display());
+    let path = format!("{}:{}:{}", programs.path().display(), python().parent().unwrap().display(), search_path());
     let mut known = addresses(&ensemble);
     let old_etcd = blocks.iter().any(|block| block.commands.contains(OLD_ETCD)).then(|| {
         std::fs::create_dir(programs.path().join("etcd")).unwrap();

@@ -44,7 +44,7 @@ fn haproxy_finds_every_member_healthy_by_its_plain_check() {
     }
     let file = folder.path().join("haproxy.cfg");
     fs::write(&file, configuration).unwrap();
-    let mut command = Command::new("/usr/sbin/haproxy");
+    let mut command = Command::new(conclave_e2e::tool("bin/haproxy"));
     let haproxy = Process::start("haproxy", command.arg("-db").arg("-f").arg(&file)).unwrap();
     wait_for_checks(&socket, ensemble.members().len());
     assert_eq!(etcdctl(&address, &["put", "through", "haproxy"], "").unwrap(), "OK\n");

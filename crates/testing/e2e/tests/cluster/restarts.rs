@@ -60,7 +60,7 @@ fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
     let range = r#"{"key":"a2V5","serializable":true}"#;
     names_the_way_out(&admin::post(&member.etcd, "/v3/kv/range", range).unwrap().1);
     let file = ensemble.data().join("etcd.db");
-    let mut save = Command::new("etcdctl");
+    let mut save = Command::new(conclave_e2e::tool("bin/etcdctl"));
     let saved = run(save.args(["--endpoints", &member.etcd, "snapshot", "save", text(&file)]), "").unwrap();
     assert!(!saved.success && !file.exists(), "{saved:?}");
     names_the_way_out(&saved.errors);

@@ -2,7 +2,7 @@
 //! refuses the others. Then `docs/backup.md` saves and restores that cluster.
 
 use conclave_e2e::process::CommandOutput;
-use conclave_e2e::{kafka, rocketmq_jars};
+use conclave_e2e::{kafka, rocketmq_jars, tool};
 
 use crate::machines::{HOSTS, Machines, TIMED_OUT};
 use crate::manual::blocks;
@@ -88,10 +88,13 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
 }
 
 fn install_tools(machines: &Machines) {
-    let debian = "/usr/share/zookeeper/bin/zkCli.sh";
+    // The page names ZooKeeper's jars by their paths after an installation of Debian's package.
+    let unpacked = tool("debian/zookeeper/usr/share");
+    machines.succeeds(&format!("mount -t overlay -o 'lowerdir={}:/usr/share' machines /usr/share", unpacked.display()));
+    let debian = tool("bin/zkCli.sh").display().to_string();
     machines.install("zkCli.sh", &format!("JVMFLAGS=\"$JVMFLAGS {JAVA_FLAGS}\" exec {debian} \"$@\""));
     let java = |jars: &str, class: &str| format!("java {JAVA_FLAGS} -cp '{jars}' {class} \"$@\"");
-    let acls = java(&kafka::jars().unwrap(), "org.apache.kafka.tools.AclCommand");
+    let acls = java(&kafka::jars(), "org.apache.kafka.tools.AclCommand");
     machines.install("kafka-acls.sh", &format!("exec {acls}"));
     // mqadmin has 5 s for its handshake and its request, and no option for more. So other processes must not delay it.
     let mqadmin = java(&rocketmq_jars(), "org.apache.rocketmq.tools.command.MQAdminStartup");

@@ -102,7 +102,7 @@ fn a_backup_becomes_a_new_ensemble_with_a_history_of_its_own() {
 
     let place = (before + 1).to_string();
     let watched = run(
-        Command::new("etcdctl").env("ETCDCTL_API", "3").args([
+        Command::new(conclave_e2e::tool("bin/etcdctl")).env("ETCDCTL_API", "3").args([
             "--endpoints",
             &target.etcd,
             "watch",

@@ -63,8 +63,7 @@ fn the_java_client_speaks_tls_with_each_member() {
     ];
     let ensemble = Ensemble::start_with(3, &tls.each_ref().map(String::as_str)).unwrap();
     let options = format!(
-        "-cp /etc/zookeeper/conf:/usr/share/java/zookeeper.jar:/usr/share/java/netty-resolver.jar:/usr/share/java/netty-codec.jar \
-         -Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
+        "-Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
          -Dzookeeper.ssl.keyStore.location={} -Dzookeeper.ssl.trustStore.location={}",
         path("alice.pem"),
         path("ca.pem")

@@ -68,7 +68,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
 /// Measures the figures of [`ROWS`] under these controllers, whose processes have these numbers.
 fn measure(controllers: &Controllers, processes: &[u32], partitions: usize) -> anyhow::Result<[f64; 6]> {
     // The memory that Kafka's own scripts give a broker: each of them gets thousands of partitions.
-    let setup = Setup { heap: 1024, ..Setup::usual()? };
+    let setup = Setup { heap: 1024, ..Setup::usual() };
     let mut brokers = Brokers::start_under(controllers, 3, setup)?;
     let mut client = brokers.client()?;
     ask(&mut client, "create written 6 3 2")?;

@@ -83,7 +83,7 @@ impl Cluster {
     fn start(layout: Layout) -> anyhow::Result<Cluster> {
         let [controller] = controller_addresses();
         let (plain, users, folder) = (free_addresses(), free_addresses(), tempfile::tempdir()?);
-        let mut cluster = Cluster { layout, jars: jars()?, controller, plain, users, nodes: BTreeMap::new(), folder };
+        let mut cluster = Cluster { layout, jars: jars(), controller, plain, users, nodes: BTreeMap::new(), folder };
         let (ids, options): (&[usize], &[&str]) = match layout {
             Layout::Combined => (&[1, 2], &["--standalone"]),
             Layout::StaticVoter => (&[9, 1, 2], &["--feature", "eligible.leader.replicas.version=0"]),

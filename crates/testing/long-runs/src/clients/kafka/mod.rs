@@ -24,7 +24,7 @@ const SETTINGS: [&str; 2] = ["kafka.authorization=true", "kafka.super_users=User
 pub(crate) fn tools_and_clients(jars: &str) -> anyhow::Result<()> {
     let ensemble = Ensemble::start_with(3, &SETTINGS)?;
     let controllers = Controllers::of(&ensemble)?;
-    let setup = Setup { jars: format!("{}/*", told(jars)?), has_users: true, ..Setup::usual()? };
+    let setup = Setup { jars: format!("{}/*", told(jars)?), has_users: true, ..Setup::usual() };
     let brokers = Brokers::start_under(&controllers, 2, setup)?;
     administer(&brokers, &controllers.addresses)?;
 
@@ -83,7 +83,7 @@ pub(crate) fn there_and_back() -> anyhow::Result<()> {
     let [moving, saved, exported] = ["moving", "saved", "exported"].map(|name| folder.path().join(name));
     let mut kafka = KafkaControllers::formatted(&addresses)?;
     kafka.run()?;
-    let mut brokers = Brokers::start_under(&kafka.controllers, 3, Setup::usual()?)?;
+    let mut brokers = Brokers::start_under(&kafka.controllers, 3, Setup::usual())?;
     let (mut client, mut tools) = (brokers.client()?, brokers.tools()?);
     let server = brokers.addresses();
     let quota =

@@ -92,7 +92,7 @@ pub(crate) fn move_one_by_one(origin: Origin) -> anyhow::Result<()> {
 impl Cluster {
     fn start(origin: Origin) -> anyhow::Result<Cluster> {
         let folder = tempfile::tempdir()?;
-        let jars = if origin == Origin::Dynamic { jars()? } else { jars_of_3_9(folder.path())? };
+        let jars = if origin == Origin::Dynamic { jars() } else { jars_of_3_9(folder.path())? };
         let (brokers, controllers) = (free_addresses(), controller_addresses());
         let mut cluster = Cluster { origin, jars, brokers, controllers, nodes: BTreeMap::new(), folder };
         fs::create_dir(cluster.file("remote"))?;

@@ -96,7 +96,7 @@ fn workload(lab: &mut Lab, _: Side) -> anyhow::Result<Box<dyn Workload>> {
         spawn(move || change_metadata(host, &changes));
         sleep(CHANGE_INTERVAL);
     }
-    let mut command = program("Faults", &jars()?, &lab.file(CLIENTS, "kafka"))?;
+    let mut command = program("Faults", &jars(), &lab.file(CLIENTS, "kafka"))?;
     command.arg(brokers.map(|host| host.address(BROKER_PORT)).join(",")).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = command.stderr(File::create(lab.file(CLIENTS, "kafka.log"))?).spawn()?;
     let (commands, output) = client.stdin.take().zip(client.stdout.take()).context("the client has pipes")?;

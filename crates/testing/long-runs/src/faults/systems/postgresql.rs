@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::process;
-use conclave_e2e::workers::{NOBODY, SYSTEM_PYTHON, copy_postgresql_example};
+use conclave_e2e::workers::{NOBODY, SYSTEM_PYTHON, copy_postgresql_example, postgresql_variables};
 use serde_json::Value;
 use test_kit::Wait;
 
@@ -69,16 +69,7 @@ fn primary(hosts: &[Host]) -> anyhow::Result<Host> {
 /// SIGKILL ends a late client, because a cancelled commit would look acknowledged.
 fn psql(host: Host) -> Command {
     let mut command = Command::new("timeout");
-    command.args([
-        "--foreground",
-        "-s",
-        "KILL",
-        "3",
-        "/usr/lib/postgresql/15/bin/psql",
-        "-XAtq",
-        "-v",
-        "ON_ERROR_STOP=1",
-    ]);
+    command.args(["--foreground", "-s", "KILL", "3", "psql", "-XAtq", "-v", "ON_ERROR_STOP=1"]);
     command.args(["-U", "postgres", "-p", "6000", "-h", &host.ip()]).env("PGPASSWORD", PASSWORD);
     command
 }
@@ -94,7 +85,7 @@ fn start_host(lab: &mut Lab) -> anyhow::Result<Host> {
     command.args(["--clear-groups", "env", "-C", EXAMPLE, SYSTEM_PYTHON, "host.py"]);
     command.args([&MEMBERS.map(|member| member.address(PORT)).join(","), "lab", &host.to_string()]);
     command.args(["--address", &host.ip(), "--data"]).arg(data).env("PGPASSWORD", PASSWORD).env("HOME", EXAMPLE);
-    lab.install(host, &command)?;
+    lab.install(host, command.envs(postgresql_variables(Path::new(EXAMPLE))))?;
     Ok(host)
 }
 

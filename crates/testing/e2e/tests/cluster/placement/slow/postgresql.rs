@@ -13,7 +13,7 @@ use std::time::Duration;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::{CommandOutput, Process, run, send, wait_gone};
-use conclave_e2e::workers::{NOBODY, SYSTEM_PYTHON, copy_postgresql_example};
+use conclave_e2e::workers::{NOBODY, SYSTEM_PYTHON, copy_postgresql_example, postgresql_variables};
 use rustix::process::{Signal, geteuid};
 use serde_json::json;
 use tempfile::TempDir;
@@ -25,7 +25,6 @@ use crate::placement::group::{Group, primaries};
 
 const SEGMENTS: usize = 3;
 const PASSWORD: &str = "secret";
-const PSQL: &str = "/usr/lib/postgresql/15/bin/psql";
 
 /// No lease ends because the machine is busy. The test ends that of a failed host itself.
 const TTL_SECONDS: &str = "600";
@@ -53,6 +52,7 @@ impl Example {
     fn script(&self, name: &str) -> Command {
         let mut command = Command::new(SYSTEM_PYTHON);
         command.args([name, &self.endpoints, Group::NAME]).current_dir(self.folder.path()).env("PGPASSWORD", PASSWORD);
+        command.envs(postgresql_variables(self.folder.path()));
         if geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY).env("HOME", self.folder.path());
         }
@@ -174,7 +174,7 @@ fn ids(output: &str) -> impl Iterator<Item = usize> {
 /// Stops a host's process while its servers run on. Its primary of this segment must acknowledge nothing after the failover.
 async fn hang(host: &mut Host<'_>, group: &Group, segment: usize, port: usize) {
     let psql = |sql: &str| {
-        let mut command = Command::new(PSQL);
+        let mut command = Command::new(conclave_e2e::tool("bin/psql"));
         command.args(["-XAtq", "-h", "127.0.0.1", "-p", &port.to_string(), "-U", "postgres", "-c", sql]);
         command.env("PGPASSWORD", PASSWORD);
         command

@@ -1,11 +1,14 @@
-//! Real clients and servers of pinned versions, for `cargo xtask clients`, `cargo xtask kubernetes` and the oracles: Go
-//! modules, jars, Python environments, npm packages, and servers from conda-forge. All of it lies below `target/clients`.
+//! Real clients and servers of pinned versions: Debian packages, Go modules, jars, Python environments, npm packages, and programs from
+//! conda-forge. All of it lies below `target/tools`, with the caches of their installers.
 
+pub(crate) mod debian;
 pub(crate) mod eureka;
 pub(crate) mod nacos;
 pub(crate) mod placement;
 pub(crate) mod redis;
+mod tool;
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -13,10 +16,13 @@ use anyhow::Context as _;
 
 use crate::long::must_succeed;
 use crate::screen::say;
-use crate::test::install::Mark;
+pub(crate) use tool::Tool;
 
 /// The folder of our test programs in other languages.
 pub(crate) const SCRIPTS: &str = "crates/testing/e2e/scripts";
+
+/// The Go compiler is much quicker without optimising and symbols. That is enough for `go vet`, and for programs that mostly wait.
+const GO_UNOPTIMISED: &str = "-gcflags=all=-N -l -dwarf=false";
 
 /// A program of a Go module at one version. It needs the version of Go that the module asks for.
 struct GoProgram {
@@ -114,6 +120,8 @@ const EUREKA_SERVER: [Jar; 3] = [
 /// Kafka's C client, for Python.
 const LIBRDKAFKA: &str = "confluent-kafka==2.16.1";
 
+const CLICKHOUSE: &str = "--no-deps chdb-core==26.9.0";
+
 const RUFF: &str = "ruff==0.17.5";
 const MYPY: &str = "mypy==2.5.0";
 
@@ -132,8 +140,40 @@ const NODE_ETCD: [&str; 3] = ["etcd3@1.1.2", "@grpc/grpc-js@1.12.6", "@grpc/prot
 
 const NODE_LINTERS: [&str; 4] = ["eslint@9.39.1", "@eslint/js@9.39.1", "globals@14.0.0", "typescript@5.9.3"];
 
-fn folder(root: &Path) -> PathBuf {
-    root.join("target/clients")
+pub(crate) fn folder(root: &Path) -> PathBuf {
+    root.join("target/tools")
+}
+
+/// The `PATH` of tests and long runs: the launchers of the unpacked programs stand before the machine's own.
+pub(crate) fn search_path(root: &Path) -> anyhow::Result<OsString> {
+    let usual = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::iter::once(folder(root).join("bin")).chain(std::env::split_paths(&usual));
+    std::env::join_paths(folders).context("the path of the repository cannot be part of the PATH")
+}
+
+/// Fills an empty folder by `install`, unless it has these `pins` already. An interrupted installation starts again.
+fn install_once(folder: &Path, pins: &str, install: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let _lock = locked(folder)?;
+    let mark = folder.join("installed");
+    if std::fs::read_to_string(&mark).is_ok_and(|installed| installed == pins) {
+        return Ok(());
+    }
+    say(&format!("  installing {}", folder.file_name().unwrap_or_default().display()));
+    if folder.exists() {
+        std::fs::remove_dir_all(folder).with_context(|| format!("cannot delete {}", folder.display()))?;
+    }
+    std::fs::create_dir(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    install()?;
+    std::fs::write(&mark, pins).with_context(|| format!("cannot write {}", mark.display()))
+}
+
+/// Waits until no other suite or command writes to this folder. The lock is a file beside it.
+fn locked(folder: &Path) -> anyhow::Result<std::fs::File> {
+    let parent = folder.parent().expect("the folder lies below `target`");
+    std::fs::create_dir_all(parent).with_context(|| format!("cannot make {}", parent.display()))?;
+    let lock = std::fs::File::create(folder.with_added_extension("lock"))?;
+    lock.lock().with_context(|| format!("cannot lock {}", folder.display()))?;
+    Ok(lock)
 }
 
 /// The real etcd, newest release of 3.7.
@@ -164,12 +204,8 @@ fn go(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
 fn go_module(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
     let GoProgram { name, module, version, source } = program;
     let scratch = folder(root).join(name);
-    std::fs::create_dir_all(&scratch).with_context(|| format!("{} cannot be made", scratch.display()))?;
-    let mark = Mark { file: scratch.join("required"), content: format!("{module} {version}") };
-    if !mark.stands() {
-        std::fs::write(scratch.join("go.mod"), format!("module scratch\n\ngo 1.21\n\nrequire {module} {version}\n"))?;
-        mark.set()?;
-    }
+    let manifest = format!("module scratch\n\ngo 1.21\n\nrequire {module} {version}\n");
+    install_once(&scratch, &manifest, || Ok(std::fs::write(scratch.join("go.mod"), &manifest)?))?;
     if let Some(source) = source {
         for entry in std::fs::read_dir(root.join(SCRIPTS).join(source))? {
             let entry = entry?;
@@ -181,7 +217,7 @@ fn go_module(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
     Ok(scratch)
 }
 
-/// The Go tool, with its caches below `target/clients`.
+/// The Go tool, with its caches below `target/tools`.
 fn go_tool(root: &Path) -> Command {
     let (folder, mut go) = (folder(root), Command::new("go"));
     go.env("GOFLAGS", "-modcacherw -buildvcs=false").env("CGO_ENABLED", "0");
@@ -207,8 +243,8 @@ pub(crate) fn vet(root: &Path, package: &Path) -> anyhow::Result<()> {
         GO_CLIENTS.iter().chain(&ROCKETMQ_GO).chain([&nacos::GO]).chain(redis::GO.iter().map(|(_, go)| go));
     let mut vet = go_tool(root);
     match pinned.find(|program| program.source.is_some_and(|source| package == Path::new(SCRIPTS).join(source))) {
-        Some(program) => vet.args(["vet", "-mod=mod"]).current_dir(go_module(root, program)?),
-        None => vet.arg("vet").current_dir(root.join(package)),
+        Some(program) => vet.args(["vet", GO_UNOPTIMISED, "-mod=mod"]).current_dir(go_module(root, program)?),
+        None => vet.args(["vet", GO_UNOPTIMISED]).current_dir(root.join(package)),
     };
     must_succeed(&mut vet).with_context(|| format!("go vet failed in {}", package.display()))
 }
@@ -267,34 +303,18 @@ pub(crate) fn librdkafka(root: &Path) -> anyhow::Result<PathBuf> {
     python_with(root, LIBRDKAFKA)
 }
 
-/// Makes the folder, and waits until no other command installs into it. The slow tests run two commands at a time.
-fn locked(folder: &Path) -> anyhow::Result<std::fs::File> {
-    std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    let lock = std::fs::File::create(folder.join("lock"))?;
-    lock.lock().with_context(|| format!("{} cannot be locked", folder.display()))?;
-    Ok(lock)
-}
-
 /// The folder with these jars and all that they need.
 fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
-    let _lock = locked(folder)?;
-    let mark = Mark { file: folder.join("copied"), content: format!("{wanted:?}") };
     let jars = folder.join("jars");
-    if !mark.stands() {
-        let names: Vec<String> = wanted.iter().map(|(_, name, version)| format!("{name} {version}")).collect();
-        say(&format!("  copying the jars of {}", names.join(", ")));
+    install_once(folder, &format!("{wanted:?}"), || {
         std::fs::write(folder.join("pom.xml"), project(wanted))?;
-        if jars.exists() {
-            std::fs::remove_dir_all(&jars).context("the jars of other versions cannot be removed")?;
-        }
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies"]).current_dir(folder);
         maven.arg(format!("-DoutputDirectory={}", jars.display()));
         // Maven ends before the optimising compiler of the JVM pays.
         maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", std::env::var("MAVEN_OPTS").unwrap_or_default()));
-        must_succeed(maven.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display())))?;
-        mark.set()?;
-    }
+        must_succeed(maven.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display())))
+    })?;
     Ok(jars)
 }
 
@@ -348,19 +368,15 @@ pub(crate) fn mdbook(root: &Path) -> anyhow::Result<PathBuf> {
 
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
-    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
-    if !mark.stands() {
-        let names = packages.join(" and ");
-        say(&format!("  installing {names} from conda-forge with micromamba"));
-        Command::new("micromamba").arg("--version").output().with_context(|| {
-            format!("micromamba cannot be started, and {names} cannot be installed without it: put it on the PATH")
-        })?;
+    install_once(folder, &packages.join(" "), || {
+        // micromamba makes the folder itself.
+        std::fs::remove_dir(folder)?;
         let mut install = Command::new("micromamba");
-        install.env("MAMBA_ROOT_PREFIX", folder.with_file_name("conda.cache"));
+        install.env("MAMBA_ROOT_PREFIX", folder.with_file_name("conda.cache")).env("MAMBA_REGISTER_ENVS", "false");
         install.args(["create", "-q", "-y", "-c", "conda-forge", "-p"]).arg(folder);
-        must_succeed(install.args(packages))?;
-        mark.set()?;
-    }
+        must_succeed(install.args(packages))
+            .with_context(|| format!("micromamba is needed for {}", packages.join(" and ")))
+    })?;
     Ok(folder.join("bin"))
 }
 
@@ -381,43 +397,38 @@ pub(crate) fn node_linters(root: &Path) -> anyhow::Result<PathBuf> {
 
 /// The script of axe-core (MPL-2.0), which checks the accessibility of the console's pages. It is no part of the program.
 pub(crate) fn axe(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = root.join("target/clients/axe");
+    let folder = folder(root).join("axe");
     npm(&folder, &["axe-core@4.10.3"])?;
     Ok(folder.join("node_modules/axe-core/axe.min.js"))
 }
 
 /// Installs these packages of npm in a folder.
 pub(crate) fn npm(folder: &Path, packages: &[&str]) -> anyhow::Result<()> {
-    std::fs::create_dir_all(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    let mark = Mark { file: folder.join("installed"), content: packages.join(" ") };
-    if !mark.stands() {
-        say(&format!("  installing {} with npm", mark.content));
+    install_once(folder, &packages.join(" "), || {
         std::fs::write(folder.join("package.json"), "{}")?;
-        let install = ["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"];
-        must_succeed(Command::new("npm").args(install).args(packages).current_dir(folder))
-            .context("Node.js 18.18 or newer and npm are needed")?;
-        mark.set()?;
-    }
-    Ok(())
+        let mut install = Command::new("npm");
+        install.args(["install", "--save-exact", "--ignore-scripts", "--no-audit", "--no-fund", "--cache"]);
+        install.arg(folder.with_file_name("npm.cache")).args(packages).current_dir(folder);
+        must_succeed(&mut install).context("Node.js 18.18 or newer and npm are needed")
+    })
 }
 
 /// The program h2spec.
 pub(crate) fn h2spec(root: &Path) -> anyhow::Result<PathBuf> {
-    let folder = folder(root);
-    let scratch = folder.join("h2spec");
-    let mark = Mark { file: scratch.join("built"), content: H2SPEC.join("\n") };
-    if !mark.stands() {
-        say(&format!("  building {}", H2SPEC[0]));
-        std::fs::create_dir_all(&scratch).with_context(|| format!("{} cannot be made", scratch.display()))?;
-        std::fs::write(
-            scratch.join("go.mod"),
-            format!("module scratch\n\ngo 1.21\n\nrequire (\n{}\n)\n", mark.content),
-        )?;
+    let scratch = folder(root).join("h2spec");
+    let manifest = format!("module scratch\n\ngo 1.21\n\nrequire (\n{}\n)\n", H2SPEC.join("\n"));
+    install_once(&scratch, &manifest, || {
+        std::fs::write(scratch.join("go.mod"), &manifest)?;
         let build = ["build", "-mod=mod", "github.com/summerwind/h2spec/cmd/h2spec"];
-        must_succeed(go_tool(root).args(build).current_dir(&scratch))?;
-        mark.set()?;
-    }
+        must_succeed(go_tool(root).args(build).current_dir(&scratch))
+    })?;
     Ok(scratch.join("h2spec"))
+}
+
+/// The Python interpreter with ClickHouse's server as a library, and the launcher of Debian's whole server.
+pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<[PathBuf; 2]> {
+    debian::CLICKHOUSE.unpack(root)?;
+    Ok([python_in(root, "chdb", CLICKHOUSE)?, folder(root).join("bin/clickhouse-server")])
 }
 
 /// The Python interpreters with each version of kazoo, separated by colons.
@@ -431,14 +442,17 @@ pub(crate) fn kazoo(root: &Path) -> anyhow::Result<String> {
 
 /// The Python interpreter of an environment with this package. Spaces separate several.
 fn python_with(root: &Path, package: &str) -> anyhow::Result<PathBuf> {
-    let folder = folder(root).join(package.replace("==", "-").replace(' ', "_"));
+    python_in(root, &package.replace("==", "-").replace(' ', "_"), package)
+}
+
+/// The same in a folder of this name.
+fn python_in(root: &Path, name: &str, packages: &str) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join(name);
     let python = folder.join("bin/python");
-    let mark = Mark { file: folder.join("installed"), content: package.to_owned() };
-    if !mark.stands() {
-        say(&format!("  Python environment with {package}: making it"));
-        must_succeed(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&folder))?;
-        must_succeed(Command::new(&python).args(["-m", "pip", "install", "-q"]).args(package.split(' ')))?;
-        mark.set()?;
-    }
+    install_once(&folder, packages, || {
+        must_succeed(Command::new("python3").args(["-m", "venv"]).arg(&folder))?;
+        let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-compile", "--no-cache-dir"];
+        must_succeed(Command::new(&python).args(pip).args(packages.split(' ')))
+    })?;
     Ok(python)
 }

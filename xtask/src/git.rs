@@ -1,0 +1,38 @@
+//! Calls of git that only read.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+
+/// The standard output of a command, which must succeed.
+pub(crate) fn output(root: &Path, arguments: &[&str]) -> anyhow::Result<String> {
+    let output = Command::new("git").args(arguments).current_dir(root).output().context("git cannot be started")?;
+    ensure!(output.status.success(), "git {} failed: {}", arguments[0], String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// The paths that a command with the option `-z` lists.
+pub(crate) fn paths(root: &Path, arguments: &[&str]) -> anyhow::Result<Vec<String>> {
+    Ok(output(root, arguments)?.split_terminator('\0').map(str::to_owned).collect())
+}
+
+/// All files of the working tree that git does not ignore, also those that are not added yet.
+pub(crate) fn files(root: &Path) -> anyhow::Result<Vec<String>> {
+    let mut files = paths(root, &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
+    // Git still lists a file that was just deleted.
+    files.retain(|file| root.join(file).is_file());
+    files.sort();
+    Ok(files)
+}
+
+/// The full hash of a commit.
+pub(crate) fn resolve(root: &Path, commit: &str) -> anyhow::Result<String> {
+    let hash = output(root, &["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]);
+    let hint = || {
+        format!(
+            "{commit} is no commit of this repository: see `git log`. A shallow clone needs `git fetch --unshallow`"
+        )
+    };
+    Ok(hash.with_context(hint)?.trim().to_owned())
+}

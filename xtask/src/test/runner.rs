@@ -1,0 +1,262 @@
+//! Runs suites side by side. Each waits for its own tools and builds, and then for a free slot.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use futures_util::future::{join_all, try_join_all};
+use tokio::sync::{Mutex, OnceCell, Semaphore};
+
+use super::build::{self, Build, Built, Program};
+use super::count::Count;
+use super::journal::{Journal, Outcome};
+use super::step::{self, Step};
+use super::suite::{Suite, Tier, Work, suite_of, test_path};
+use crate::pinned::{self, Tool};
+use crate::screen::{Turns, complain, in_turns, say};
+use crate::{cargo, long};
+
+/// The number of programs that run at a time, and of tests in each. Most tests wait for timers, so these exceed the cores.
+const SLOTS: usize = 3;
+const TEST_THREADS: &str = "4";
+
+/// The program of the tests with real clients. Each of them starts several processes, so only one suite runs it at a time.
+const CLUSTER_TESTS: &str = "crates/testing/e2e/tests/cluster/main.rs";
+
+const SIMULATED_SECONDS: &str = "60";
+
+/// The result of an installation or a build, for all suites that need it.
+type Shared<T> = OnceCell<Result<T, String>>;
+
+struct Runner<'a> {
+    root: &'a Path,
+    /// The folder of the programs that Cargo builds.
+    binaries: PathBuf,
+    turns: Turns,
+    tools: BTreeMap<Tool, Shared<()>>,
+    builds: BTreeMap<Build, Shared<Built>>,
+    /// Cargo builds one thing at a time.
+    cargo: Mutex<()>,
+    cluster_tests: Mutex<()>,
+    slots: Semaphore,
+}
+
+/// Runs the suites, and returns their outcomes by name.
+pub(super) async fn run(
+    root: &Path,
+    suites: &[&'static Suite],
+    journal: Option<&Journal>,
+    resumes: bool,
+) -> anyhow::Result<BTreeMap<&'static str, Outcome>> {
+    in_turns(async |turns| {
+        let runner = Runner::new(root, suites, turns)?;
+        let run = async |suite: &&'static Suite| {
+            let was_interrupted = resumes && journal.is_some_and(|journal| journal.was_interrupted(suite.name));
+            journal.map(|journal| journal.note(suite.name, None)).transpose()?;
+            let outcome = runner.outcome(suite, was_interrupted).await;
+            journal.map(|journal| journal.note(suite.name, Some(outcome))).transpose()?;
+            anyhow::Ok((suite.name, outcome))
+        };
+        let together = try_join_all(suites.iter().filter(|suite| !suite.is_alone).map(&run));
+        let mut outcomes = BTreeMap::from_iter(together.await?);
+        for suite in suites.iter().filter(|suite| suite.is_alone) {
+            outcomes.extend([run(suite).await?]);
+        }
+        Ok(outcomes)
+    })
+    .await
+}
+
+/// Installs and builds what the suites need.
+pub(super) async fn prepare(root: &Path, suites: &[&'static Suite]) -> anyhow::Result<()> {
+    in_turns(async |turns| {
+        let runner = Runner::new(root, suites, turns)?;
+        join_all(suites.iter().map(|suite| runner.prepare(suite)))
+            .await
+            .into_iter()
+            .try_for_each(|built| built.map(drop))
+    })
+    .await
+}
+
+impl<'a> Runner<'a> {
+    fn new(root: &'a Path, suites: &[&Suite], turns: Turns) -> anyhow::Result<Runner<'a>> {
+        let tools = suites.iter().flat_map(|suite| suite.tools).chain([&Tool::Protoc]);
+        let builds = suites.iter().flat_map(|suite| suite.builds);
+        Ok(Runner {
+            root,
+            binaries: cargo::programs(root, "test")?,
+            turns,
+            tools: tools.map(|tool| (*tool, OnceCell::new())).collect(),
+            builds: builds.map(|build| (*build, OnceCell::new())).collect(),
+            cargo: Mutex::new(()),
+            cluster_tests: Mutex::new(()),
+            slots: Semaphore::new(SLOTS),
+        })
+    }
+
+    /// Runs a suite. An error counts as one failed test.
+    async fn outcome(&self, suite: &Suite, was_interrupted: bool) -> Outcome {
+        let took = RefCell::new(Duration::ZERO);
+        let count = match self.work(suite, was_interrupted, &took).await {
+            Ok(count) => count,
+            Err(error) => {
+                self.turns.take(async { complain(&format!("\n{}: error: {error:#}", suite.name)) }).await;
+                Count { passed: 0, failed: 1 }
+            }
+        };
+        Outcome { count, took: took.take() }
+    }
+
+    async fn work(&self, suite: &Suite, was_interrupted: bool, took: &RefCell<Duration>) -> anyhow::Result<Count> {
+        let built = self.prepare(suite).await?;
+        let step = match suite.work {
+            Work::Tests(_) => return self.tests(suite, &built, took).await,
+            Work::Clippy => {
+                return Ok(Count::default().settled(built.iter().all(|built| built.warnings.is_empty()), false));
+            }
+            Work::Format => step::cargo(&["fmt", "--all", "--", "--check", "-l"]),
+            Work::DocumentationTests => build::documentation_tests(self.root),
+            Work::Simulation(seeds) => {
+                let arguments = ["--seeds", &seeds.to_string(), "--simulate", SIMULATED_SECONDS, "--jobs", "2"];
+                step::command(&self.binaries.join("conclave-sim"), &arguments)
+            }
+            Work::Command(words) => self.xtask(suite, words, was_interrupted)?,
+        };
+        self.step(&format!("{}: {}", suite.name, step.shown()), step, self.root, took).await
+    }
+
+    fn xtask(&self, suite: &Suite, words: &str, was_interrupted: bool) -> anyhow::Result<Step> {
+        let xtask = std::env::current_exe().context("this program does not know its path")?;
+        let command = step::command(&xtask, &words.split(' ').collect::<Vec<_>>());
+        Ok(match suite.tier {
+            // The fault lab takes hours, and keeps the outcome of each scenario.
+            Tier::Release if was_interrupted && words == "faults" => command.and(&["--resume"]),
+            Tier::Release => command,
+            _ => command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave")),
+        })
+    }
+
+    /// Waits for the tools and builds of a suite.
+    async fn prepare(&self, suite: &Suite) -> anyhow::Result<Vec<&Built>> {
+        // Other suites wait for the same work, so an error of one part cancels no other.
+        let builds = join_all(suite.builds.iter().map(|build| self.built(*build)));
+        let tools = join_all(suite.tools.iter().map(|tool| self.installed(*tool)));
+        let (builds, tools) = tokio::join!(builds, tools);
+        tools.into_iter().collect::<anyhow::Result<()>>()?;
+        builds.into_iter().collect()
+    }
+
+    async fn installed(&self, tool: Tool) -> anyhow::Result<()> {
+        let install = async || {
+            let root = self.root.to_owned();
+            let installed = tokio::task::spawn_blocking(move || tool.install(&root)).await;
+            installed
+                .map_err(anyhow::Error::from)
+                .flatten()
+                .map_err(|error| format!("cannot install {tool:?}: {error:#}"))
+        };
+        self.tools[&tool].get_or_init(install).await.clone().map_err(anyhow::Error::msg)
+    }
+
+    async fn built(&self, build: Build) -> anyhow::Result<&Built> {
+        // Both builds write the server's file. The full one has all tests of the plain one, so a run needs only one of them.
+        let build = if build == Build::Plain && self.builds.contains_key(&Build::Full) { Build::Full } else { build };
+        let run = async || {
+            let _cargo = self.cargo.lock().await;
+            if build.needs_protoc() {
+                self.installed(Tool::Protoc).await.map_err(|error| error.to_string())?;
+            }
+            let begin = Instant::now();
+            let run = async {
+                let built = build.run(self.root).await;
+                say(&format!("build: {} s", begin.elapsed().as_secs()));
+                built
+            };
+            // Its lines wait for their turn, so that a long build does not hold back those of the tests beside it.
+            let built = if matches!(build, Build::Plain | Build::Full) {
+                self.turns.take(run).await
+            } else {
+                self.turns.take_last(run).await
+            };
+            built.map_err(|error| format!("{error:#}"))
+        };
+        self.builds[&build].get_or_init(run).await.as_ref().map_err(|error| anyhow::Error::msg(error.clone()))
+    }
+
+    /// Runs the tests of a suite in all programs that have some.
+    async fn tests(&self, suite: &Suite, built: &[&Built], took: &RefCell<Duration>) -> anyhow::Result<Count> {
+        let mut unused: BTreeSet<&str> = suite.prefixes().iter().copied().collect();
+        let mut runs = Vec::new();
+        for program in built.iter().flat_map(|built| &built.programs).filter(|program| may_have(program, suite)) {
+            let mut names = Vec::new();
+            for name in list(program).await? {
+                let path = test_path(&program.source, &name);
+                let (owner, prefix) =
+                    suite_of(&path).with_context(|| format!("the test {path} belongs to no suite"))?;
+                if owner.name == suite.name {
+                    unused.remove(prefix);
+                    names.push(name);
+                }
+            }
+            if !names.is_empty() {
+                runs.push(self.run_program(suite, program, names, took));
+            }
+        }
+        ensure!(unused.is_empty(), "no test matches {unused:?}: correct xtask/src/test/suites.rs");
+        let mut sum = Count::default();
+        for count in join_all(runs).await {
+            sum.add(count?);
+        }
+        Ok(sum)
+    }
+
+    async fn run_program(
+        &self,
+        suite: &Suite,
+        program: &Program,
+        names: Vec<String>,
+        took: &RefCell<Duration>,
+    ) -> anyhow::Result<Count> {
+        let mut step = step::command(&program.path, &["--test-threads", TEST_THREADS, "--exact"]).counted();
+        let mut _cluster_tests = None;
+        if program.source == CLUSTER_TESTS {
+            _cluster_tests = Some(self.cluster_tests.lock().await);
+            step = step.with("CONCLAVE_BINARY", self.binaries.join("conclave"));
+        } else {
+            step = step.and(&["--quiet"]);
+        }
+        let step = step.and(&names.iter().map(String::as_str).collect::<Vec<_>>());
+        self.step(&format!("{}: {}", suite.name, program.source), step, &program.folder, took).await
+    }
+
+    /// Runs a command when a slot is free, and adds its time to `took`.
+    async fn step(&self, title: &str, step: Step, folder: &Path, took: &RefCell<Duration>) -> anyhow::Result<Count> {
+        let _slot = self.slots.acquire().await?;
+        let step = step.with("PATH", pinned::search_path(self.root)?);
+        let begin = Instant::now();
+        let run = async {
+            say(&format!("\n{title}"));
+            step.run(folder).await
+        };
+        let count = self.turns.take(run).await;
+        *took.borrow_mut() += begin.elapsed();
+        count
+    }
+}
+
+fn may_have(program: &Program, suite: &Suite) -> bool {
+    let tests = test_path(&program.source, "");
+    suite.prefixes().iter().any(|prefix| prefix.starts_with(&tests) || tests.starts_with(prefix))
+}
+
+/// The names of a program's tests.
+async fn list(program: &Program) -> anyhow::Result<Vec<String>> {
+    let mut names = Vec::new();
+    let list = step::command(&program.path, &["--list", "--format", "terse"]);
+    let listed = list.run_to(&program.folder, |line| names.extend(line.strip_suffix(": test").map(str::to_owned)));
+    ensure!(listed.await?, "{} failed", list.shown());
+    Ok(names)
+}

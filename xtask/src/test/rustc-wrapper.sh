@@ -1,0 +1,22 @@
+#!/bin/sh
+# Cargo's RUSTC_WRAPPER in `cargo xtask test`. Unlike RUSTC_WORKSPACE_WRAPPER, it is no part of Cargo's fingerprints. So this command
+# shares its files with `cargo run` and `cargo test`.
+
+# Clippy compiles our test programs. A library's unit tests contain all its code, so the library needs no second pass.
+linter=${CARGO_PRIMARY_PACKAGE:+clippy-driver}
+case " $* " in
+*" --crate-type lib "*) linter= ;;
+esac
+
+# Incremental compilation makes a first build a tenth slower. With one codegen unit, no function is compiled twice.
+for argument; do
+    shift
+    case $argument in
+    incremental=*) set -- "$@" codegen-units=1 ;;
+    *) set -- "$@" "$argument" ;;
+    esac
+done
+
+# With huge pages in its allocator, the compiler takes a tenth less time.
+export MALLOC_CONF=thp:always,metadata_thp:always
+exec ${linter:+"$linter"} "$@"

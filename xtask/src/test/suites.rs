@@ -1,0 +1,348 @@
+//! The list of all suites. Within a tier, the long ones stand first, because suites start in this order.
+
+use super::Build::{Benchmarks, Full, LongRuns, Model, Plain};
+use super::suite::Tier::{Changed, Ci, Quick, Release};
+use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
+use super::suite::{Suite, Tier};
+use crate::pinned::Tool::{
+    Chromium, Etcd, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
+    RocketMq, SeaweedFs, Utilities, ZooKeeper,
+};
+
+/// The programs with which commands install their servers and clients.
+const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mvn", "npm", "python3"];
+
+/// The programs of the Debian packages that `cargo xtask package release` and `package try` need on x86-64.
+const PACKAGING: &[&str] =
+    &["dh", "help2man", "aarch64-linux-gnu-gcc", "qemu-aarch64", "umoci", "skopeo", "systemd-analyze"];
+
+/// Tests with real clients.
+const fn clients(tier: Tier, name: &'static str, prefixes: &'static [&'static str]) -> Suite {
+    Suite::new(tier, name, Tests(prefixes)).builds(&[Full])
+}
+
+/// A short form of a long run.
+const fn short_run(tier: Tier, name: &'static str, command: &'static str) -> Suite {
+    Suite::new(tier, name, Command(command)).builds(&[Plain, LongRuns]).programs(INSTALLERS)
+}
+
+/// A long run, with its own build.
+const fn long_run(name: &'static str, command: &'static str) -> Suite {
+    Suite::new(Release, name, Command(command)).programs(INSTALLERS)
+}
+
+pub(crate) static SUITES: &[Suite] = &[
+    Suite::new(Quick, "format", Format),
+    Suite::new(Quick, "tidy", Command("tidy")),
+    Suite::new(Quick, "clippy", Clippy).builds(&[Plain]),
+    Suite::new(Quick, "simulation", Simulation(4)),
+    Suite::new(Quick, "leader-killed", Tests(&["crates/conclave/tests/integration/kit/failover/"])),
+    Suite::new(
+        Quick,
+        "unit",
+        Tests(&[
+            "crates/base/",
+            "crates/conclave/",
+            "crates/core/",
+            "crates/formats/",
+            "crates/frame/",
+            "crates/protocols/",
+            "crates/services/",
+            "crates/testing/sim/",
+            "crates/testing/test-kit/",
+            "xtask/",
+        ]),
+    ),
+    // The tier of CI.
+    clients(Ci, "clients", &["crates/testing/e2e/"])
+        .tools(&[Etcd, ZooKeeper, Python, GoClients, Kafka, RocketMq, Haproxy, Utilities]),
+    clients(Ci, "full-disk", &["crates/testing/e2e/tests/cluster/full_disk/"]).tools(&[Etcd]).with_root(),
+    clients(
+        Ci,
+        "secure-cluster",
+        &["crates/testing/e2e/tests/cluster/secure_cluster/", "crates/testing/e2e/tests/cluster/many_clusters/slow/"],
+    )
+    .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
+    .with_root(),
+    Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
+    Suite::new(Ci, "kit", Tests(&["crates/conclave/tests/integration/kit/"])),
+    Suite::new(
+        Ci,
+        "damaged-files",
+        Tests(&[
+            "crates/core/node/tests/integration/corruption/",
+            "crates/core/log/tests/integration/damage/",
+            "crates/core/log/tests/integration/salvage/",
+        ]),
+    ),
+    short_run(Ci, "upgrade-short", "upgrade d22321b -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer]),
+    Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
+    Suite::new(Ci, "simulation-10", Simulation(10)),
+    Suite::new(Ci, "sentinel-simulation", Tests(&["crates/protocols/sentinel/src/controller/tests/simulation/"])),
+    Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
+    Suite::new(Ci, "site", Command("manual")).programs(&["micromamba"]),
+    Suite::new(
+        Ci,
+        "openssl",
+        Tests(&[
+            "crates/base/tls/tests/openssl/",
+            "crates/protocols/etcd/src/auth/jwt/tests/an_indented_file",
+            "crates/protocols/etcd/src/auth/jwt/tests/an_rsa_key",
+            "crates/protocols/etcd/src/auth/jwt/tests/every_family",
+        ]),
+    )
+    .tools(&[Utilities]),
+    Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
+        .builds(&[Full]),
+    Suite::new(Ci, "repository", Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/shared_build/"]))
+        .programs(&["git", "tar"]),
+    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model]),
+    // The suites that changed paths choose.
+    clients(Changed, "console", &["crates/testing/e2e/tests/cluster/browser/"])
+        .tools(&[Chromium, Etcd, Haproxy, Utilities])
+        .paths(&[
+            "crates/frame/console/",
+            "crates/frame/admin/",
+            "crates/frame/frontend/src/view/",
+            "xtask/src/editor.rs",
+        ]),
+    clients(Changed, "sentinel", &["crates/testing/e2e/tests/cluster/sentinel/"]).tools(&[Redis, Utilities]).paths(&[
+        "crates/protocols/sentinel/",
+        "crates/frame/resp/",
+        "crates/frame/frontend/src/failure_detector",
+    ]),
+    clients(Changed, "redis", &["crates/testing/e2e/tests/cluster/redis/"]).tools(&[Redis]).paths(&[
+        "crates/protocols/redis/",
+        "crates/frame/resp/",
+        "crates/frame/lua/",
+    ]),
+    clients(Changed, "placement", &["crates/testing/e2e/tests/cluster/placement/slow/"])
+        .tools(&[Etcd, Python, GoWorkers, Postgresql, Utilities])
+        .paths(&["crates/services/shards/", "crates/frame/placement/", "examples/placement/", "workers/"]),
+    clients(
+        Changed,
+        "imports",
+        &[
+            "crates/testing/e2e/tests/cluster/live_import/",
+            "crates/testing/e2e/tests/cluster/loading/slow/",
+            "crates/protocols/zookeeper/src/migration/follow/",
+        ],
+    )
+    .tools(&[Etcd, ZooKeeper, Kafka])
+    .paths(&[
+        "crates/base/external-sort/",
+        "crates/formats/",
+        "crates/frame/frontend/src/live/",
+        "crates/protocols/etcd/src/migration/",
+        "crates/protocols/zookeeper/src/migration/",
+        "crates/conclave/src/deferred_start.rs",
+        "crates/conclave/src/live_import.rs",
+        "crates/conclave/src/migration.rs",
+    ]),
+    clients(
+        Changed,
+        "backups",
+        &[
+            "crates/testing/e2e/tests/cluster/s3_backups/",
+            "crates/testing/e2e/tests/cluster/backups/a_backup_comes",
+            "crates/core/backup/src/archive/tests/faults/",
+        ],
+    )
+    .tools(&[Etcd, SeaweedFs, Utilities])
+    .paths(&[
+        "crates/core/backup/",
+        "crates/frame/backup-store/",
+        "crates/conclave/src/backup_place.rs",
+        "crates/conclave/src/restore.rs",
+        "crates/conclave/src/snapshot",
+    ]),
+    clients(Changed, "etcd-storm", &["crates/testing/e2e/tests/cluster/storm/"]).paths(&[
+        "crates/protocols/etcd/",
+        "crates/frame/grpc/",
+        "crates/frame/http2/",
+        "crates/core/member/",
+    ]),
+    clients(Changed, "kerberos", &["crates/testing/e2e/tests/cluster/kerberos/"])
+        .tools(&[Kerberos, Python, ZooKeeper])
+        .paths(&["crates/base/kerberos/", "crates/protocols/zookeeper/"]),
+    clients(Changed, "helm", &["crates/testing/e2e/tests/cluster/chart/"]).tools(&[Helm]).paths(&[
+        "packaging/helm/",
+        "packaging/kubernetes.yaml",
+        "crates/conclave/src/kubernetes/",
+        "crates/conclave/src/config/",
+    ]),
+    Suite::new(
+        Changed,
+        "drills",
+        Tests(&["crates/testing/sim/tests/integration/drill/", "crates/testing/sim/tests/integration/worlds/"]),
+    )
+    .paths(SIMULATED),
+    Suite::new(Changed, "simulation-100", Simulation(100)).paths(SIMULATED),
+    Suite::new(Changed, "model", Tests(&["crates/testing/model/"])).builds(&[Model]).paths(&["crates/core/raft/"]),
+    Suite::new(Changed, "mutants-scripts", Command("mutants --scripts")).paths(&[
+        "crates/core/raft/",
+        "xtask/mutants/",
+        "xtask/src/mutants/",
+    ]),
+    Suite::new(Changed, "sanitizer", Command("sanitize")).paths(&["crates/core/state/", "xtask/src/sanitize.rs"]),
+    Suite::new(
+        Changed,
+        "kafka-large",
+        Tests(&[
+            "crates/protocols/kafka/src/prepare/tests/large/the_largest",
+            "crates/protocols/kafka/src/testing/replication/",
+        ]),
+    )
+    .paths(&["crates/protocols/kafka/"]),
+    short_run(Changed, "oracle-etcd-short", "oracle etcd --operations 3000 --quiet-seconds 0").paths(&[
+        "crates/protocols/etcd/",
+        "crates/frame/grpc/",
+        "crates/frame/http2/",
+        ORACLES,
+    ]),
+    short_run(Changed, "oracle-zookeeper-short", "oracle zookeeper --operations 3000")
+        .paths(&["crates/protocols/zookeeper/", ORACLES]),
+    short_run(Changed, "oracle-kafka-short", "oracle kafka --operations 100")
+        .paths(&["crates/protocols/kafka/", ORACLES]),
+    short_run(Changed, "oracle-eureka-short", "oracle eureka --cases 3").paths(&[
+        "crates/protocols/eureka/",
+        "crates/frame/registry/",
+        ORACLES,
+    ]),
+    short_run(Changed, "replay-nacos", "replay nacos").paths(&[
+        "crates/protocols/nacos/",
+        "crates/frame/registry/",
+        "crates/testing/long-runs/src/replay/",
+    ]),
+    short_run(Changed, "fault-guards", "faults --guards").with_root().alone().paths(&[
+        "crates/core/member/",
+        "crates/core/node/",
+        "crates/core/raft/",
+        "crates/frame/frontend/",
+        "crates/frame/registry/",
+        "crates/protocols/eureka/",
+        "crates/protocols/sentinel/",
+        "crates/protocols/zookeeper/",
+        "crates/testing/long-runs/src/faults/",
+    ]),
+    short_run(Changed, "footprint-guards", "bench footprint --guards").with_root().paths(&[
+        "crates/core/",
+        "crates/base/os/",
+        "crates/frame/frontend/",
+        "crates/protocols/zookeeper/",
+        "crates/testing/long-runs/src/bench/footprint/",
+    ]),
+    // Five brokers use both cores, and would starve a test beside them.
+    clients(Changed, "kafka-balance", &["crates/testing/e2e/tests/cluster/kafka_balance/"])
+        .tools(&[Kafka])
+        .alone()
+        .paths(&["crates/protocols/kafka/", "crates/frame/placement/"]),
+    // A snapshot is written with low priority, so other tests would starve it.
+    clients(Changed, "large-values", &["crates/testing/e2e/tests/cluster/large_values/"]).alone().paths(&[
+        "crates/core/",
+        "crates/protocols/etcd/",
+        "crates/frame/grpc/",
+    ]),
+    // The tier of a release.
+    long_run("sim", "sim --seeds 1000"),
+    long_run("model-check", "model"),
+    long_run("mutants", "mutants"),
+    long_run("portable", "portable"),
+    long_run("example", "example"),
+    long_run("oracle-etcd", "oracle etcd"),
+    long_run("oracle-zookeeper", "oracle zookeeper"),
+    long_run("oracle-kafka", "oracle kafka"),
+    long_run("oracle-eureka", "oracle eureka"),
+    long_run("h2spec", "h2spec"),
+    long_run("upgrade", "upgrade"),
+    long_run("all-clients", "clients"),
+    long_run("kubernetes", "kubernetes"),
+    long_run("clickhouse", "clickhouse"),
+    long_run("screenshots", "screenshots"),
+    long_run("chart", "chart").with_root(),
+    long_run("faults", "faults").with_root(),
+    long_run("soak", "soak").with_root(),
+    long_run("soak-state", "soak state -- 1 15"),
+    long_run("storm-etcd", "storm etcd"),
+    long_run("storm-zookeeper", "storm zookeeper"),
+    long_run("storm-kafka", "storm kafka"),
+    long_run("failover", "failover"),
+    long_run("compare", "compare"),
+    long_run("bench-clusters", "bench clusters"),
+    long_run("bench-consensus", "bench consensus"),
+    long_run("bench-console", "bench console"),
+    long_run("bench-eureka", "bench eureka"),
+    long_run("bench-footprint", "bench footprint").with_root(),
+    long_run("bench-kafka", "bench kafka"),
+    long_run("bench-leases", "bench leases"),
+    long_run("bench-nacos", "bench nacos"),
+    long_run("bench-neighbours", "bench neighbours"),
+    long_run("bench-neighbours-memory", "bench neighbours memory"),
+    long_run("bench-placement", "bench placement"),
+    long_run("bench-ranges", "bench ranges"),
+    long_run("bench-redis", "bench redis"),
+    long_run("bench-rocketmq", "bench rocketmq"),
+    long_run("bench-state", "bench state"),
+    long_run("bench-storage", "bench storage"),
+    long_run("bench-watchers", "bench watchers"),
+    long_run("bench-workers", "bench workers"),
+    long_run("package", "package release").programs(PACKAGING),
+    long_run("package-trial", "package try").programs(PACKAGING).with_root(),
+];
+
+/// The code that the simulator runs.
+const SIMULATED: &[&str] = &[
+    "crates/core/raft/",
+    "crates/core/log/",
+    "crates/core/state/",
+    "crates/core/member/",
+    "crates/core/node/",
+    "crates/testing/sim/",
+];
+
+const ORACLES: &str = "crates/testing/long-runs/src/oracle/";
+
+/// Prefixes of the files that any test may depend on. Their change chooses all suites of the tier `Changed`.
+pub(super) const COMMON_PATHS: &[&str] = &[
+    ".cargo/",
+    "Cargo.",
+    "crates/base/workspace-hack/",
+    "crates/testing/e2e/Cargo.toml",
+    "crates/testing/e2e/build.rs",
+    "crates/testing/e2e/scripts/",
+    "crates/testing/e2e/src/",
+    "crates/testing/test-kit/",
+    "xtask/src/long.rs",
+    "xtask/src/pinned",
+];
+
+/// Prefixes of the files for which `.ci/run` is enough, unless a suite lists them. No shorter form of a long run covers them.
+pub(super) const CI_PATHS: &[&str] = &[
+    ".ci/",
+    ".github/",
+    ".gitignore",
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "LICENSE",
+    "README",
+    "SECURITY.md",
+    "STYLE.md",
+    "bench/",
+    "clippy.toml",
+    "crates/base/tls/",
+    "crates/conclave/",
+    "crates/frame/settings/",
+    "crates/protocols/example-protocol/",
+    "crates/protocols/rocketmq/",
+    "crates/testing/e2e/tests/",
+    "crates/testing/long-runs/",
+    "deny.toml",
+    "docs/",
+    "packaging/",
+    "rustfmt.toml",
+    "xtask/",
+];
+
+/// The commands of `cargo xtask` that belong to no suite: they run the suites, or write files of the repository.
+pub(crate) const NO_SUITES: &[&str] = &["test", "editor", "bench summary"];

@@ -1,0 +1,69 @@
+//! Each test, each file and each command of `cargo xtask` belongs to a tier of `xtask/src/test/suites.rs`.
+
+use std::collections::BTreeSet;
+
+use super::File;
+use crate::test::changed::{has_tier, listed_paths};
+use crate::test::suite::{Work, module_path, suite_of};
+use crate::test::suites::{NO_SUITES, SUITES};
+
+const LIST: &str = "xtask/src/test/suites.rs";
+
+/// Checks that a suite runs the tests of this file.
+pub(super) fn check_tests(file: &File) -> Option<String> {
+    let is_test = |line: &str| ["#[test]", "#[tokio::test"].iter().any(|start| line.trim_start().starts_with(start));
+    // Cargo runs no tests of benchmarks and examples.
+    let is_in_program = ["/src/", "/tests/"].iter().any(|folder| file.path.contains(folder))
+        && !["/benches/", "/examples/"].iter().any(|folder| file.path.contains(folder));
+    let has_suite = is_in_program && suite_of(&module_path(&file.path)).is_some();
+    (file.path.ends_with(".rs") && file.text.lines().any(is_test) && !has_suite)
+        .then(|| format!("{}: no suite runs its tests: move them, or add them to {LIST}", file.path))
+}
+
+/// Checks that each file has a tier.
+pub(super) fn check_paths<'a>(paths: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let finding = |path| format!("{path}: belongs to no tier: add it to the paths of a suite or to CI_PATHS in {LIST}");
+    paths.filter(|path| !has_tier(path)).map(finding).collect()
+}
+
+/// Checks that each listed path has a file.
+pub(super) fn stale_paths(exists: impl Fn(&str) -> bool) -> Vec<String> {
+    let stale = listed_paths().filter(|listed| !exists(listed));
+    stale.map(|listed| format!("{LIST}: no file begins with {listed}")).collect()
+}
+
+/// Checks that a suite runs each command, such as `soak` or `bench redis`.
+pub(super) fn check_commands(commands: &BTreeSet<String>) -> Vec<String> {
+    let in_suites =
+        SUITES.iter().filter_map(|suite| if let Work::Command(words) = suite.work { Some(words) } else { None });
+    let known: Vec<String> = in_suites.chain(NO_SUITES.iter().copied()).map(|words| format!("{words} ")).collect();
+    let missing =
+        commands.iter().filter(|command| !known.iter().any(|words| words.starts_with(&format!("{command} "))));
+    missing.map(|command| format!("{LIST}: no suite runs `cargo xtask {command}`")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{File, check_commands, check_paths, check_tests, stale_paths};
+
+    #[test]
+    fn a_test_that_no_suite_runs_is_found() {
+        let is_found =
+            |path: &str| check_tests(&File { path: path.to_owned(), text: "    #[test]\n".to_owned() }).is_some();
+        assert!(!is_found("crates/core/log/src/new.rs") && !is_found("crates/testing/e2e/tests/cluster/new.rs"));
+        assert!(is_found("crates/testing/long-runs/src/new.rs") && is_found("crates/core/state/benches/state/new.rs"));
+    }
+
+    #[test]
+    fn a_path_without_a_tier_and_a_listed_one_without_a_file_are_found() {
+        assert_eq!(check_paths(["docs/new.md", "tools/new.sh"].into_iter()).len(), 1);
+        let stale = stale_paths(|prefix| prefix == "docs/").join("\n");
+        assert!(stale.contains("with workers/") && !stale.contains("with docs/"), "{stale}");
+    }
+
+    #[test]
+    fn a_command_without_a_suite_is_found() {
+        let commands = ["bench", "bench redis", "bench red", "editor", "fuzz"].map(str::to_owned).into();
+        assert_eq!(check_commands(&commands).len(), 2);
+    }
+}
