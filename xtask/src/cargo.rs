@@ -10,6 +10,9 @@ use serde_json::Value;
 /// The arguments that give the server backups in S3.
 pub(crate) const WITH_S3: [&str; 2] = ["--features", "s3"];
 
+/// The arguments with which a release build keeps the names of its functions.
+pub(crate) const WITH_SYMBOLS: [&str; 2] = ["--config", "profile.release.package.conclave.strip=false"];
+
 /// Cargo, as a shell would start it.
 pub(crate) fn command() -> Command {
     without_package_variables(Command::new("cargo"))

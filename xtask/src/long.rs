@@ -91,7 +91,7 @@ pub(crate) fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Resu
     // It is built once, and nobody debugs it.
     build.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     build.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1").env("MALLOC_CONF", "thp:always,metadata_thp:always");
-    must_succeed(build.current_dir(&tree))?;
+    must_succeed(build.args(cargo::WITH_SYMBOLS).current_dir(&tree))?;
     Ok(tree.join("target").join(cargo::folder_of(profile)).join("conclave"))
 }
 
@@ -245,8 +245,12 @@ pub(crate) fn simulation(root: &Path, package: &str, arguments: &[OsString]) -> 
     run(root, simulation.args(arguments))
 }
 
+/// Profilers and `compare --counts` need the symbols.
 fn build(root: &Path, profile: &str, arguments: &[&str]) -> anyhow::Result<()> {
-    must_succeed(cargo::command().args(["build", "--profile", profile]).args(arguments).current_dir(root))
+    let mut build = cargo::command();
+    must_succeed(
+        build.args(["build", "--profile", profile]).args(cargo::WITH_SYMBOLS).args(arguments).current_dir(root),
+    )
 }
 
 pub(crate) fn run(root: &Path, command: &mut Command) -> anyhow::Result<ExitCode> {

@@ -1,5 +1,5 @@
-//! Builds of the static program, also for another architecture. Debug symbols get a file of their own: backtraces name functions
-//! without it, and lines of code with it. This module knows no format of a package.
+//! Builds of the static program, also for another architecture. Symbols get a file of their own, with which backtraces name
+//! functions and lines of code. This module knows no format of a package.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 
 use super::{Staging, WORK, licences, output};
-use crate::cargo::WITH_S3;
+use crate::cargo::{WITH_S3, WITH_SYMBOLS};
 use crate::long::must_succeed;
 use crate::machine::require_packages;
 use crate::screen::say;
@@ -139,7 +139,10 @@ impl Toolchain {
         flags.extend(home.map(|home| format!("--remap-path-prefix={home}=/cargo")));
         flags.push(format!("--remap-path-prefix={}=/conclave", staging.root.display()));
         let mut build = cargo();
-        build.args(["build", "--release", "--locked", "--package", "conclave", "--target", target]).args(WITH_S3);
+        build
+            .args(["build", "--release", "--locked", "--package", "conclave", "--target", target])
+            .args(WITH_S3)
+            .args(WITH_SYMBOLS);
         build.args(["--config", &format!("target.{target}.rustflags = {}", serde_json::to_string(&flags)?)]);
         if *architecture != Architecture::NATIVE {
             build.args(["--config", &format!("target.{target}.linker = '{}'", architecture.tool("gcc"))]);
@@ -176,6 +179,9 @@ fn prepare(staging: &Staging, toolchain: &Toolchain) -> anyhow::Result<Program> 
     check_headers(&headers, architecture)
         .with_context(|| format!("{}: unset RUSTFLAGS, which replaces the flags of this build", built.display()))?;
 
+    let sections = output(Command::new("readelf").args(["--section-headers", "--wide"]).arg(&built))?;
+    ensure!(sections.contains(".symtab") && sections.contains(".debug_line"), "{} has no symbols", built.display());
+
     let folder = staging.folder(&architecture.to_string())?;
     let objcopy = |options: [&str; 2], file: &str| {
         must_succeed(
@@ -183,7 +189,7 @@ fn prepare(staging: &Staging, toolchain: &Toolchain) -> anyhow::Result<Program> 
         )
     };
     objcopy(["--only-keep-debug", "--compress-debug-sections"], "conclave.debug")?;
-    objcopy(["--strip-debug", "--add-gnu-debuglink=conclave.debug"], "conclave")?;
+    objcopy(["--strip-all", "--add-gnu-debuglink=conclave.debug"], "conclave")?;
     let publish = |file: &str| match architecture == Architecture::NATIVE {
         true => staging.copy(&[folder.join(file)], &staging.root.join(WORK)),
         false => Ok(()),

@@ -90,5 +90,6 @@ fn allocations(profile: &str) -> anyhow::Result<u64> {
         let calls = lines.next().and_then(|line| line.strip_prefix("calls=")?.split(' ').next());
         sum += calls.context("the profile has a call without a count")?.parse::<u64>()?;
     }
+    anyhow::ensure!(sum > 0, "the profile names no allocation: the server must be built with its symbols");
     Ok(sum)
 }
