@@ -9,6 +9,8 @@ use anyhow::Context as _;
 
 /// Builds the benchmark and runs it.
 pub(super) fn run(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    // The crate `raft-proto` needs it for its build.
+    crate::pinned::Tool::Protoc.install(root)?;
     let status = Command::new("cargo")
         .args(["run", "--quiet", "--release", "--locked", "--manifest-path", "bench/consensus/Cargo.toml", "--"])
         .args(arguments)

@@ -1,12 +1,13 @@
-//! The outcomes of suites on the present source, in a file, so that `--resume` can go on after an interruption.
+//! The outcomes of suites, so that `--resume` can go on after an interruption.
 //!
-//! The first line is a hash of all source files. Each further line is the start or the end of a suite, and the last one counts.
+//! Each state of the source has a folder of its own, named by a hash of all files. A line of its journal is the start or the end of a
+//! suite, and the last one counts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -14,7 +15,7 @@ use anyhow::Context as _;
 use super::count::Count;
 use crate::git;
 
-const FILE: &str = "target/test-journal";
+const FOLDER: &str = "target/test-journals";
 
 /// The end of a suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,34 +25,19 @@ pub(super) struct Outcome {
 }
 
 pub(super) struct Journal {
-    file: File,
+    root: PathBuf,
+    /// The folder of the source at the start of this run.
+    pub(super) folder: PathBuf,
     /// The suites of earlier runs on this source. `None`: the suite was interrupted.
     earlier: BTreeMap<String, Option<Outcome>>,
 }
 
 impl Journal {
-    /// Opens the journal of the present source. The outcomes of any other source are deleted.
+    /// Reads the journal of the present source. It fails outside a repository.
     pub(super) fn open(root: &Path) -> anyhow::Result<Journal> {
-        let mut hasher = DefaultHasher::new();
-        for file in git::files(root)? {
-            fs::read(root.join(&file)).with_context(|| format!("cannot read {file}"))?.hash(&mut hasher);
-            file.hash(&mut hasher);
-        }
-        fs::create_dir_all(root.join("target"))?;
-        Journal::open_at(&root.join(FILE), &format!("source {:016x}", hasher.finish()))
-    }
-
-    fn open_at(path: &Path, source: &str) -> anyhow::Result<Journal> {
-        let text = fs::read_to_string(path).unwrap_or_default();
-        // A crash can leave half a line.
-        let mut kept = &text[..text.rfind('\n').map_or(0, |end| end + 1)];
-        let head = format!("{source}\n");
-        if !kept.starts_with(&head) {
-            kept = &head;
-        }
-        fs::write(path, kept).with_context(|| format!("cannot write {}", path.display()))?;
-        let earlier = kept.lines().skip(1).filter_map(parse).collect();
-        Ok(Journal { file: File::options().append(true).open(path)?, earlier })
+        let folder = folder_of_source(root)?;
+        let earlier = fs::read_to_string(folder.join("journal")).unwrap_or_default().lines().map(parse).collect();
+        Ok(Journal { root: root.to_owned(), folder, earlier })
     }
 
     /// The outcome of a suite that has passed on this source.
@@ -63,65 +49,94 @@ impl Journal {
         self.earlier.get(suite) == Some(&None)
     }
 
-    /// Notes the start of a suite, or its end.
-    pub(super) fn note(&self, suite: &str, outcome: Option<Outcome>) -> anyhow::Result<()> {
-        let line = match outcome {
-            Some(Outcome { count, took }) => format!("{suite} {} {} {}\n", count.passed, count.failed, took.as_secs()),
-            None => format!("{suite}\n"),
+    pub(super) fn note_start(&self, suite: &str) -> anyhow::Result<()> {
+        self.append(suite)
+    }
+
+    /// After an edit, nothing is noted: the suite may have been built from either source.
+    pub(super) fn note_end(&self, suite: &str, Outcome { count, took }: Outcome) -> anyhow::Result<()> {
+        if folder_of_source(&self.root).ok().as_ref() != Some(&self.folder) {
+            return Ok(());
+        }
+        self.append(&format!("{suite} {} {} {}", count.passed, count.failed, took.as_secs()))
+    }
+
+    /// The line break comes first, because a crash can leave half a line.
+    fn append(&self, line: &str) -> anyhow::Result<()> {
+        let append = || {
+            fs::create_dir_all(&self.folder)?;
+            let mut file = File::options().create(true).append(true).open(self.folder.join("journal"))?;
+            file.write_all(format!("\n{line}").as_bytes())
         };
-        (&self.file).write_all(line.as_bytes()).with_context(|| format!("cannot write {FILE}"))
+        append().with_context(|| format!("cannot write to {}", self.folder.display()))
     }
 }
 
-fn parse(line: &str) -> Option<(String, Option<Outcome>)> {
-    let mut words = line.split(' ');
-    let suite = words.next()?.to_owned();
-    let numbers: Vec<u64> = words.map_while(|word| word.parse().ok()).collect();
+fn folder_of_source(root: &Path) -> anyhow::Result<PathBuf> {
+    let mut hasher = DefaultHasher::new();
+    for file in git::files(root)? {
+        fs::read(root.join(&file)).with_context(|| format!("cannot read {file}"))?.hash(&mut hasher);
+        file.hash(&mut hasher);
+    }
+    Ok(root.join(FOLDER).join(format!("{:016x}", hasher.finish())))
+}
+
+fn parse(line: &str) -> (String, Option<Outcome>) {
+    let (suite, numbers) = line.split_once(' ').unwrap_or((line, ""));
+    let numbers: Vec<u64> = numbers.split(' ').map_while(|word| word.parse().ok()).collect();
     let outcome = match numbers[..] {
         [passed, failed, seconds] => {
             Some(Outcome { count: Count { passed, failed }, took: Duration::from_secs(seconds) })
         }
         _ => None,
     };
-    Some((suite, outcome))
+    (suite.to_owned(), outcome)
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::{Count, Journal, Outcome};
+    use tempfile::TempDir;
 
-    fn outcome(failed: u64) -> Option<Outcome> {
-        Some(Outcome { count: Count { passed: 7, failed }, took: Duration::from_secs(3) })
+    use super::{Count, Journal, Outcome, git};
+
+    const PASSED: Outcome = Outcome { count: Count { passed: 7, failed: 0 }, took: Duration::from_secs(3) };
+    const FAILED: Outcome = Outcome { count: Count { passed: 7, failed: 1 }, ..PASSED };
+
+    fn repository() -> TempDir {
+        let root = tempfile::tempdir().unwrap();
+        git::output(root.path(), &["init"]).unwrap();
+        std::fs::write(root.path().join(".gitignore"), "/target").unwrap();
+        root
     }
 
     #[test]
-    fn only_the_last_outcome_on_the_same_source_counts() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("journal");
-        let journal = Journal::open_at(&path, "source 1").unwrap();
-        for (suite, end) in
-            [("good", None), ("good", outcome(0)), ("bad", outcome(1)), ("cut", outcome(0)), ("cut", None)]
-        {
-            journal.note(suite, end).unwrap();
-        }
-        let journal = Journal::open_at(&path, "source 1").unwrap();
-        assert_eq!(["good", "bad", "cut", "new"].map(|suite| journal.passed(suite)), [outcome(0), None, None, None]);
-        assert_eq!(
-            ["good", "bad", "cut", "new"].map(|suite| journal.was_interrupted(suite)),
-            [false, false, true, false]
-        );
-        assert_eq!(Journal::open_at(&path, "source 2").unwrap().passed("good"), None);
+    fn the_last_whole_line_of_a_suite_counts() {
+        let root = repository();
+        let journal = Journal::open(root.path()).unwrap();
+        journal.append("half 7 0").unwrap();
+        journal.note_end("good", PASSED).unwrap();
+        journal.note_end("bad", FAILED).unwrap();
+        journal.note_end("cut", PASSED).unwrap();
+        journal.note_start("cut").unwrap();
+
+        let journal = Journal::open(root.path()).unwrap();
+        let suites = ["half", "good", "bad", "cut", "new"];
+        assert_eq!(suites.map(|suite| journal.passed(suite)), [None, Some(PASSED), None, None, None]);
+        assert_eq!(suites.map(|suite| journal.was_interrupted(suite)), [true, false, false, true, false]);
     }
 
     #[test]
-    fn half_a_line_is_dropped() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("journal");
-        std::fs::write(&path, "source 1\nhalf\nhalf 7 0 3").unwrap();
-        Journal::open_at(&path, "source 1").unwrap().note("next", outcome(0)).unwrap();
-        let journal = Journal::open_at(&path, "source 1").unwrap();
-        assert_eq!([journal.passed("half"), journal.passed("next")], [None, outcome(0)]);
+    fn an_outcome_counts_only_for_the_source_that_it_ran_on() {
+        let root = repository();
+        let passed = || ["before", "during"].map(|suite| Journal::open(root.path()).unwrap().passed(suite));
+        let journal = Journal::open(root.path()).unwrap();
+        journal.note_end("before", PASSED).unwrap();
+        std::fs::write(root.path().join("new.rs"), "").unwrap();
+        journal.note_end("during", PASSED).unwrap();
+        assert_eq!(passed(), [None, None]);
+        std::fs::remove_file(root.path().join("new.rs")).unwrap();
+        assert_eq!(passed(), [Some(PASSED), None]);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -53,10 +54,10 @@ pub(super) async fn run(
     in_turns(async |turns| {
         let runner = Runner::new(root, suites, turns)?;
         let run = async |suite: &&'static Suite| {
-            let was_interrupted = resumes && journal.is_some_and(|journal| journal.was_interrupted(suite.name));
-            journal.map(|journal| journal.note(suite.name, None)).transpose()?;
-            let outcome = runner.outcome(suite, was_interrupted).await;
-            journal.map(|journal| journal.note(suite.name, Some(outcome))).transpose()?;
+            let options = journal.map_or_else(Vec::new, |journal| lab_options(suite, journal, resumes));
+            journal.map(|journal| journal.note_start(suite.name)).transpose()?;
+            let outcome = runner.outcome(suite, &options).await;
+            journal.map(|journal| journal.note_end(suite.name, outcome)).transpose()?;
             anyhow::Ok((suite.name, outcome))
         };
         let together = try_join_all(suites.iter().filter(|suite| !suite.is_alone).map(&run));
@@ -67,6 +68,18 @@ pub(super) async fn run(
         Ok(outcomes)
     })
     .await
+}
+
+/// The fault lab takes hours, so it resumes too. Its outcomes lie beside the journal, where no other source writes any.
+fn lab_options(suite: &Suite, journal: &Journal, resumes: bool) -> Vec<OsString> {
+    if suite.work != Work::Command("faults") {
+        return Vec::new();
+    }
+    let mut options = vec!["--folder".into(), journal.folder.join("faults").into()];
+    if resumes && journal.was_interrupted(suite.name) {
+        options.push("--resume".into());
+    }
+    options
 }
 
 /// Installs and builds what the suites need.
@@ -97,10 +110,10 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Runs a suite. An error counts as one failed test.
-    async fn outcome(&self, suite: &Suite, was_interrupted: bool) -> Outcome {
+    /// Runs a suite. A command gets the further `options`. An error counts as one failed test.
+    async fn outcome(&self, suite: &Suite, options: &[OsString]) -> Outcome {
         let took = RefCell::new(Duration::ZERO);
-        let count = match self.work(suite, was_interrupted, &took).await {
+        let count = match self.work(suite, options, &took).await {
             Ok(count) => count,
             Err(error) => {
                 self.turns.take(async { complain(&format!("\n{}: error: {error:#}", suite.name)) }).await;
@@ -110,7 +123,7 @@ impl<'a> Runner<'a> {
         Outcome { count, took: took.take() }
     }
 
-    async fn work(&self, suite: &Suite, was_interrupted: bool, took: &RefCell<Duration>) -> anyhow::Result<Count> {
+    async fn work(&self, suite: &Suite, options: &[OsString], took: &RefCell<Duration>) -> anyhow::Result<Count> {
         let built = self.prepare(suite).await?;
         let step = match suite.work {
             Work::Tests(_) => return self.tests(suite, &built, took).await,
@@ -123,17 +136,15 @@ impl<'a> Runner<'a> {
                 let arguments = ["--seeds", &seeds.to_string(), "--simulate", SIMULATED_SECONDS, "--jobs", "2"];
                 step::command(&self.binaries.join("conclave-sim"), &arguments)
             }
-            Work::Command(words) => self.xtask(suite, words, was_interrupted)?,
+            Work::Command(words) => self.xtask(suite, words)?.and(options),
         };
         self.step(&format!("{}: {}", suite.name, step.shown()), step, self.root, took).await
     }
 
-    fn xtask(&self, suite: &Suite, words: &str, was_interrupted: bool) -> anyhow::Result<Step> {
+    fn xtask(&self, suite: &Suite, words: &str) -> anyhow::Result<Step> {
         let xtask = std::env::current_exe().context("this program does not know its path")?;
         let command = step::command(&xtask, &words.split(' ').collect::<Vec<_>>());
         Ok(match suite.tier {
-            // The fault lab takes hours, and keeps the outcome of each scenario.
-            Tier::Release if was_interrupted && words == "faults" => command.and(&["--resume"]),
             Tier::Release => command,
             _ => command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave")),
         })
@@ -228,7 +239,7 @@ impl<'a> Runner<'a> {
         } else {
             step = step.and(&["--quiet"]);
         }
-        let step = step.and(&names.iter().map(String::as_str).collect::<Vec<_>>());
+        let step = step.and(&names);
         self.step(&format!("{}: {}", suite.name, program.source), step, &program.folder, took).await
     }
 

@@ -36,7 +36,7 @@ pub(super) fn command(program: &Path, arguments: &[&str]) -> Step {
 }
 
 impl Step {
-    pub(super) fn and(mut self, arguments: &[&str]) -> Step {
+    pub(super) fn and(mut self, arguments: &[impl AsRef<OsStr>]) -> Step {
         self.arguments.extend(arguments.iter().map(OsString::from));
         self
     }

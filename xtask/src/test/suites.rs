@@ -56,7 +56,16 @@ pub(crate) static SUITES: &[Suite] = &[
     // The tier of CI.
     clients(Ci, "clients", &["crates/testing/e2e/"])
         .tools(&[Etcd, ZooKeeper, Python, GoClients, Kafka, RocketMq, Haproxy, Utilities]),
-    clients(Ci, "full-disk", &["crates/testing/e2e/tests/cluster/full_disk/"]).tools(&[Etcd]).with_root(),
+    clients(
+        Ci,
+        "disk-faults",
+        &[
+            "crates/testing/e2e/tests/cluster/full_disk/",
+            "crates/testing/e2e/tests/cluster/why/a_leader_whose_disk_hangs",
+        ],
+    )
+    .tools(&[Etcd, Utilities])
+    .with_root(),
     clients(
         Ci,
         "secure-cluster",
@@ -94,8 +103,12 @@ pub(crate) static SUITES: &[Suite] = &[
     .tools(&[Utilities]),
     Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
         .builds(&[Full]),
-    Suite::new(Ci, "repository", Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/shared_build/"]))
-        .programs(&["git", "tar"]),
+    Suite::new(
+        Ci,
+        "repository",
+        Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/journal/", "xtask/src/test/shared_build/"]),
+    )
+    .programs(&["git", "tar"]),
     Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model]),
     // The suites that changed paths choose.
     clients(Changed, "console", &["crates/testing/e2e/tests/cluster/browser/"])
@@ -105,6 +118,16 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/frame/admin/",
             "crates/frame/frontend/src/view/",
             "xtask/src/editor.rs",
+            "crates/protocols/etcd/",
+            "crates/protocols/eureka/",
+            "crates/protocols/kafka/",
+            "crates/protocols/nacos/",
+            "crates/protocols/redis/",
+            "crates/protocols/rocketmq/",
+            "crates/protocols/sentinel/",
+            "crates/protocols/zookeeper/",
+            "crates/services/shards/",
+            "crates/testing/e2e/tests/cluster/placement",
         ]),
     clients(Changed, "sentinel", &["crates/testing/e2e/tests/cluster/sentinel/"]).tools(&[Redis, Utilities]).paths(&[
         "crates/protocols/sentinel/",
@@ -118,7 +141,14 @@ pub(crate) static SUITES: &[Suite] = &[
     ]),
     clients(Changed, "placement", &["crates/testing/e2e/tests/cluster/placement/slow/"])
         .tools(&[Etcd, Python, GoWorkers, Postgresql, Utilities])
-        .paths(&["crates/services/shards/", "crates/frame/placement/", "examples/placement/", "workers/"]),
+        .paths(&[
+            "crates/services/shards/",
+            "crates/frame/placement/",
+            "examples/placement/",
+            "workers/",
+            "crates/testing/e2e/tests/cluster/placement",
+            "crates/testing/e2e/tests/cluster/etcd_clients.rs",
+        ]),
     clients(
         Changed,
         "imports",
@@ -138,6 +168,8 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/conclave/src/deferred_start.rs",
         "crates/conclave/src/live_import.rs",
         "crates/conclave/src/migration.rs",
+        "crates/testing/e2e/tests/cluster/etcd_data.rs",
+        STORAGE_TESTS,
     ]),
     clients(
         Changed,
@@ -155,6 +187,7 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/conclave/src/backup_place.rs",
         "crates/conclave/src/restore.rs",
         "crates/conclave/src/snapshot",
+        STORAGE_TESTS,
     ]),
     clients(Changed, "etcd-storm", &["crates/testing/e2e/tests/cluster/storm/"]).paths(&[
         "crates/protocols/etcd/",
@@ -195,16 +228,21 @@ pub(crate) static SUITES: &[Suite] = &[
     )
     .paths(&["crates/protocols/kafka/"]),
     short_run(Changed, "oracle-etcd-short", "oracle etcd --operations 3000 --quiet-seconds 0").paths(&[
+        "crates/core/state/",
         "crates/protocols/etcd/",
         "crates/frame/grpc/",
         "crates/frame/http2/",
         ORACLES,
     ]),
-    short_run(Changed, "oracle-zookeeper-short", "oracle zookeeper --operations 3000")
-        .paths(&["crates/protocols/zookeeper/", ORACLES]),
+    short_run(Changed, "oracle-zookeeper-short", "oracle zookeeper --operations 3000").paths(&[
+        "crates/core/state/",
+        "crates/protocols/zookeeper/",
+        ORACLES,
+    ]),
     short_run(Changed, "oracle-kafka-short", "oracle kafka --operations 100")
         .paths(&["crates/protocols/kafka/", ORACLES]),
     short_run(Changed, "oracle-eureka-short", "oracle eureka --cases 3").paths(&[
+        "crates/testing/long-runs/src/eureka_server.rs",
         "crates/protocols/eureka/",
         "crates/frame/registry/",
         ORACLES,
@@ -242,13 +280,16 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/core/",
         "crates/protocols/etcd/",
         "crates/frame/grpc/",
+        STORAGE_TESTS,
     ]),
     // The tier of a release.
-    long_run("sim", "sim --seeds 1000"),
-    long_run("model-check", "model"),
-    long_run("mutants", "mutants"),
+    long_run("package", "package release").programs(PACKAGING),
+    long_run("package-trial", "package try").with_root(),
+    long_run("sim", "sim --seeds 1000").programs(&[]),
+    long_run("model-check", "model").programs(&[]),
+    long_run("mutants", "mutants").programs(&[]),
     long_run("portable", "portable"),
-    long_run("example", "example"),
+    long_run("example", "example").programs(&["git", "tar"]).tools(&[Utilities]),
     long_run("oracle-etcd", "oracle etcd"),
     long_run("oracle-zookeeper", "oracle zookeeper"),
     long_run("oracle-kafka", "oracle kafka"),
@@ -259,10 +300,11 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("kubernetes", "kubernetes"),
     long_run("clickhouse", "clickhouse"),
     long_run("screenshots", "screenshots"),
-    long_run("chart", "chart").with_root(),
+    // Its pods get the machine's own curl.
+    long_run("chart", "chart").programs(&["apt-get", "curl", "micromamba", "openssl"]).with_root(),
     long_run("faults", "faults").with_root(),
     long_run("soak", "soak").with_root(),
-    long_run("soak-state", "soak state -- 1 15"),
+    long_run("soak-state", "soak state -- 1 15").programs(&[]),
     long_run("storm-etcd", "storm etcd"),
     long_run("storm-zookeeper", "storm zookeeper"),
     long_run("storm-kafka", "storm kafka"),
@@ -274,7 +316,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("bench-eureka", "bench eureka"),
     long_run("bench-footprint", "bench footprint").with_root(),
     long_run("bench-kafka", "bench kafka"),
-    long_run("bench-leases", "bench leases"),
+    long_run("bench-leases", "bench leases").programs(&[]),
     long_run("bench-nacos", "bench nacos"),
     long_run("bench-neighbours", "bench neighbours"),
     long_run("bench-neighbours-memory", "bench neighbours memory"),
@@ -282,12 +324,10 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("bench-ranges", "bench ranges"),
     long_run("bench-redis", "bench redis"),
     long_run("bench-rocketmq", "bench rocketmq"),
-    long_run("bench-state", "bench state"),
+    long_run("bench-state", "bench state").programs(&[]),
     long_run("bench-storage", "bench storage"),
     long_run("bench-watchers", "bench watchers"),
     long_run("bench-workers", "bench workers"),
-    long_run("package", "package release").programs(PACKAGING),
-    long_run("package-trial", "package try").programs(PACKAGING).with_root(),
 ];
 
 /// The code that the simulator runs.
@@ -299,6 +339,9 @@ const SIMULATED: &[&str] = &[
     "crates/core/node/",
     "crates/testing/sim/",
 ];
+
+/// Other tests use the helpers of this file.
+const STORAGE_TESTS: &str = "crates/testing/e2e/tests/cluster/storage.rs";
 
 const ORACLES: &str = "crates/testing/long-runs/src/oracle/";
 
@@ -312,11 +355,15 @@ pub(super) const COMMON_PATHS: &[&str] = &[
     "crates/testing/e2e/scripts/",
     "crates/testing/e2e/src/",
     "crates/testing/test-kit/",
+    "crates/testing/long-runs/Cargo.toml",
+    "crates/testing/long-runs/src/command_line.rs",
+    "crates/testing/long-runs/src/main.rs",
+    "crates/testing/long-runs/src/wait.rs",
     "xtask/src/long.rs",
     "xtask/src/pinned",
 ];
 
-/// Prefixes of the files for which `.ci/run` is enough, unless a suite lists them. No shorter form of a long run covers them.
+/// Prefixes of the files for which `.ci/run` is enough, unless a suite lists them.
 pub(super) const CI_PATHS: &[&str] = &[
     ".ci/",
     ".github/",
@@ -334,7 +381,6 @@ pub(super) const CI_PATHS: &[&str] = &[
     "crates/conclave/",
     "crates/frame/settings/",
     "crates/protocols/example-protocol/",
-    "crates/protocols/rocketmq/",
     "crates/testing/e2e/tests/",
     "crates/testing/long-runs/",
     "deny.toml",

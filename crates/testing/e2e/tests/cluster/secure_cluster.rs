@@ -92,7 +92,7 @@ fn install_tools(machines: &Machines) {
     let unpacked = tool("debian/zookeeper/usr/share");
     machines.succeeds(&format!("mount -t overlay -o 'lowerdir={}:/usr/share' machines /usr/share", unpacked.display()));
     let debian = tool("bin/zkCli.sh").display().to_string();
-    machines.install("zkCli.sh", &format!("JVMFLAGS=\"$JVMFLAGS {JAVA_FLAGS}\" exec {debian} \"$@\""));
+    machines.install("zkCli.sh", &format!("JVMFLAGS=\"$JVMFLAGS {JAVA_FLAGS}\" exec '{debian}' \"$@\""));
     let java = |jars: &str, class: &str| format!("java {JAVA_FLAGS} -cp '{jars}' {class} \"$@\"");
     let acls = java(&kafka::jars(), "org.apache.kafka.tools.AclCommand");
     machines.install("kafka-acls.sh", &format!("exec {acls}"));

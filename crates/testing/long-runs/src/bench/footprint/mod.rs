@@ -51,7 +51,7 @@ struct Arguments {
     /// The server is not optimised: its code does not count, its timeouts are long, and Sentinel gets few sets
     #[arg(long)]
     test_build: bool,
-    /// Run only the part that belongs to the slow tests
+    /// Run only the part of the suite `footprint-guards`
     #[arg(long, exclusive = true)]
     guards: bool,
     /// This process has a mount namespace of its own
