@@ -231,6 +231,7 @@ impl Packages {
 }
 
 /// Writes the script `target/tools/bin/PROGRAM`. It is never rewritten in place, because a test may run it meanwhile.
+/// Chromium needs PulseAudio, which has a folder of libraries of its own.
 fn write_launcher(root: &Path, name: &str, program: &str) -> anyhow::Result<()> {
     let libraries = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
     let script = format!(

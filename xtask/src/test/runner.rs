@@ -35,6 +35,8 @@ struct Runner<'a> {
     root: &'a Path,
     /// The folder of the programs that Cargo builds.
     binaries: PathBuf,
+    /// The path of this program. The kernel no longer tells it once another command has rebuilt the file.
+    xtask: PathBuf,
     turns: Turns,
     tools: BTreeMap<Tool, Shared<()>>,
     builds: BTreeMap<Build, Shared<Built>>,
@@ -101,6 +103,7 @@ impl<'a> Runner<'a> {
         Ok(Runner {
             root,
             binaries: cargo::programs(root, "test")?,
+            xtask: std::env::current_exe().context("this program does not know its path")?,
             turns,
             tools: tools.map(|tool| (*tool, OnceCell::new())).collect(),
             builds: builds.map(|build| (*build, OnceCell::new())).collect(),
@@ -136,18 +139,17 @@ impl<'a> Runner<'a> {
                 let arguments = ["--seeds", &seeds.to_string(), "--simulate", SIMULATED_SECONDS, "--jobs", "2"];
                 step::command(&self.binaries.join("conclave-sim"), &arguments)
             }
-            Work::Command(words) => self.xtask(suite, words)?.and(options),
+            Work::Command(words) => self.command(suite, words).and(options),
         };
         self.step(&format!("{}: {}", suite.name, step.shown()), step, self.root, took).await
     }
 
-    fn xtask(&self, suite: &Suite, words: &str) -> anyhow::Result<Step> {
-        let xtask = std::env::current_exe().context("this program does not know its path")?;
-        let command = step::command(&xtask, &words.split(' ').collect::<Vec<_>>());
-        Ok(match suite.tier {
+    fn command(&self, suite: &Suite, words: &str) -> Step {
+        let command = step::command(&self.xtask, &words.split(' ').collect::<Vec<_>>());
+        match suite.tier {
             Tier::Release => command,
             _ => command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave")),
-        })
+        }
     }
 
     /// Waits for the tools and builds of a suite.
