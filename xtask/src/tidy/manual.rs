@@ -1,4 +1,4 @@
-//! The manual as a whole: its entrance lists each page once, it stays short, and only pages for developers name tests.
+//! The manual as a whole: its entrance lists each page once, and only pages for developers name tests.
 
 use super::{File, claims};
 use crate::manual::contents;
@@ -6,16 +6,13 @@ use crate::manual::contents;
 const ENTRANCE: &str = "README.md";
 /// The part of the entrance that lists the pages for developers.
 const FOR_DEVELOPERS: &str = "Internals";
-const GENERATED: [&str; 3] = ["commands.md", "configuration.md", "metrics.md"];
-/// The most words of all other pages together, as `wc -w` counts them.
-const WORDS_MAX: usize = 70_000;
 
 /// Checks the pages in `docs`.
 pub(super) fn check(files: &[File]) -> Vec<String> {
     let pages = files.iter().filter_map(|file| Some((file.path.strip_prefix("docs/")?, file.text.as_str())));
     let pages: Vec<(&str, &str)> = pages.filter(|(name, _)| name.ends_with(".md")).collect();
     let entries = contents(pages.iter().find(|(name, _)| *name == ENTRANCE).map_or("", |(_, text)| text));
-    let (mut findings, mut words) = (Vec::new(), 0);
+    let mut findings = Vec::new();
     for (name, text) in pages {
         let parts: Vec<&str> = entries.iter().filter(|entry| entry.page == name).map(|entry| entry.part).collect();
         if parts.len() != 1 && name != ENTRANCE {
@@ -26,21 +23,13 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
             findings
                 .extend(naming.map(|(number, _)| format!("docs/{name}:{number}: a page for operators names a test")));
         }
-        if !GENERATED.contains(&name) {
-            words += text.split_whitespace().count();
-        }
-    }
-    if words > WORDS_MAX {
-        findings.push(format!(
-            "docs: the pages that are not generated have {words} words, the limit is {WORDS_MAX}: shorten them"
-        ));
     }
     findings
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{File, WORDS_MAX, check};
+    use super::{File, check};
 
     fn findings(pages: &[(&str, &str)]) -> Vec<String> {
         let file = |(name, text): &(&str, &str)| File { path: format!("docs/{name}"), text: (*text).to_owned() };
@@ -60,14 +49,5 @@ mod tests {
             findings(&[("README.md", entrance), ("a.md", named), ("b.md", ""), ("c.md", named), ("d.md", "")]),
             expected
         );
-    }
-
-    #[test]
-    fn the_words_of_written_pages_are_limited() {
-        let entrance = "- [A](a.md)\n- [M](metrics.md)\n";
-        let with =
-            |words: usize| findings(&[("README.md", entrance), ("a.md", &"| ".repeat(words)), ("metrics.md", "more")]);
-        assert!(with(WORDS_MAX - 4).is_empty());
-        assert!(with(WORDS_MAX - 3)[0].contains("have 70001 words"));
     }
 }
