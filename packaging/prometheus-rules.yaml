@@ -79,6 +79,13 @@ groups:
         annotations:
           summary: "The cluster that {{ $labels.job }} replaced has a quorum again"
           action: Run `conclave status`, and stop the old members that it names.
+      - alert: ConclaveDataLoss
+        expr: max by (job) (conclave_problems{protocol="", kind="data_loss"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} may lack acknowledged writes"
+          action: Keep all data folders, and run `conclave status`.
       - alert: ConclaveFollowerBehind
         expr: conclave_peer_entries_behind > 10000
         for: 5m

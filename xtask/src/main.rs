@@ -158,6 +158,12 @@ enum Command {
     Portable,
     /// Run the tests of the module with unsafe code under AddressSanitizer
     Sanitize,
+    /// Run all cases of damage and recovery in the simulator
+    Recovery {
+        /// Only this family of cases, and perhaps the number of one case
+        #[arg(num_args = 0..=2, value_name = "FAMILY [CASE]")]
+        choice: Vec<OsString>,
+    },
     /// Run the simulator in release mode (see `-- --help`)
     Sim {
         /// Arguments of the simulator
@@ -193,6 +199,9 @@ fn main() -> ExitCode {
         Command::Portable => portable::run(&root()),
         Command::Sanitize => sanitize::run(&root()),
         Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
+        Command::Recovery { choice } => {
+            long::simulation(&root(), "conclave-sim", &[vec!["--recovery".into()], choice].concat())
+        }
         Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),
         Command::Mutants(wishes) => guard::run(arguments.guarded_by, || mutants::run(root(), wishes)),
         Command::Test(options) => guard::run(arguments.guarded_by, || test::run(root(), options)),

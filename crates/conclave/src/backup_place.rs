@@ -49,7 +49,7 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
                 "invalid backup.url: remove {MEMBER}. Each member writes below its own name"
             );
             check_name("backup.url")?;
-            let root = bucket(configuration, url)?;
+            let root = bucket(configuration, url, Reader::Member)?;
             (root.below(member), Some(root))
         }
     };
@@ -65,7 +65,7 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
 pub(crate) fn source(from: Option<&Path>, configuration: Option<&Configuration>) -> anyhow::Result<Place> {
     let url = from.and_then(Path::to_str).filter(|from| from.contains("://"));
     match (from, url, configuration) {
-        (_, Some(url), Some(configuration)) => bucket(configuration, url),
+        (_, Some(url), Some(configuration)) => bucket(configuration, url, Reader::Restore),
         (_, Some(_), None) => {
             bail!("missing --config: for a URL, the keys backup.s3_* name the server and the credentials")
         }
@@ -75,7 +75,7 @@ pub(crate) fn source(from: Option<&Path>, configuration: Option<&Configuration>)
         ),
         (Some(folder), ..) => Ok(Place::folder(folder)),
         (None, _, Some(configuration)) => match (&configuration.backup_keys.url, &configuration.backup_folder) {
-            (Some(url), _) => bucket(configuration, url),
+            (Some(url), _) => bucket(configuration, url, Reader::Restore),
             (None, Some(folder)) => {
                 let folder = std::path::absolute(configuration.base.join(folder))?;
                 let shared = folder.parent().filter(|_| folder.ends_with(MEMBER)).unwrap_or(&folder);
@@ -88,8 +88,15 @@ pub(crate) fn source(from: Option<&Path>, configuration: Option<&Configuration>)
     }
 }
 
-fn bucket(configuration: &Configuration, url: &str) -> anyhow::Result<Place> {
-    feature::bucket(url, &configuration.backup_keys, &configuration.base)
+/// Who reads a bucket. A restore retries for much longer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    Member,
+    Restore,
+}
+
+fn bucket(configuration: &Configuration, url: &str, reader: Reader) -> anyhow::Result<Place> {
+    feature::bucket(url, &configuration.backup_keys, &configuration.base, reader)
 }
 
 pub(crate) use feature::{decrypting, read_encrypted};
@@ -104,9 +111,9 @@ mod feature {
     use backup::{Backup, Place};
     use backup_store::{Identities, Recipients, S3, S3Options};
 
-    use super::Keys;
+    use super::{Keys, Reader};
 
-    pub(super) fn bucket(url: &str, keys: &Keys, base: &Path) -> anyhow::Result<Place> {
+    pub(super) fn bucket(url: &str, keys: &Keys, base: &Path, reader: Reader) -> anyhow::Result<Place> {
         let credentials = keys.credentials.as_deref().context(
             "backup.s3_credentials is missing: set it to file:PATH, environment, web-identity, container or instance",
         )?;
@@ -120,7 +127,8 @@ mod feature {
             authorities: keys.authorities.as_ref().map(|file| base.join(file)),
             kms_key: keys.kms_key.clone(),
         })?;
-        Ok(Place::new(url, move |folder| s3.store(folder)))
+        let store = if reader == Reader::Restore { S3::store_for_restore } else { S3::store };
+        Ok(Place::new(url, move |folder| store(&s3, folder)))
     }
 
     pub(super) fn encrypting(place: Place, keys: &[String]) -> anyhow::Result<Place> {
@@ -157,7 +165,7 @@ mod feature {
         )
     }
 
-    pub(super) fn bucket(_: &str, _: &super::Keys, _: &Path) -> anyhow::Result<Place> {
+    pub(super) fn bucket(_: &str, _: &super::Keys, _: &Path, _: super::Reader) -> anyhow::Result<Place> {
         missing("backup.url")
     }
 

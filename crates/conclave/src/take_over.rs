@@ -43,6 +43,13 @@ pub(crate) async fn serving_member(old: &Cluster, limit: Duration) -> Option<Str
     None
 }
 
+/// The name of a running member that was made a new cluster from this one.
+pub(crate) async fn successor(old: &Cluster) -> Option<String> {
+    let ask = |address: String| async move { get_json::<Report>(&address, "/status").await.ok() };
+    let reports = old.members.values().cloned().map(ask).collect::<JoinSet<_>>().join_all().await;
+    reports.into_iter().flatten().filter(|report| report.has_replaced(&old.ensemble_id)).map(|report| report.name).min()
+}
+
 /// Leaves out the members of the clusters that the member with this data folder replaces. Its configuration file still lists them.
 pub(crate) async fn without_replaced(data: &Path, sources: Vec<Source>) -> Vec<Source> {
     // The user of a command may have no access to the folder.
@@ -50,7 +57,8 @@ pub(crate) async fn without_replaced(data: &Path, sources: Vec<Source>) -> Vec<S
     let check = |source: Source| {
         let listed = list.iter().filter(|old| old.members.contains_key(&source.name));
         let old: Vec<String> = listed.map(|old| old.ensemble_id.clone()).collect();
-        tokio::spawn(async move { (old.is_empty() || is_of_another_cluster(&source, &old).await).then_some(source) })
+        let own = take_over::own_cluster_id(data);
+        tokio::spawn(async move { (old.is_empty() || is_of_new_cluster(&source, &old, own).await).then_some(source) })
     };
     let mut kept = Vec::new();
     for checked in sources.into_iter().map(check).collect::<Vec<_>>() {
@@ -59,8 +67,10 @@ pub(crate) async fn without_replaced(data: &Path, sources: Vec<Source>) -> Vec<S
     kept
 }
 
-/// A name and an address can belong to the new cluster again.
-async fn is_of_another_cluster(source: &Source, old: &[String]) -> bool {
+/// A name and an address can belong to the new cluster again, or to a second successor.
+async fn is_of_new_cluster(source: &Source, old: &[String], own: Option<String>) -> bool {
     let status = get_json::<Report>(&source.admin, "/status").await.ok();
-    status.and_then(|status| status.host?.ensemble_id).is_some_and(|id| !old.contains(&id))
+    status
+        .and_then(|status| status.host?.ensemble_id)
+        .is_some_and(|id| !old.contains(&id) && own.is_none_or(|own| own == id))
 }

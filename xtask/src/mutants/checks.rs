@@ -91,6 +91,12 @@ impl Checks {
         self.judge(&mut command, noticed_by_simulator).await
     }
 
+    /// One family of the cases of recovery, until a case notices something.
+    pub(super) async fn recovery(&self, mutant: Option<&str>, family: &str) -> anyhow::Result<Verdict> {
+        let (_, simulator) = self.more.as_ref().context("the simulator was not built")?;
+        self.judge(self.command(simulator, mutant).args(["--recovery", family]), noticed_by_recovery).await
+    }
+
     fn command(&self, program: &Path, mutant: Option<&str>) -> Command {
         let mut command = Command::new(program);
         command
@@ -183,6 +189,12 @@ fn noticed_by_simulator(said: &str) -> String {
         rest.split([',', ' ']).next()?.parse::<u64>().ok()
     });
     seed.map_or_else(|| "failed".to_owned(), |seed| seed.to_string())
+}
+
+/// The family and the case that noticed.
+fn noticed_by_recovery(said: &str) -> String {
+    let case = said.lines().find_map(|line| line.strip_prefix("repeat it with: cargo xtask recovery "));
+    case.unwrap_or("failed").to_owned()
 }
 
 #[cfg(test)]

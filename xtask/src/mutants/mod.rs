@@ -8,12 +8,14 @@
 //! | [`checks`] | the programs that may find one |
 //!
 //! The golden scripts must find every bug of the consensus core, and the small world that a patch names must find it too.
-//! The simulator must find every other bug. Any check that finds something wrong without a bug fails the command.
+//! The simulator must find every other bug, by its seeds or by the family of recovery that the patch names.
+//! Any check that finds something wrong without a bug fails the command.
 
 mod checks;
 mod copy;
 mod patch;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -103,6 +105,9 @@ async fn look_without(checks: &Checks, wishes: &Wishes, mutants: &[Mutant]) -> a
     if simulated > 0 {
         ensure!(sound(checks.simulator(None, simulated).await?), "the simulator fails with no known bug in");
     }
+    for family in mutants.iter().filter_map(|mutant| mutant.recovery.as_ref()).collect::<BTreeSet<_>>() {
+        ensure!(sound(checks.recovery(None, family).await?), "recovery {family} fails with no known bug in");
+    }
     Ok(())
 }
 
@@ -119,7 +124,9 @@ async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Resul
         }
     }
     let simulated = wishes.simulated(&mutant);
-    if simulated > 0 {
+    if let Some(family) = &mutant.recovery {
+        simulator = Some(checks.recovery(name, family).await?);
+    } else if simulated > 0 {
         simulator = Some(checks.simulator(name, simulated).await?);
     }
     Ok(Row { mutant, scripts, walker, model, simulator })
@@ -128,7 +135,11 @@ async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Resul
 impl Wishes {
     /// The most seeds in which the simulator looks for this bug.
     fn simulated(&self, mutant: &Mutant) -> u64 {
-        if mutant.is_in_core() { self.simulator } else { SIMULATED }
+        match (mutant.is_in_core(), &mutant.recovery) {
+            (true, _) => self.simulator,
+            (false, Some(_)) => 0,
+            (false, None) => SIMULATED,
+        }
     }
 }
 

@@ -1,5 +1,5 @@
 //! A known bug as a patch file: `xtask/mutants/NAME.patch`. The text before the first file says what the bug is, and which
-//! small world of the model check must find it. The rest is a unified diff, as `git diff -U1` writes it.
+//! small world of the model check or which family of `cargo xtask recovery` must find it. The rest is a unified diff, as `git diff -U1` writes it.
 //!
 //! All patches go into one copy of the source, so the changed lines ask `crate::mutated("NAME")` whether their bug is
 //! chosen. Line numbers do not count: the old lines of a hunk must stand in the file exactly once.
@@ -17,6 +17,8 @@ pub(super) struct Mutant {
     pub(super) what: String,
     /// The small world of the model check that must find it, if one must: most worlds have few events.
     pub(super) world: Option<String>,
+    /// The family of cases of recovery that must find it, in place of the simulator's seeds.
+    pub(super) recovery: Option<String>,
     hunks: Vec<Hunk>,
 }
 
@@ -49,7 +51,7 @@ impl Mutant {
     }
 
     fn parse(name: String, text: &str) -> anyhow::Result<Self> {
-        let (mut what, mut world, mut file) = (String::new(), None, None);
+        let (mut what, mut world, mut recovery, mut file) = (String::new(), None, None, None);
         let mut hunks: Vec<Hunk> = Vec::new();
         for line in text.lines() {
             if let Some(path) = line.strip_prefix("+++ b/") {
@@ -65,6 +67,8 @@ impl Mutant {
                 hunk.lines.push((mark, line.get(1..).unwrap_or_default().to_owned()));
             } else if let Some(name) = line.strip_prefix("World: ") {
                 world = Some(name.to_owned());
+            } else if let Some(family) = line.strip_prefix("Recovery: ") {
+                recovery = Some(family.to_owned());
             } else if what.is_empty() {
                 line.clone_into(&mut what);
             }
@@ -72,7 +76,7 @@ impl Mutant {
         let question = format!("crate::mutated(\"{name}\")");
         ensure!(!what.is_empty(), "the first line must say what the bug is");
         ensure!(text.contains(&question), "no changed line asks {question}");
-        Ok(Self { name, what, world, hunks })
+        Ok(Self { name, what, world, recovery, hunks })
     }
 
     /// Whether the bug lies in the consensus core, whose scripts must find it.

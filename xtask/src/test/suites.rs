@@ -286,6 +286,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("package", "package release").programs(PACKAGING),
     long_run("package-trial", "package try").with_root(),
     long_run("sim", "sim --seeds 1000").programs(&[]),
+    long_run("recovery", "recovery").programs(&[]),
     long_run("model-check", "model").programs(&[]),
     long_run("mutants", "mutants").programs(&[]),
     long_run("portable", "portable"),

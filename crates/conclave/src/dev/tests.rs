@@ -160,6 +160,7 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         hash_at: 0,
         state_bytes: 0,
         diverged: false,
+        data_loss: None,
         obstacle: None,
         findings: Vec::new(),
         transfers: Vec::new(),

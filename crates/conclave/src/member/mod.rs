@@ -88,17 +88,17 @@ enum Task {
         ))]
         settings: Vec<String>,
     },
-    /// Restore a cluster that lost its quorum for good, from one stopped survivor (--config). Shows which writes may be
-    /// lost, and asks for confirmation
+    /// Restore a cluster that lost its quorum for good, from the data of stopped members. The member of --config becomes
+    /// the new cluster. Shows which writes may be lost, and asks for confirmation
     RecoverMajority {
-        /// Data folder of another stopped survivor, or a copy, to compare with (repeatable)
+        /// Data folder of another stopped member, or a copy, whose entries are used too (repeatable)
         #[arg(long, value_name = "DIR")]
         survivor: Vec<PathBuf>,
         /// Stop the members of the old cluster for good, as soon as they reach this member's admin address
         #[arg(long)]
         fence: bool,
-        /// Fence the old cluster even if it still has a quorum and serves clients
-        #[arg(long, requires = "fence")]
+        /// Go on although the old cluster has a successor already, or with --fence although it has a quorum
+        #[arg(long)]
         force: bool,
         /// Do not ask for confirmation
         #[arg(long)]

@@ -2,6 +2,7 @@
 //! shows what the survivors hold and what may be lost, and does nothing before somebody says so. How it is done is the
 //! member's room's.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use admin::take_over::{self, Cluster, Replaced};
 use admin::{ADMIN, time_format};
 use anyhow::{Context as _, bail, ensure};
-use backup::Survivor;
+use backup::{History, LostEntries, Survivor};
 use settings::translation::Address;
 
 use crate::{config, file_owner, protocols, terminal};
@@ -43,30 +44,21 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
         ));
         return Ok(());
     }
-    let read = |data: &Path| {
-        let survivor = backup::read_survivor(data, &options, &protocols::all());
-        survivor.with_context(|| format!("cannot use {}", data.display()))
-    };
-    let chosen = read(&options.data)?;
-    if (chosen.identity.member, &chosen.identity.ensemble) != (options.id.0, &options.ensemble) {
-        bail!(
-            "data folder mismatch: {} belongs to {}, not to the member in {}",
-            options.data.display(),
-            chosen.identity,
-            config.display()
-        );
-    }
-    let others: Vec<Survivor> = others.iter().map(|data| read(data)).collect::<anyhow::Result<_>>()?;
-    for survivor in std::iter::once(&chosen).chain(&others) {
-        terminal::print(&describe(survivor));
-    }
-    compare(&chosen, &others)?;
-    let old = match Cluster::of(&chosen.members, &chosen.identity.name) {
+    let mut survivors = read_folders(&options, config, others)?;
+    survivors.iter().for_each(|survivor| terminal::print(&describe(survivor)));
+    let history = History::of(&mut survivors, &options, &protocols::all()).context("nothing was changed")?;
+    let name = survivors[0].identity.name.clone();
+    ensure!(
+        history.last.1 > 0,
+        "{name} holds no entry of its cluster{}; nothing was changed. Add other data folders with --survivor, or restore a backup",
+        if history.lost.is_some() { " that can be applied: the first entries and the snapshots are lost" } else { "" }
+    );
+    let old = match Cluster::of(&history.members, &name) {
         // The command is repeated, and the new cluster has never started. The last choice of --fence counts.
         None => take_over::replaced(&options.data)?.pop().map(|last| last.cluster),
         old => old,
     };
-    terminal::print(&what_may_be_lost(&chosen, &others));
+    terminal::print(&what_may_be_lost(&history, &survivors));
     terminal::print_line(&fencing(old.as_ref(), choices)?);
     let is_local = |address: &String| Address::read(address).is_some_and(|address| address.is_loopback());
     if choices.fence && configuration.listen.get(ADMIN).is_some_and(is_local) {
@@ -74,19 +66,20 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
             "warning: listen.admin is a loopback address, so members on other machines are not fenced",
         );
     }
-    check_lost(old.as_ref(), choices).await?;
+    check_first_successor(&options.data, old.as_ref(), choices).await?;
+    let is_drill = check_lost(old.as_ref(), choices).await? && !choices.fence;
     if !choices.yes {
         ask(&options.ensemble)?;
         // The old cluster may have returned while the question was open.
         check_lost(old.as_ref().filter(|_| choices.fence && !choices.force), choices).await?;
     }
     if let Some(cluster) = old {
-        take_over::note_replaced(&options.data, Replaced { cluster, fence: choices.fence })?;
+        take_over::note_replaced(&options.data, Replaced { cluster, fence: choices.fence, is_drill })?;
     }
     let now = time_format::now();
-    let (name, revision) = (chosen.identity.name.clone(), chosen.new_revision());
+    let revision = history.new_revision();
     let found = || {
-        let aside = backup::force_new_ensemble(&options, &protocols::all(), chosen, now)?;
+        let aside = backup::force_new_ensemble(&options, &protocols::all(), history, now)?;
         take_over::lift_fence(&options.data).map(|()| aside)
     };
     let aside = file_owner::write_as_owner(&options.data, found)
@@ -97,6 +90,49 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
         next_steps(config),
         aside.display()
     ));
+    Ok(())
+}
+
+/// Reads the member's own data folder, and then the others.
+fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> anyhow::Result<Vec<Survivor>> {
+    let read = |data: &PathBuf| {
+        let read = backup::read_survivor(data, &protocols::all());
+        let mut survivor = read.with_context(|| format!("cannot use {}", data.display()))?;
+        if survivor.ensemble_id == 0 {
+            // The record with the cluster ID may be damaged.
+            let noted = take_over::own_cluster_id(data).and_then(|id| u64::from_str_radix(&id, 16).ok());
+            survivor.ensemble_id = noted.unwrap_or(0);
+        }
+        anyhow::Ok(survivor)
+    };
+    let (own, data) = (read(&options.data)?, options.data.display());
+    if (own.identity.member, &own.identity.ensemble) != (options.id.0, &options.ensemble) {
+        bail!("data folder mismatch: {data} belongs to {}, not to the member in {}", own.identity, config.display());
+    }
+    backup::check_former_folders(&options.data).with_context(|| format!("cannot use {data}"))?;
+    // A pattern of the shell may name a folder again.
+    let mut seen = BTreeSet::from([options.data.canonicalize()?]);
+    let others = others.iter().filter(|other| other.canonicalize().map_or(true, |path| seen.insert(path)));
+    std::iter::once(Ok(own)).chain(others.map(read)).collect()
+}
+
+/// Two successors of one cluster would both take writes.
+async fn check_first_successor(data: &Path, old: Option<&Cluster>, choices: Choices) -> anyhow::Result<()> {
+    let running = match old {
+        Some(old) => crate::take_over::successor(old).await,
+        None => None,
+    };
+    let found = match running {
+        Some(name) => format!("{name} has replaced this cluster already"),
+        None if take_over::fenced(data).is_some() => "this member is fenced: its cluster has a successor".to_owned(),
+        None => return Ok(()),
+    };
+    ensure!(
+        choices.force,
+        "{found}. Nothing was changed. Add this member to that cluster with `conclave member add`. If that cluster is lost or a \
+         drill, use --force"
+    );
+    terminal::print_line(&format!("warning: {found}. This command makes a second successor (split brain)"));
     Ok(())
 }
 
@@ -125,11 +161,11 @@ fn fencing(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<String> {
     ))
 }
 
-/// Warns if the old cluster has a quorum. Only `--fence` is refused then: drills make a second cluster on purpose.
-async fn check_lost(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<()> {
-    let Some(old) = old else { return Ok(()) };
+/// Warns and gives true if the old cluster has a quorum. Only `--fence` is refused then: drills make a second cluster on purpose.
+async fn check_lost(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<bool> {
+    let Some(old) = old else { return Ok(false) };
     let limit = if choices.fence { FENCE_TIMEOUT } else { WARNING_TIMEOUT };
-    let Some(name) = crate::take_over::serving_member(old, limit).await else { return Ok(()) };
+    let Some(name) = crate::take_over::serving_member(old, limit).await else { return Ok(false) };
     let found = format!("the old cluster still has a quorum: {name} serves its clients");
     ensure!(
         !choices.fence || choices.force,
@@ -139,84 +175,53 @@ async fn check_lost(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<(
     let result =
         if choices.fence { "That cluster stops for good" } else { "This command makes a second cluster (split brain)" };
     terminal::print_line(&format!("warning: {found}. {result}"));
-    Ok(())
+    Ok(true)
 }
 
 fn describe(survivor: &Survivor) -> String {
-    let Survivor { identity, term, last, surely_committed, missing, problems, state, .. } = survivor;
+    let Survivor { identity, term, last, surely_committed, problems, .. } = survivor;
     let mut text = format!(
-        "{identity}\n  term {term}, last entry {} (term {}), committed at least up to {surely_committed}\n  revision {}, \
-         last changed at {}\n",
-        last.1,
-        last.0,
-        state.revision(),
-        time_format::date_and_time(state.time_milliseconds())
+        "{identity}\n  term {term}, last entry {} (term {}), committed at least up to {surely_committed}\n",
+        last.1, last.0
     );
-    if let Some((_, lost)) = missing {
-        text.push_str(&format!("  its disk lost acknowledged entries, up to entry {lost}\n"));
-    }
     problems.iter().for_each(|problem| text.push_str(&format!("  damaged: {problem}\n")));
     text
 }
 
-/// The chosen one must hold at least what the others hold.
-fn compare(chosen: &Survivor, others: &[Survivor]) -> anyhow::Result<()> {
-    for other in others {
-        let name = &other.identity.name;
-        if other.identity.ensemble != chosen.identity.ensemble
-            || other.members.ensemble_id != chosen.members.ensemble_id
-        {
-            bail!("{} and {} belong to different clusters; nothing was changed", other.identity, chosen.identity);
-        }
-        if other.last > chosen.last {
-            bail!(
-                "{name} is newer (entry {} of term {}) than {} (entry {} of term {}); nothing was changed. Use --config with \
-                 the file of {name}",
-                other.last.1,
-                other.last.0,
-                chosen.identity.name,
-                chosen.last.1,
-                chosen.last.0
-            );
-        }
-    }
-    if chosen.last.1 == 0 {
-        bail!(
-            "{} holds no entry of its cluster; nothing was changed. Use another survivor, or restore a backup",
-            chosen.identity.name
-        );
-    }
-    Ok(())
-}
-
-fn what_may_be_lost(chosen: &Survivor, others: &[Survivor]) -> String {
-    let here = |id: u64| std::iter::once(chosen).chain(others).any(|survivor| survivor.identity.member == id);
-    let voters: Vec<_> = chosen.members.list.iter().filter(|member| member.voter).collect();
+fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
+    let here = |id: u64| survivors.iter().any(|survivor| survivor.identity.member == id);
+    let voters: Vec<_> = history.members.list.iter().filter(|member| member.voter).collect();
     let gone: Vec<&str> =
         voters.iter().filter(|member| !here(member.address.id.0)).map(|member| member.address.name.as_str()).collect();
     let majority = voters.len() / 2 + 1;
-    let mut text = format!("\nMissing voters: {} of {} ({})\n", gone.len(), voters.len(), gone.join(", "));
-    let warnings: Vec<String> =
-        std::iter::once(chosen).chain(others).filter_map(|one| data_loss_warning(one, chosen)).collect();
-    if chosen.members.changing && !gone.is_empty() {
+    let mut text = format!(
+        "\nThe new cluster gets all entries up to {} (term {}): revision {}, last changed at {}\n",
+        history.last.1,
+        history.last.0,
+        history.state.revision(),
+        time_format::date_and_time(history.state.time_milliseconds())
+    );
+    let warnings = data_loss_warnings(history, survivors);
+    if !warnings.is_empty() {
+        text.push_str(&format!("Acknowledged writes may be missing:\n{}", warnings.concat()));
+    }
+    let result = if warnings.is_empty() { ": no acknowledged write is lost" } else { "" };
+    let names = if gone.is_empty() { result.to_owned() } else { format!(" ({})", gone.join(", ")) };
+    text.push_str(&format!("Missing voters: {} of {}{names}\n", gone.len(), voters.len()));
+    if gone.is_empty() {
+        text.push_str("If the members can still start, start them instead.\n");
+    } else if history.members.changing {
         text.push_str(
             "A change of the voters was in progress: the missing voters may have acknowledged later writes, which are lost.\n",
         );
-    } else if gone.len() < majority && !warnings.is_empty() {
-        text.push_str(&format!(
-            "The missing voters are no majority ({majority}), but disks lost acknowledged writes, which may be missing:\n{}If the \
-             missing members are only down, start them instead.\n",
-            warnings.concat()
-        ));
     } else if gone.len() < majority {
         text.push_str(&format!(
-            "The missing voters are no majority ({majority}): no acknowledged write is lost. If the missing members are only \
-             down, start them instead.\n"
+            "The missing voters are no majority ({majority}){result}. If the missing members are only down, start them instead.\n"
         ));
     } else {
         text.push_str(
-            "The missing voters are a majority: writes that they acknowledged after the last entry of this member are lost. \
-             This member's newest writes are kept, even if they were never acknowledged.\n",
+            "The missing voters are a majority: writes that they acknowledged after that entry are lost. The newest writes in \
+             these folders are kept, even if they were never acknowledged.\n",
         );
     }
     text.push_str(
@@ -226,17 +231,22 @@ fn what_may_be_lost(chosen: &Survivor, others: &[Survivor]) -> String {
     text
 }
 
-/// What a survivor may have acknowledged that the chosen one does not hold, because its own disk lost it.
-fn data_loss_warning(survivor: &Survivor, chosen: &Survivor) -> Option<String> {
-    let name = &survivor.identity.name;
-    match survivor.missing {
-        Some(lost) if lost > chosen.last => Some(format!(
-            "  {name} acknowledged entries up to {} (term {}), {} has entries up to {} (term {})\n",
-            lost.1, lost.0, chosen.identity.name, chosen.last.1, chosen.last.0
-        )),
-        _ if survivor.problems.is_empty() => None,
-        _ => Some(format!("  {name} is damaged: it may have acknowledged more than entry {}\n", survivor.last.1)),
+/// One line for each loss that the folders themselves show.
+fn data_loss_warnings(history: &History, survivors: &[Survivor]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(LostEntries { first, last, intact }) = history.lost {
+        warnings.push(format!(
+            "  entries {first} to {last}: no folder continues the log. {intact} of them are intact, and `conclave log dump` prints \
+             those. Add other data folders with --survivor\n"
+        ));
     }
+    for (name, last) in &history.conflicts {
+        warnings.push(format!("  {name} has committed other entries up to {last}, which a later leader lacked\n"));
+    }
+    for Survivor { identity, last, .. } in survivors.iter().filter(|survivor| !survivor.is_end_known) {
+        warnings.push(format!("  {} is damaged: it may have acknowledged more than entry {}\n", identity.name, last.1));
+    }
+    warnings
 }
 
 fn ask(ensemble: &str) -> anyhow::Result<()> {
@@ -256,7 +266,7 @@ mod tests {
     use super::*;
 
     /// A member of three that was started once and heard nothing of the others.
-    async fn survivor(folder: &Path, id: u64) -> Survivor {
+    async fn survivor(folder: &Path, id: u64) -> (Survivor, node::Options) {
         let address = |id: u64| {
             let ports = "peer = \"HOST:1\"\netcd = \"HOST:2\"\nzookeeper = \"HOST:3\"\nadmin = \"HOST:4\"\n";
             format!("[[members]]\nid = {id}\nname = \"m{id}\"\n{}", ports.replace("HOST", &format!("127.0.0.{id}")))
@@ -268,7 +278,7 @@ mod tests {
         let mut options = config::load(&file).expect("the file is right").configuration.node_options();
         options.listen_peer = Some("127.0.0.1:0".to_owned());
         node::start(options.clone(), protocols::all()).await.expect("nothing stands against it").stop().await;
-        backup::read_survivor(&options.data, &options, &protocols::all()).expect("it is stopped")
+        (backup::read_survivor(&options.data, &protocols::all()).expect("it is stopped"), options)
     }
 
     #[test]
@@ -281,23 +291,22 @@ mod tests {
     async fn nothing_is_said_to_be_whole_that_a_disk_has_lost() {
         const WHOLE: &str = "no acknowledged write is lost";
         let folder = tempfile::tempdir().expect("there is a place for it");
-        let (mut chosen, mut other) = (survivor(folder.path(), 1).await, survivor(folder.path(), 2).await);
-        assert!(compare(&chosen, &[]).unwrap_err().to_string().contains("m1 holds no entry"));
-        (chosen.last, other.last) = ((2, 99), (2, 80));
-        let told = |chosen: &Survivor, other: &Survivor| what_may_be_lost(chosen, std::slice::from_ref(other));
-        assert!(told(&chosen, &other).contains(WHOLE), "{}", told(&chosen, &other));
-        chosen.members.changing = true;
-        assert!(!told(&chosen, &other).contains(WHOLE), "the new voters may have been a majority by themselves");
-        chosen.members.changing = false;
-        // The chosen one holds what the other lost.
-        other.missing = Some((2, 99));
-        assert!(told(&chosen, &other).contains(WHOLE), "{}", told(&chosen, &other));
-        chosen.missing = Some((2, 100));
-        let text = told(&chosen, &other);
-        assert!(!text.contains(WHOLE) && text.contains("m1 acknowledged entries up to 100"), "{text}");
-        chosen.missing = None;
-        other.problems.push("a segment is damaged".to_owned());
-        let text = told(&chosen, &other);
-        assert!(!text.contains(WHOLE) && text.contains("m2 is damaged"), "{text}");
+        let ((chosen, options), (other, _)) = (survivor(folder.path(), 1).await, survivor(folder.path(), 2).await);
+        let mut survivors = [chosen, other];
+        let mut history = History::of(&mut survivors, &options, &protocols::all()).expect("nothing is damaged");
+        assert!(what_may_be_lost(&history, &survivors).contains(WHOLE));
+        history.members.changing = true;
+        assert!(!what_may_be_lost(&history, &survivors).contains(WHOLE), "the new voters may have been a majority");
+        history.members.changing = false;
+        let assert_warns = |history: &History, survivors: &[Survivor], words: &str| {
+            let text = what_may_be_lost(history, survivors);
+            assert!(!text.contains(WHOLE) && text.contains(words), "{text}");
+        };
+        history.lost = Some(LostEntries { first: 90, last: 100, intact: 10 });
+        assert_warns(&history, &survivors, "entries 90 to 100");
+        (history.lost, history.conflicts) = (None, vec![("m2".to_owned(), 7)]);
+        assert_warns(&history, &survivors, "m2 has committed other entries up to 7");
+        (history.conflicts, survivors[1].is_end_known) = (Vec::new(), false);
+        assert_warns(&history, &survivors, "m2 is damaged");
     }
 }

@@ -147,7 +147,14 @@ fn the_screen_shows_what_holds_memory_and_disk() {
         log_bytes: 8,
         client_bytes: 9,
     };
-    let disk = node::DiskUsage { log_bytes: 1, snapshot_bytes: 2, reserve_bytes: 3, free_bytes: 4 };
+    let disk = node::DiskUsage {
+        log_bytes: 1,
+        snapshot_bytes: 2,
+        reserve_bytes: 3,
+        free_bytes: 4,
+        set_aside_bytes: 5,
+        has_diverged_state: false,
+    };
     let mut report = Report { memory: Some(memory), disk: Some(disk), ..report(2, &[1, 2]) };
     report.protocol_history_bytes.insert("etcd".to_owned(), 7);
     let shown = screen(&[older(1, &[1, 2]), Answer { report: Ok(report), ..silent(2) }]);
@@ -155,8 +162,8 @@ fn the_screen_shows_what_holds_memory_and_disk() {
 MEMORY  RESIDENT  LIMIT  DATA     HISTORY  LOG  CLIENTS
 m2      5.0 MiB   -      1.5 KiB  7 B      8 B  9 B
 
-DISK  LOG  SNAPSHOTS  RESERVE  FREE
-m2    1 B  2 B        3 B      4 B
+DISK  LOG  SNAPSHOTS  RESERVE  FREE  SET ASIDE
+m2    1 B  2 B        3 B      4 B   5 B
 
 PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
 etcd      -            -     7 B ";

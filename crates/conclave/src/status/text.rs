@@ -82,16 +82,17 @@ fn footprint(members: &[MemberRow], style: Style) -> String {
     };
     let disk = |row: &MemberRow| {
         let used = row.disk?;
-        let [log, snapshots, reserve, free] =
-            [used.log_bytes, used.snapshot_bytes, used.reserve_bytes, used.free_bytes].map(size);
-        Some([row.name.clone(), log, snapshots, reserve, free])
+        let [log, snapshots, reserve, free, set_aside] =
+            [used.log_bytes, used.snapshot_bytes, used.reserve_bytes, used.free_bytes, used.set_aside_bytes].map(size);
+        Some([row.name.clone(), log, snapshots, reserve, free, set_aside])
     };
     if members.iter().all(|row| row.memory.is_none()) {
         return String::new();
     }
     let head = ["MEMORY", "RESIDENT", "LIMIT", "DATA", "HISTORY", "LOG", "CLIENTS"];
     let memory = table(head, members.iter().filter_map(memory), style);
-    let disk = table(["DISK", "LOG", "SNAPSHOTS", "RESERVE", "FREE"], members.iter().filter_map(disk), style);
+    let disk =
+        table(["DISK", "LOG", "SNAPSHOTS", "RESERVE", "FREE", "SET ASIDE"], members.iter().filter_map(disk), style);
     format!("{memory}\n{disk}\n")
 }
 

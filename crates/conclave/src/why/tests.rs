@@ -41,6 +41,7 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         hash_at: 0,
         state_bytes: 0,
         diverged: false,
+        data_loss: None,
         obstacle: None,
         findings: Vec::new(),
         transfers: Vec::new(),

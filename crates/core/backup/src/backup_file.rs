@@ -6,34 +6,23 @@
 //! is far beyond any that the old one can have given since, and everything before it is compacted: a watcher that comes
 //! with a place in the old history is told so, and never continues in the wrong one.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use log::identity::Identity;
-use log::{Append, Folder, crash_site};
-use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket, Write};
+use log::Folder;
+use raft::{Index, LogId, Membership, SnapshotMeta, Term};
 use state::snapshot::TableSize;
-use state::{State, TableId, TableSpec};
+use state::{State, TableSpec};
 
-use crate::survivor::{Survivor, folder_swap, read_survivor};
-use member::SnapshotRequest;
-use member::initial_revision::mark;
-use member::release::{FeatureLevel, NEWEST_VERSION};
-use member::roster::Roster;
-use member::wire::GROUP;
-use member::{DurableMark, encode_records};
-use node::{
-    LOG_FOLDER, NodeId, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, View, random, snapshot_head, snapshot_pieces,
-};
+use crate::beginning::{Beginning, FIRST};
+use crate::survivor::{History, folder_swap, read_survivor};
+use node::{NodeId, Options, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
 /// How far the revision of a restored ensemble is at least ahead of the backup, by default. It passes 99 loads without
 /// the help of [the clock](member::restored).
 pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
-/// The entry that a restored ensemble's log begins behind.
-const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
 
 /// The pieces of a backup of what is published on this member, to be written one behind the other.
 pub fn backup_pieces(view: &View, taken_on: NodeId) -> impl Iterator<Item = Bytes> + Send + use<> {
@@ -121,21 +110,13 @@ pub fn bootstrap_from(
     state: State,
     revisions_ahead: u64,
 ) -> io::Result<()> {
-    // By the mark, members refuse those with another backup, with none, and of the old ensemble.
-    let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
-    let membership =
-        marked(Roster::founding(&options.members), state.revision().saturating_add(revisions_ahead) ^ content);
-    let membership = member::restored::mark(membership);
+    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let beginning = Beginning::restored(options, state, revisions_ahead, now.as_secs().saturating_mul(1000));
     if !has_only_waited(options, protocols) {
-        return found(options, membership, protocols, state, revisions_ahead);
+        return beginning.create(options, protocols);
     }
-    let beginning = Options { data: node::unfinished_recovery(&options.data), ..options.clone() };
-    if beginning.data.exists() {
-        std::fs::remove_dir_all(&beginning.data)?;
-    }
-    found(&beginning, membership, protocols, state, revisions_ahead)?;
-    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| now.as_secs());
-    folder_swap::exchange(&options.data, now).map(drop)
+    beginning.create(&folder_swap::prepare(options)?, protocols)?;
+    folder_swap::exchange(&options.data, now.as_secs()).map(drop)
 }
 
 /// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for a cluster.
@@ -147,80 +128,13 @@ pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::R
 }
 
 fn has_only_waited(options: &Options, protocols: &[Arc<dyn Protocol>]) -> bool {
-    let is_blank = |held: Survivor| {
-        let is_whole = held.problems.is_empty() && held.missing.is_none();
-        is_whole && held.members.ensemble_id == 0 && held.last.1 <= FIRST.index.0 && held.state.bytes() == 0
-    };
-    read_survivor(&options.data, options, protocols).is_ok_and(is_blank)
+    let Ok(held) = read_survivor(&options.data, protocols) else { return false };
+    let is_new = held.problems.is_empty() && held.ensemble_id == 0 && held.last.1 <= FIRST.index.0;
+    let is_blank = |history: History| history.lost.is_none() && history.state.bytes() == 0;
+    is_new && History::of(&mut [held], options, protocols).is_ok_and(is_blank)
 }
 
-/// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].
-pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
-    let roster = Roster { identity: mark(beginning), ..Roster::of(&membership) };
-    Membership { notes: roster.encode(), ..membership }
-}
-
-/// The same, with another membership than the one of these options, and so many revisions ahead of the state.
-pub(crate) fn found(
-    options: &Options,
-    membership: Membership,
-    protocols: &[Arc<dyn Protocol>],
-    mut state: State,
-    revisions_ahead: u64,
-) -> io::Result<()> {
-    let membership = using_tables_of(&state, protocols, membership);
-    let own = options.members.iter().find(|member| member.id == options.id);
-    let name = own.ok_or_else(|| io::Error::other("the member is not in [[members]]"))?.name.clone();
-    check_empty(&options.data)?;
-    state.begin_new_history(revisions_ahead);
-    let meta = SnapshotMeta { last: FIRST, membership };
-    let order = SnapshotRequest { meta: meta.clone(), state, alone: true };
-    let snapshots = Folder::open(&options.data.join(SNAPSHOT_FOLDER)).map_err(io::Error::other)?;
-    Snapshots::open(snapshots, specs(protocols))?.save(&order)?;
-    crash_site("found.after-snapshot");
-    let log = Folder::open(&options.data.join(LOG_FOLDER)).map_err(io::Error::other)?;
-    let identity = Identity { ensemble: options.ensemble.clone(), member: options.id.0, name };
-    let salt = u32::try_from(random() >> 32).expect("32 bits are left");
-    let log_options =
-        log::LogOptions { segment_size: options.limits.segment_bytes, salt, ..log::LogOptions::default() };
-    let opened = log::identity::open_log(log, &identity, log_options);
-    let (mut log, ..) = opened.map_err(|refused| io::Error::other(refused.error))?;
-    crash_site("found.after-claim");
-    let ballot = Ballot { term: FIRST.term, vote: None };
-    let write = Write {
-        ticket: Ticket::NONE,
-        ballot: Some(ballot),
-        cut: None,
-        base: Some(meta),
-        previous: FIRST,
-        append: Entries::none(),
-    };
-    let record: Vec<u8> =
-        encode_records(write, usize::MAX).into_iter().flat_map(|(_, parts)| parts).flatten().collect();
-    let note = DurableMark { ballot, last: FIRST }.encode();
-    log.append_noted(&[Append { group: GROUP, parts: &[&record] }], &note).map_err(io::Error::other)?;
-    log.close().map_err(io::Error::other)?;
-    Ok(())
-}
-
-/// The membership of an ensemble that uses the optional tables of each protocol with rows: releases without them are not let in.
-/// Its empty tables count too, or the protocol would wait for all members before it is served. Recorded decisions need the
-/// newest version as well.
-fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
-    let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
-        protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
-    };
-    let used = protocols.iter().map(optional).filter(|tables| tables.iter().any(|table| !state.is_empty(*table)));
-    let tables: BTreeSet<TableId> = used.flatten().collect();
-    if tables.is_empty() && state.decision_bytes() == 0 {
-        return membership;
-    }
-    let level = FeatureLevel { version: NEWEST_VERSION, tables };
-    let roster = Roster { level, ..Roster::of(&membership) };
-    Membership { notes: roster.encode(), ..membership }
-}
-
-fn check_empty(folder: &Path) -> io::Result<()> {
+pub(crate) fn check_empty(folder: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
@@ -242,9 +156,6 @@ pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
 
 #[cfg(test)]
 mod tests {
-    use node::{Context, ProtocolId};
-    use state::{DecisionQueue, Formats, History, LeaseId, Transaction};
-
     use super::*;
 
     #[test]
@@ -256,53 +167,5 @@ mod tests {
         let view = View { state: State::new(&[]), index: 0, term: 0, members: Arc::default() };
         std::fs::write(&file, backup_pieces(&view, NodeId(1)).flatten().collect::<Vec<u8>>()).unwrap();
         assert!(refusal().contains("its member had no quorum"), "{}", refusal());
-    }
-
-    struct Tables(&'static [TableSpec]);
-
-    impl Protocol for Tables {
-        fn id(&self) -> ProtocolId {
-            ProtocolId(self.0[0].id.0)
-        }
-
-        fn tables(&self) -> &'static [TableSpec] {
-            self.0
-        }
-
-        fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
-            Bytes::new()
-        }
-
-        fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
-    }
-
-    #[test]
-    fn a_restored_protocol_has_all_its_tables_in_use() {
-        const fn spec(id: u8, name: &'static str) -> TableSpec {
-            TableSpec { id: TableId(id), name, history: History::Kept }
-        }
-        static SPECS: [TableSpec; 3] = [spec(0x80, "full"), spec(0x81, "empty"), spec(0x90, "other")];
-        let protocols: [Arc<dyn Protocol>; 2] = [Arc::new(Tables(&SPECS[..2])), Arc::new(Tables(&SPECS[2..]))];
-        let mut state = State::new(&SPECS);
-        let mut transaction = state.begin(0);
-        transaction.put(TableId(0x80), b"key", b"", LeaseId::NONE);
-        transaction.finish();
-        let membership = using_tables_of(&state, &protocols, Roster::founding(&[]));
-        assert_eq!(Roster::of(&membership).level.tables, [TableId(0x80), TableId(0x81)].into());
-    }
-
-    #[test]
-    fn a_restored_state_with_decisions_needs_the_newest_version() {
-        static SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x70), name: "notes", history: History::Kept }];
-        let protocols: [Arc<dyn Protocol>; 1] = [Arc::new(Tables(&SPECS))];
-        let version =
-            |state: &State| Roster::of(&using_tables_of(state, &protocols, Roster::founding(&[]))).level.version;
-        let mut state = State::new(&SPECS);
-        assert!(version(&state) < NEWEST_VERSION);
-        state.write_as(Formats::Fifth);
-        let mut transaction = state.begin(0);
-        transaction.append_decision(SPECS[0].id, DecisionQueue::Notable, b"expired");
-        transaction.finish();
-        assert_eq!(version(&state), NEWEST_VERSION);
     }
 }

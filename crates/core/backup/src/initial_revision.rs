@@ -10,7 +10,8 @@ use member::roster::Roster;
 use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER};
 use state::State;
 
-use crate::backup_file::{found, marked, specs};
+use crate::backup_file::specs;
+use crate::beginning::{Beginning, FIRST, marked};
 
 /// The folder in which the beginning is made.
 const UNFINISHED: &str = "founding.unfinished";
@@ -34,8 +35,9 @@ pub fn begin_at(revision: u64, options: &Options, protocols: &[Arc<dyn Protocol>
         fs::remove_dir_all(&unfinished)?;
     }
     let membership = marked(Roster::founding(&options.members), revision);
-    let beginning = Options { data: unfinished.clone(), ..options.clone() };
-    found(&beginning, membership, protocols, State::new(&specs(protocols)), revision - 1)?;
+    let state = State::new(&specs(protocols));
+    let beginning = Beginning { membership, state, revisions_ahead: revision - 1, term: FIRST.term };
+    beginning.create(&Options { data: unfinished.clone(), ..options.clone() }, protocols)?;
     take_place(&unfinished, data, SNAPSHOT_FOLDER)?;
     take_place(&unfinished, data, LOG_FOLDER)
 }

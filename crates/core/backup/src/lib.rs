@@ -3,15 +3,17 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`backup_file`] | a backup as a file, and the data folders of a new ensemble that begins with it |
+//! | [`backup_file`] | a backup as a file, and its restore |
 //! | [`archive`] | the continuous backup: kept by a running member, and restored to any moment |
+//! | [`beginning`] | the first snapshot and the first record of a new ensemble |
 //! | [`initial_revision`] | a new ensemble that begins at a chosen revision |
-//! | [`survivor`] | a new ensemble from one member, when the majority is lost |
+//! | [`survivor`] | a new ensemble from the data folders that are left, when the majority is lost |
 //!
 //! It may not know any protocol's words.
 
 mod archive;
 mod backup_file;
+mod beginning;
 mod initial_revision;
 mod options;
 mod survivor;
@@ -28,9 +30,12 @@ pub use backup_file::{
     Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, check_target, read_backup,
     read_backup_from,
 };
+pub use beginning::Beginning;
 pub use initial_revision::begin_at;
 pub use options::BackupOptions;
-pub use survivor::{Survivor, finish_new_ensemble, force_new_ensemble, read_survivor};
+pub use survivor::{
+    History, LostEntries, Survivor, check_former_folders, finish_new_ensemble, force_new_ensemble, read_survivor,
+};
 
 /// Starts a member that keeps a continuous backup, if it is to keep one: see [`node::start`].
 ///

@@ -24,8 +24,9 @@ const PARTS_MAX: usize = 1024;
 pub struct Folder {
     path: PathBuf,
     folder: OwnedFd,
-    /// Held until this is dropped (or the process ends); `None` if the folder was opened for reading only.
-    lock: Option<OwnedFd>,
+    /// Held until this is dropped (or the process ends); `None` if the folder was opened without it.
+    _lock: Option<OwnedFd>,
+    is_writable: bool,
 }
 
 /// Why a folder cannot be opened.
@@ -61,13 +62,24 @@ impl Folder {
         create_folders(path)?;
         let folder = open_folder(path)?;
         let lock = lock(&folder, path)?;
-        Ok(Folder { path: path.to_owned(), folder, lock: Some(lock) })
+        Ok(Folder { path: path.to_owned(), folder, _lock: Some(lock), is_writable: true })
     }
 
     /// Opens an existing folder for reading only, without the lock: to look at the files of a member, be it running or
     /// not. Everything that would change something fails.
     pub fn inspect(path: &Path) -> Result<Folder, FolderError> {
-        Ok(Folder { path: path.to_owned(), folder: open_folder(path)?, lock: None })
+        Ok(Folder { path: path.to_owned(), folder: open_folder(path)?, _lock: None, is_writable: false })
+    }
+
+    /// Opens an existing folder for reading only, and locks it without a write. A copy that lacks the lock file has no user.
+    pub fn inspect_locked(path: &Path) -> Result<Folder, FolderError> {
+        let (inspected, flags) = (Folder::inspect(path)?, OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW);
+        let file = match rustix::fs::openat(&inspected.folder, LOCK, flags, Mode::empty()) {
+            Err(Errno::NOENT) => return Ok(inspected),
+            opened => opened.map_err(refused("open", &path.join(LOCK)))?,
+        };
+        take_lock(&file, path)?;
+        Ok(Folder { _lock: Some(file), ..inspected })
     }
 
     /// Where it is.
@@ -77,7 +89,7 @@ impl Folder {
     }
 
     fn writable(&self) -> io::Result<()> {
-        if self.lock.is_some() { Ok(()) } else { Err(io::ErrorKind::ReadOnlyFilesystem.into()) }
+        if self.is_writable { Ok(()) } else { Err(io::ErrorKind::ReadOnlyFilesystem.into()) }
     }
 }
 
@@ -108,18 +120,19 @@ fn lock(folder: &OwnedFd, path: &Path) -> Result<OwnedFd, FolderError> {
     let file_path = path.join(LOCK);
     let file = rustix::fs::openat(folder, LOCK, flags, Mode::RUSR | Mode::WUSR)
         .map_err(refused("write to the folder: opening the lock file", &file_path))?;
-    match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => {}
-        Err(Errno::WOULDBLOCK) => {
-            return Err(FolderError::Locked { path: path.to_owned(), holder: holder(&file) });
-        }
-        Err(error) => return Err(refused("lock", &file_path)(error)),
-    }
+    take_lock(&file, path)?;
     let process = format!("{}\n", std::process::id());
     match rustix::fs::ftruncate(&file, 0).and_then(|()| rustix::io::pwrite(&file, process.as_bytes(), 0)) {
         // The lock holds without the number, which is for people, and a member must start on a full disk.
         Ok(_) | Err(Errno::NOSPC | Errno::DQUOT) => Ok(file),
         Err(error) => Err(refused("write to", &file_path)(error)),
+    }
+}
+
+fn take_lock(file: &OwnedFd, path: &Path) -> Result<(), FolderError> {
+    match rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive) {
+        Err(Errno::WOULDBLOCK) => Err(FolderError::Locked { path: path.to_owned(), holder: holder(file) }),
+        locked => locked.map_err(refused("lock", &path.join(LOCK))),
     }
 }
 
@@ -162,7 +175,7 @@ impl Storage for Folder {
     }
 
     fn open(&mut self, name: &str) -> io::Result<OwnedFd> {
-        let access = if self.lock.is_some() { OFlags::RDWR } else { OFlags::RDONLY };
+        let access = if self.is_writable { OFlags::RDWR } else { OFlags::RDONLY };
         Ok(rustix::fs::openat(&self.folder, name, access | OFlags::CLOEXEC | OFlags::NOFOLLOW, Mode::empty())?)
     }
 

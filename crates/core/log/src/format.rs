@@ -170,9 +170,19 @@ pub struct SegmentHeader {
 }
 
 impl SegmentHeader {
+    /// Enough of a header to find records: generation and salt alone prove one.
+    pub(crate) fn for_search(generation: u64, size: u64, salt: u32) -> SegmentHeader {
+        SegmentHeader { generation, size, first: 0, oldest: 0, previous: 0, salt }
+    }
+
     /// The highest sequence that this header proves to have been durable.
     pub(crate) fn durable(&self) -> u64 {
         self.first.saturating_sub(2)
+    }
+
+    /// Whether a salvage began a new log with this segment. A roll never retires the segment that it seals.
+    pub(crate) fn replaces_damaged_log(&self) -> bool {
+        self.generation > 1 && self.oldest == self.generation
     }
 
     /// Whether the numbers can be those of a log; the bound leaves room to count on from them.
@@ -297,6 +307,13 @@ impl RecordHeader {
     }
 }
 
+/// The salt with which the checksum of this record header would be right. It runs CRC-32C backwards, bit by bit.
+pub(crate) fn salt_of(header: &[u8; RECORD_HEADER_LENGTH]) -> u32 {
+    const POLYNOMIAL: u32 = 0x82f6_3b78;
+    let undo_bit = |state: u32, _| if state >> 31 == 1 { ((state ^ POLYNOMIAL) << 1) | 1 } else { state << 1 };
+    !header[4..].iter().rev().fold(!u32_at(header, 0), |state, byte| (0..8).fold(state, undo_bit) ^ u32::from(*byte))
+}
+
 /// The bytes a record with such a body takes in a segment.
 pub(crate) fn record_size(length: u64) -> u64 {
     RECORD_HEADER + length.next_multiple_of(ALIGNMENT as u64)
@@ -331,6 +348,8 @@ pub(crate) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
 pub(crate) enum FileKind {
     /// A live segment.
     Segment(u64),
+    /// A segment of a damaged log. It is no part of the live log, and may hold the last copy of a record.
+    Aside(u64),
     /// A purged segment, waiting to be used again. Its content means nothing.
     Spare,
     /// A segment that was being made.
@@ -349,6 +368,7 @@ impl FileKind {
         }
         match (suffix, stem.parse()) {
             ("segment", Ok(generation)) => FileKind::Segment(generation),
+            ("aside", Ok(generation)) => FileKind::Aside(generation),
             ("spare", _) => FileKind::Spare,
             ("unfinished", _) => FileKind::Unfinished,
             _ => FileKind::Other,
@@ -356,8 +376,21 @@ impl FileKind {
     }
 }
 
+/// The generation of the live segment with this file name.
+#[must_use]
+pub fn generation_of(name: &str) -> Option<u64> {
+    match FileKind::of(name) {
+        FileKind::Segment(generation) => Some(generation),
+        _ => None,
+    }
+}
+
 pub(crate) fn segment_name(generation: u64) -> String {
     format!("{generation:0DIGITS$}.segment")
+}
+
+pub(crate) fn aside_name(generation: u64) -> String {
+    format!("{generation:0DIGITS$}.aside")
 }
 
 pub(crate) fn spare_name(generation: u64) -> String {

@@ -3,17 +3,17 @@
 //! repairs nothing.
 //!
 //! The log of a running member may be caught in the middle of a write; its tail then looks torn. What it begins or gives
-//! back meanwhile is no damage.
+//! back meanwhile is no damage. One record is in memory at a time.
 
 use crate::disk::Disk;
 use crate::error::{OpenError, StorageError};
-use crate::format::{Fault, FileKind, RecordHeader, RecordKind, SegmentHeader, VERSION, segment_name};
-use crate::load::{Head, Unreadable, load};
+use crate::format::{Fault, FileKind, RecordHeader, RecordKind, SegmentHeader, VERSION, generation_of, segment_name};
+use crate::load::{Unreadable, load_head};
 use crate::log::Sequence;
 use crate::storage::Storage;
 use crate::tail::{Outline, SegmentScan, verdict};
-use crate::unreadable::Lost;
-use crate::walk::{Stop, purged_before};
+use crate::walk::{Cursor, Evidence, Stop, purged_before};
+use crate::window::{Content, Window};
 
 /// Something that was found, in the order of the files and of the places in them.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +54,11 @@ pub enum Finding<'a> {
     },
     /// A file of the log that is no live segment: a spare, or one that was being made.
     Spare {
+        /// The file.
+        file: &'a str,
+    },
+    /// A segment that is [set aside](crate::aside).
+    Aside {
         /// The file.
         file: &'a str,
     },
@@ -119,61 +124,31 @@ pub struct Summary {
     pub refusal: Option<OpenError>,
 }
 
-/// A segment's header and what the disk does not give back of the rest, or why it cannot be looked at.
-type Segment = Result<(Head, Lost), Unreadable>;
-
-/// A segment as it was read.
-struct Content {
-    generation: u64,
-    segment: Segment,
-    bytes: Vec<u8>,
-}
-
 /// Goes through all files of the folder and tells what it finds. Fails only if the storage does.
 pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -> Result<Summary, StorageError> {
     let mut disk = Disk { storage };
-    let (names, newest) = read_end(&mut disk)?;
-    let mut generations = Vec::new();
+    let mut names = disk.list()?;
     for name in &names {
         match FileKind::of(name) {
-            FileKind::Segment(generation) => generations.push(generation),
+            FileKind::Segment(_) => {}
             FileKind::Spare | FileKind::Unfinished => tell(Finding::Spare { file: name }),
+            FileKind::Aside(_) => tell(Finding::Aside { file: name }),
             FileKind::Other => tell(Finding::Other { file: name }),
         }
     }
-    generations.sort_unstable();
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
-    let mut surveys = Vec::new();
-    // Everything before this generation was given back while it was looked at.
-    let mut purged = 0;
-    let mut buffer = Vec::new();
-    for &generation in &generations {
-        let read_before = newest.iter().find(|content| content.generation == generation);
-        let just_read;
-        let (segment, bytes) = match read_before {
-            Some(content) => (&content.segment, &content.bytes),
-            None => match read(&mut disk, generation, &mut buffer)? {
-                Some(segment) => {
-                    just_read = segment;
-                    (&just_read, &buffer)
-                }
-                None => {
-                    purged = generation + 1;
-                    continue;
-                }
-            },
-        };
-        let file = segment_name(generation);
-        let outline = match segment {
-            Ok((head, lost)) => Ok(tell_segment(&file, (bytes, lost), head.header, &mut summary, &mut tell)),
-            Err(reason) => {
-                let (problem, fault) = explain(&file, *reason, &mut summary);
-                tell(Finding::Unreadable { file: &file, problem });
-                Err(fault)
+    // Everything before the generation `purged` was given back while it was looked at.
+    let (mut surveys, mut purged) = (Vec::new(), 0);
+    while surveys.is_empty() && names.iter().any(|name| generation_of(name).is_some_and(|live| live >= purged)) {
+        for generation in names.iter().filter_map(|name| generation_of(name)) {
+            match survey(&mut disk, generation, &mut summary, &mut tell)? {
+                Some(survey) => surveys.push(survey),
+                None => (surveys, purged) = (Vec::new(), generation + 1),
             }
-        };
-        surveys.push(SegmentScan { file, generation, outline });
+        }
+        names = disk.list()?;
     }
+    leave_out_growth(&mut disk, &names, &mut surveys)?;
     if summary.refusal.is_none() {
         let empty = surveys.is_empty().then_some(OpenError::Lost);
         summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), purged).err());
@@ -181,72 +156,74 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
     Ok(summary)
 }
 
-/// The names of all files, and the two newest segments, of which the newer is read first: a log that goes on seals one
-/// before it writes to the next, so what was seen in the next is never ahead of what is seen in the one before. All others
-/// were sealed before the names were listed.
-fn read_end<S: Storage>(disk: &mut Disk<S>) -> Result<(Vec<String>, Vec<Content>), StorageError> {
-    let mut last: Option<Content> = None;
-    loop {
-        let names = disk.list()?;
-        let segments = names.iter().filter_map(|name| match FileKind::of(name) {
-            FileKind::Segment(generation) => Some(generation),
-            _ => None,
-        });
-        let Some(newest) = segments.max() else { return Ok((names, Vec::new())) };
-        if last.as_ref().is_none_or(|content| content.generation < newest) {
-            last = read_apart(disk, newest)?;
-            if last.as_ref().is_none_or(Content::is_sealed) {
-                // The next one is there by now, unless it is lost.
-                continue;
-            }
-        }
-        let before = newest.checked_sub(1).filter(|&before| names.contains(&segment_name(before)));
-        let before = before.map_or(Ok(None), |before| read_apart(disk, before))?;
-        return Ok((names, before.into_iter().chain(last).collect()));
-    }
-}
-
-fn read_apart<S: Storage>(disk: &mut Disk<S>, generation: u64) -> Result<Option<Content>, StorageError> {
-    let mut bytes = Vec::new();
-    let segment = read(disk, generation, &mut bytes)?;
-    Ok(segment.map(|segment| Content { generation, segment, bytes }))
-}
-
-/// Reads a segment whole. `None` if it was given back meanwhile: it loses its name before it is used again.
-fn read<S: Storage>(
+/// Reads one segment. `None` if it was given back meanwhile: it loses its name before it is used again.
+fn survey<S: Storage>(
     disk: &mut Disk<S>,
     generation: u64,
-    buffer: &mut Vec<u8>,
-) -> Result<Option<Segment>, StorageError> {
+    summary: &mut Summary,
+    tell: &mut impl FnMut(Finding<'_>),
+) -> Result<Option<SegmentScan>, StorageError> {
     let name = segment_name(generation);
-    let segment = disk.open(name.clone()).and_then(|file| load(disk, &file, generation, buffer));
-    if disk.list()?.contains(&name) { segment.map(Some) } else { Ok(None) }
+    let read = disk.open(name.clone()).and_then(|file| match load_head(disk, &file, generation)? {
+        Ok(head) => {
+            let mut window = Window::new(disk, &file, head.header.size);
+            tell_segment(&name, &mut window, head.header, summary, tell).map(Ok)
+        }
+        Err(reason) => Ok(Err(reason)),
+    });
+    if !disk.list()?.contains(&name) {
+        return Ok(None);
+    }
+    let outline = read?.map_err(|reason| {
+        let (problem, fault) = explain(&name, reason, summary);
+        tell(Finding::Unreadable { file: &name, problem });
+        fault
+    });
+    Ok(Some(SegmentScan { file: name, generation, outline }))
 }
 
-impl Content {
-    fn is_sealed(&self) -> bool {
-        let outline = |(head, lost): &(Head, Lost)| Outline::of(&self.bytes, lost, head.header, |_| {});
-        self.segment.as_ref().is_ok_and(|segment| outline(segment).stop == Stop::Sealed)
+/// Lets the log end where it ended when it was read, if it has gone on from there since. `names` were listed after the reading.
+fn leave_out_growth<S: Storage>(
+    disk: &mut Disk<S>,
+    names: &[String],
+    surveys: &mut Vec<SegmentScan>,
+) -> Result<(), StorageError> {
+    let is_open = |survey: &SegmentScan| survey.outline.is_ok_and(|outline| outline.stop != Stop::Sealed);
+    let Some(end) = surveys.iter().position(is_open).or(surveys.len().checked_sub(1)) else { return Ok(()) };
+    let SegmentScan { file: name, generation, outline: Ok(outline) } = &mut surveys[end] else { return Ok(()) };
+    let has_grown = if outline.stop == Stop::Sealed {
+        names.contains(&segment_name(*generation + 1)) || !names.contains(name)
+    } else {
+        let mut cursor = Cursor { position: outline.position, next: outline.next, chain: outline.chain };
+        let read = disk.open(name.clone()).and_then(|file| {
+            cursor.follow(&mut Window::new(disk, &file, outline.header.size), &outline.header, &mut |_| false)
+        });
+        !disk.list()?.contains(name) || read.map(|_| cursor.next > outline.next)?
+    };
+    if has_grown {
+        (outline.stop, outline.evidence) = (Stop::Marked, Evidence::default());
+        surveys.truncate(end + 1);
     }
+    Ok(())
 }
 
 fn tell_segment(
     file: &str,
-    (bytes, lost): (&[u8], &Lost),
+    content: &mut dyn Content,
     header: SegmentHeader,
     summary: &mut Summary,
     tell: &mut impl FnMut(Finding<'_>),
-) -> Outline {
+) -> Result<Outline, StorageError> {
     tell(Finding::Segment { file, header: &header });
     summary.segments += 1;
-    let outline = Outline::of(bytes, lost, header, |link| {
+    let outline = Outline::read(content, header, &mut |link| {
         if link.header.kind == RecordKind::Data {
             summary.records += 1;
             summary.bytes += link.body.len() as u64;
         }
         let (offset, purged_before) = (link.offset as u64, purged_before(link));
         tell(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
-    });
+    })?;
     let end = End {
         offset: outline.position as u64,
         next: Sequence(outline.next),
@@ -259,7 +236,7 @@ fn tell_segment(
         durable_behind: Sequence(outline.evidence.durable),
     };
     tell(Finding::End { file, end: &end });
-    outline
+    Ok(outline)
 }
 
 /// The problem for people, the fault for the verdict, and the refusal if opening would come no further than here.

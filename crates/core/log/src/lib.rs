@@ -46,13 +46,14 @@
 //! # Caveats
 //!
 //! - A batch is not atomic: after a crash a prefix of an unacknowledged batch may be there.
-//! - Recovery, salvage and [`read_records`] hold one record in memory at a time. The inspector holds up to three segments.
+//! - Every reader holds one record in memory at a time.
 //! - Space is reserved when a segment is made, so that appending cannot find the disk full. Where the file system
 //!   copies on write it can all the same, and then that is a failure like any other.
-//! - Damage is found and refused here, not repaired: that needs peers, which this crate does not know. What can still
-//!   be read, and how a log is cut before the damage and continued, stands in [`salvage`](mod@salvage).
+//! - Damage is found and refused here, not repaired: that needs peers, which this crate does not know. What
+//!   is known of a damaged log, and how a new one replaces it, stands in [`salvage`](mod@salvage). Its files stay: see [`aside`].
 //! - A segment header has a copy and is written anew from it; [`RecoveryReport::mended`] says so.
 
+pub mod aside;
 mod batch;
 mod disk;
 mod error;
@@ -85,12 +86,12 @@ mod zeros;
 pub use batch::Append;
 pub use error::{AppendError, OpenError, Operation, Shortage, StorageError, is_full};
 pub use folder::{Folder, FolderError};
-pub use format::{Fault, NOTE_MAX, RecordHeader, RecordKind, SegmentHeader};
+pub use format::{Fault, NOTE_MAX, RecordHeader, RecordKind, SegmentHeader, generation_of};
 pub use identity::open_identity;
 pub use log::{Log, LogStatus, Record, Sequence};
 pub use options::LogOptions;
 pub use reading::{Place, read_records};
-pub use recovery::{Cut, NotOpened, Opened, RecoveryReport};
+pub use recovery::{Cut, NotOpened, Opened, RecoveryReport, verify};
 pub use salvage::{Salvage, salvage};
 pub use sites::crash_site;
 pub use storage::Storage;

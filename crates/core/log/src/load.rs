@@ -2,11 +2,12 @@
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
-use crate::format::{Fault, HEADER_BLOCK, HEADER_COPY, HeaderError, SEGMENT_HEADER, SegmentHeader};
+use crate::format::{Fault, HEADER_BLOCK, HEADER_COPY, HeaderError, SEGMENT_HEADER, SegmentHeader, salt_of};
 use crate::options::LogOptions;
 use crate::storage::Storage;
-use crate::unreadable::{Lost, read_what_is_there};
-use crate::zeros;
+use crate::unreadable::read_what_is_there;
+use crate::walk::{intact, record_at};
+use crate::window::Window;
 
 /// Why the content of a segment file cannot be looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,20 +68,22 @@ pub(crate) fn load_header_if_there<S: Storage>(
     })
 }
 
-/// Reads the file into `buffer`, replacing what was there, and says what the disk does not give back of it. Reads no more than a
-/// segment can have.
-pub(crate) fn load<S: Storage>(
+/// The salt of a segment that has lost its header, if its first record is intact: the checksum of that record's body confirms it.
+pub(crate) fn salt_of_first_record<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,
     generation: u64,
-    buffer: &mut Vec<u8>,
-) -> Result<Result<(Head, Lost), Unreadable>, StorageError> {
-    let head = match load_head(disk, file, generation)? {
-        Ok(head) => head,
-        Err(problem) => return Ok(Err(problem)),
-    };
-    zeros::resize(buffer, usize::try_from(head.header.size).expect("at most SEGMENT_SIZE_MAX"));
-    Ok(Ok((head, read_what_is_there(disk, file, 0, buffer)?)))
+) -> Result<Option<u32>, StorageError> {
+    let size = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);
+    if size <= HEADER_BLOCK {
+        return Ok(None);
+    }
+    let (mut window, first) = (Window::new(disk, file, size), usize::try_from(HEADER_BLOCK).expect("one block"));
+    let unsalted = SegmentHeader::for_search(generation, size, 0);
+    let Some(salt) = record_at(&mut window, &unsalted, first)?.first_chunk().map(salt_of) else { return Ok(None) };
+    let header = SegmentHeader { salt, ..unsalted };
+    let is_confirmed = intact(record_at(&mut window, &header, first)?, &header).is_some();
+    Ok(is_confirmed.then_some(salt))
 }
 
 /// Reads the header, and checks it against the file's length.

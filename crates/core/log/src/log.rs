@@ -180,6 +180,34 @@ impl<S: Storage> Log<S> {
         Ok(self.disk.storage)
     }
 
+    /// The note of the newest mark. It is empty if a crash has taken the mark.
+    pub fn last_note(&self) -> &[u8] {
+        &self.note
+    }
+
+    /// Replaces that note, without a sync.
+    ///
+    /// # Panics
+    /// The note is longer than [`NOTE_MAX`](crate::NOTE_MAX).
+    pub fn replace_note(&mut self, note: &[u8]) -> Result<(), AppendError> {
+        assert!(note.len() <= NOTE_MAX, "a note of {} bytes, the limit is {NOTE_MAX}", note.len());
+        self.alive()?;
+        self.note = note.to_vec();
+        let marked = self.mark();
+        Ok(self.note(marked)?)
+    }
+
+    /// Goes on in a new segment, so that a purge can remove the present one.
+    pub fn seal(&mut self) -> Result<(), AppendError> {
+        self.alive()?;
+        self.roll()
+    }
+
+    /// The folder, for the files that are [set aside](crate::aside).
+    pub fn storage(&mut self) -> &mut S {
+        &mut self.disk.storage
+    }
+
     /// The salt that the log has from its beginning.
     pub fn salt(&self) -> u32 {
         self.active.header.salt

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io::IoSlice;
 
+use crate::aside::move_aside;
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, HEADER_BLOCK, SegmentHeader, VERSION, segment_name};
@@ -77,6 +78,8 @@ pub struct NotOpened<S> {
 #[derive(Default)]
 struct Listing {
     segments: Vec<u64>,
+    /// Files of a damaged log were set aside.
+    has_aside: bool,
     spares: Vec<String>,
     unfinished: Vec<String>,
     ignored: Vec<String>,
@@ -118,6 +121,14 @@ impl<S: Storage> Log<S> {
     }
 }
 
+/// Checks a log as [`Log::open`] does, in little memory. It changes nothing.
+///
+/// # Errors
+/// The error of that opening.
+pub fn verify<S: Storage>(storage: &mut S) -> Result<(), OpenError> {
+    survey(&mut Disk { storage }, &LogOptions::default())?.extent.map(drop).ok_or(OpenError::Lost)
+}
+
 /// What was found in the folder, judged.
 struct FolderScan<F> {
     listing: Listing,
@@ -150,6 +161,7 @@ fn sort(names: Vec<String>) -> Listing {
     for name in names {
         match FileKind::of(&name) {
             FileKind::Segment(generation) => listing.segments.push(generation),
+            FileKind::Aside(_) => listing.has_aside = true,
             FileKind::Spare => listing.spares.push(name),
             FileKind::Unfinished => listing.unfinished.push(name),
             FileKind::Other => listing.ignored.push(name),
@@ -161,7 +173,7 @@ fn sort(names: Vec<String>) -> Listing {
 
 fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) -> Result<Opened<S>, OpenError> {
     // A spare was a segment once, and the last segment is never purged.
-    if options.must_exist || !listing.spares.is_empty() {
+    if options.must_exist || listing.has_aside || !listing.spares.is_empty() {
         return Err(OpenError::Lost);
     }
     for name in &listing.unfinished {
@@ -259,7 +271,12 @@ fn mend<S: Storage>(
     let cut = erase_tail(&mut disk, &last.file, &outline)?;
     write_over(&mut disk, &last, &outline)?;
 
-    let retired: Vec<Sealed> = segments.drain(..extent.begin).map(|segment| sealed(&segment.survey)).collect();
+    let mut retired: Vec<Sealed> = segments.drain(..extent.begin).map(|segment| sealed(&segment.survey)).collect();
+    let oldest = segments.first().and_then(|segment| segment.survey.outline.ok()).unwrap_or(outline);
+    if oldest.header.replaces_damaged_log() {
+        // A salvage was interrupted. Nothing has purged these segments.
+        move_aside(&mut disk, retired.drain(..).map(|segment| segment.generation))?;
+    }
     let sealed = segments.iter().map(|segment| sealed(&segment.survey)).collect();
     let report = RecoveryReport {
         created: false,

@@ -1,4 +1,4 @@
-//! Scrubbing of a sealed segment while the log is in use: reads it piece by piece, in little memory, and verifies its checksums. It
+//! Scrubbing of a segment while the log is in use: reads it piece by piece, in little memory, and verifies its checksums. It
 //! changes nothing, and may not know when or how fast it is asked to go on.
 //!
 //! A segment that is no longer the log's may be written to while it is read here: whoever finds damage asks anew, by name,
@@ -11,17 +11,18 @@ use crate::format::{
     segment_name,
 };
 use crate::load::{Unreadable, load_header};
+use crate::log::Sequence;
 use crate::storage::Storage;
 use crate::walk::{Stop, Walk};
 
 /// Bytes that are read at a time.
 const PIECE: usize = 256 << 10;
 
-/// The segments that a running log no longer writes to, by their generations, the oldest first.
+/// The live segments, by their generations, the oldest first.
 ///
 /// # Errors
 /// The storage's own.
-pub fn sealed_segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageError> {
+pub fn segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageError> {
     let mut generations = Vec::new();
     for name in (Disk { storage }).list()? {
         if let FileKind::Segment(generation) = FileKind::of(&name) {
@@ -29,7 +30,6 @@ pub fn sealed_segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageE
         }
     }
     generations.sort_unstable();
-    generations.pop();
     Ok(generations)
 }
 
@@ -38,7 +38,7 @@ pub fn sealed_segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageE
 pub enum Step {
     /// So many bytes were read and are what was written; there are more.
     Read(usize),
-    /// The segment is whole up to its seal.
+    /// The segment is whole up to its seal, or up to the last durable record.
     Whole,
     /// It does not hold what was written.
     Damaged {
@@ -52,6 +52,7 @@ pub enum Step {
 /// A segment that is being read.
 pub struct Scrub<F> {
     file: Named<F>,
+    durable: Sequence,
     progress: Result<Progress, Step>,
 }
 
@@ -66,11 +67,15 @@ struct Progress {
 }
 
 impl<F> Scrub<F> {
-    /// Opens the segment of this generation, to be read from the device.
+    /// Opens the segment of this generation, to be read from the device. The log may be writing behind the record `durable`.
     ///
     /// # Errors
     /// The storage's own; also that there is no such file any more.
-    pub fn open<S: Storage<File = F>>(storage: &mut S, generation: u64) -> Result<Scrub<F>, StorageError> {
+    pub fn open<S: Storage<File = F>>(
+        storage: &mut S,
+        generation: u64,
+        durable: Sequence,
+    ) -> Result<Scrub<F>, StorageError> {
         let mut disk = Disk { storage };
         let file = disk.open(segment_name(generation))?;
         disk.drop_cache(&file)?;
@@ -80,7 +85,7 @@ impl<F> Scrub<F> {
             Err(_) => Err(Step::Damaged { offset: 0, fault: Fault::SegmentHeader }),
             Ok(head) => begin(&mut disk, &file, head.header, length)?,
         };
-        Ok(Scrub { file, progress })
+        Ok(Scrub { file, durable, progress })
     }
 
     /// The name of the file.
@@ -105,7 +110,7 @@ impl<F> Scrub<F> {
         Disk { storage }.read_at(&self.file, end, &mut rest[from..])?;
         let mut walk = Walk::resume(rest, *header, *next, *chain);
         while count == 0 || holds_whole(&rest[walk.position..], header) {
-            if walk.next().is_none() {
+            if walk.next > self.durable.0 || walk.next().is_none() {
                 break;
             }
         }
@@ -114,9 +119,10 @@ impl<F> Scrub<F> {
         rest.drain(..position);
         *begin += position as u64;
         Ok(match stop {
+            None if *next > self.durable.0 => Step::Whole,
             None => Step::Read(count),
             Some(Stop::Sealed) => Step::Whole,
-            // A mark is only ever at the end of the log, and a sealed segment is not.
+            // A mark is only ever at the end of the log, and a durable record is due here.
             Some(Stop::Marked) => Step::Damaged { offset: *begin, fault: Fault::NoRecord },
             Some(Stop::Broken(fault)) => Step::Damaged { offset: *begin, fault },
         })
@@ -159,6 +165,9 @@ mod tests {
     use crate::memory::MemoryStorage;
     use crate::{Append, Log, LogOptions};
 
+    /// The last record of that log: 40 of the user, and 3 seals.
+    const DURABLE: Sequence = Sequence(43);
+
     /// A log of several segments, closed.
     fn written() -> MemoryStorage {
         let options = LogOptions { segment_size: LogOptions::SEGMENT_SIZE_MIN, salt: 7, ..LogOptions::default() };
@@ -166,11 +175,12 @@ mod tests {
         for number in 0..40_u8 {
             log.append(&[Append { group: 0, parts: &[&vec![number; 1000 + usize::from(number)]] }]).expect("appends");
         }
+        assert_eq!(log.status().last, DURABLE);
         log.close().expect("closes")
     }
 
     fn read(storage: &mut MemoryStorage, generation: u64) -> Step {
-        let mut scrub = Scrub::open(storage, generation).expect("opens");
+        let mut scrub = Scrub::open(storage, generation, DURABLE).expect("opens");
         loop {
             match scrub.step(storage).expect("reads") {
                 Step::Read(_) => {}
@@ -182,7 +192,7 @@ mod tests {
     #[test]
     fn every_flipped_byte_of_a_sealed_segment_is_found_where_its_record_begins() {
         let mut storage = written();
-        let generations = sealed_segments(&mut storage).expect("lists");
+        let generations = segments(&mut storage).expect("lists");
         assert!(generations.len() >= 2, "{generations:?}");
         for &generation in &generations {
             assert_eq!(read(&mut storage, generation), Step::Whole, "{generation}");
@@ -207,9 +217,17 @@ mod tests {
     }
 
     #[test]
+    fn the_written_part_of_the_newest_segment_is_read() {
+        let mut storage = written();
+        let newest = segments(&mut storage).expect("lists").pop().expect("there are several");
+        storage.edit(&segment_name(newest), |bytes| bytes[HEADER_BLOCK_LENGTH + 100] ^= 1);
+        assert_eq!(read(&mut storage, newest), Step::Damaged { offset: HEADER_BLOCK, fault: Fault::Body });
+    }
+
+    #[test]
     fn a_segment_that_was_cut_is_damaged() {
         let mut storage = written();
-        let generation = sealed_segments(&mut storage).expect("lists")[0];
+        let generation = segments(&mut storage).expect("lists")[0];
         for length in [9000, 5000, 100, 0] {
             storage.edit(&segment_name(generation), |bytes| bytes.truncate(length));
             assert!(matches!(read(&mut storage, generation), Step::Damaged { offset: 0, .. }), "{length}");

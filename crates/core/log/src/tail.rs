@@ -4,7 +4,6 @@
 use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, SegmentHeader, segment_name};
 use crate::log::Sequence;
-use crate::unreadable::Lost;
 use crate::walk::{Cursor, Evidence, Link, Stop, purged_before};
 use crate::window::Content;
 
@@ -57,11 +56,6 @@ impl Outline {
         };
         let durable = durable.max(evidence.durable);
         Ok(Outline { header, position, next, chain, stop, evidence, written, durable, oldest })
-    }
-
-    /// The same for a segment in memory.
-    pub(crate) fn of(bytes: &[u8], lost: &Lost, header: SegmentHeader, mut show: impl FnMut(&Link<'_>)) -> Outline {
-        Outline::read(&mut (bytes, lost), header, &mut show).expect("no storage is read")
     }
 
     /// The highest sequence that anything in this segment says was durable.

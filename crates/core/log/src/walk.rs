@@ -156,6 +156,25 @@ pub(crate) fn record_at<'a>(
     content.at(position, if lacks { usize::try_from(claimed).unwrap_or(usize::MAX) } else { RECORD_HEADER_LENGTH })
 }
 
+/// The record with which the bytes begin if it is whole, the checksum of its header, and its size.
+pub(crate) fn intact(bytes: &[u8], header: &SegmentHeader) -> Option<(RecordHeader, u32, usize)> {
+    let (found, checksum) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;
+    let size = usize::try_from(record_size(u64::from(found.length))).ok()?;
+    let body = bytes.get(RECORD_HEADER_LENGTH..size)?;
+    (found.body == body_checksum(header.salt, &[body])).then_some((found, checksum, size))
+}
+
+/// The next offset at which an intact header stands, or at which the bytes are too short to tell.
+pub(crate) fn next_candidate(bytes: &[u8], header: &SegmentHeader) -> usize {
+    let mut offset = ALIGNMENT;
+    while offset + RECORD_HEADER_LENGTH <= bytes.len()
+        && RecordHeader::decode(bytes, offset, header.generation, header.salt).is_none()
+    {
+        offset += ALIGNMENT;
+    }
+    offset
+}
+
 /// The note in the mark, if the bytes begin with an intact mark.
 pub(crate) fn note_in(bytes: &[u8], header: &SegmentHeader) -> Option<Vec<u8>> {
     let (mark, _) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;

@@ -22,6 +22,7 @@ pub(crate) trait Content {
 }
 
 /// A segment that was read whole.
+#[cfg(test)]
 impl Content for (&[u8], &Lost) {
     fn at(&mut self, offset: usize, _: usize) -> Result<&[u8], StorageError> {
         Ok(self.0.get(offset..).unwrap_or_default())

@@ -31,7 +31,7 @@ impl DiaryEntry {
     /// Whether its log level is `warn`: a file is damaged, or space runs out or is back.
     #[must_use]
     pub fn is_warning(&self) -> bool {
-        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage)
+        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage | DiaryKind::Divergence)
             || self.text.starts_with(SNAPSHOT_FAILED)
     }
 }

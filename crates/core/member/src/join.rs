@@ -41,6 +41,33 @@ impl Display for JoinAnswer {
     }
 }
 
+/// The reason not to ask for now, if the listed members belong to several clusters. Each member is given with its cluster's ID.
+///
+/// One of the clusters may be a drill. A member that joined it would acknowledge writes at an address of production.
+#[must_use]
+pub fn cluster_mismatch(listed: &[(String, String)]) -> Option<String> {
+    let (one, id) = listed.first()?;
+    let (other, other_id) = listed.iter().find(|(_, other)| other != id)?;
+    Some(format!(
+        "the listed members belong to different clusters: {one} to {id}, and {other} to {other_id}. Stop the members of the wrong \
+         cluster, or remove them from [[members]]"
+    ))
+}
+
+/// The reason for a cluster that `recover-majority` has made to add no member by itself. It `is_drill` if the old cluster had a quorum
+/// then. `rivals` are the members that have one now.
+#[must_use]
+pub fn drill_refusal(is_drill: bool, rivals: &[String]) -> Option<String> {
+    let why = match rivals.first() {
+        Some(name) => format!("has a quorum on {name}"),
+        None if is_drill => "had a quorum at the recovery".to_owned(),
+        None => return None,
+    };
+    Some(format!(
+        "this cluster is a drill: the cluster that it has left {why}. It adds no member by itself: use `conclave member add`"
+    ))
+}
+
 /// A voter, or a learner that is to vote, as a shrinking ensemble sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seat {

@@ -52,8 +52,8 @@ pub use member::{
     Published, Random, RequestTag, SnapshotRequest, SnapshotTransferStep, apply_batch,
 };
 pub use message::{
-    Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, ProgressReport, Remaining, StreamId,
-    Topic,
+    Decline, DiskSpace, Inventory, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, ProgressReport, Remaining,
+    RepairMessage, StreamId, Topic,
 };
 pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
@@ -65,8 +65,8 @@ pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missi
 pub use replay::{LogReplay, ReplayError};
 pub use roster::{MemberEntry, Members};
 pub use status::{
-    BackupStatus, Counters, DiskUsage, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork, RoleChange,
-    ScrubStatus, ShortageStatus, SnapshotTransferStatus, Status,
+    BackupStatus, Counters, DataLoss, DiskUsage, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork,
+    RoleChange, ScrubStatus, ShortageStatus, SnapshotTransferStatus, Status,
 };
 pub use trace::{EntryTrace, RequestTrace};
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};

@@ -2,7 +2,7 @@
 //! messages travel (see `wire` for their bytes).
 
 use bytes::Bytes;
-use raft::{Entry, Envelope, Lane, Message};
+use raft::{Entries, Entry, Envelope, Index, Lane, LogId, Message, Spans};
 use state::LeaseId;
 
 use crate::{Batch, MembershipChange, NodeId, ProtocolId, Refused};
@@ -163,11 +163,47 @@ pub enum PeerMessage {
         /// Whether it should not.
         is_unfit: bool,
     },
+    /// The repair of a log that has lost entries.
+    Repair(RepairMessage),
     /// Signs of life of lease owners that a member heard.
     Touch {
         /// The leases.
         leases: Vec<LeaseId>,
     },
+}
+
+/// A message between a member that has lost entries and any of its peers. No term belongs to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RepairMessage {
+    /// Asks for the receiver's [`Inventory`].
+    WantInventory,
+    /// The answer to that.
+    Inventory(Inventory),
+    /// Asks for entries of one term.
+    WantEntries {
+        /// The first one.
+        first: LogId,
+        /// The last one that is of use.
+        last: Index,
+    },
+    /// The first of those entries.
+    Entries {
+        /// As in the request.
+        first: LogId,
+        /// None if the sender cannot read them.
+        entries: Entries<Batch>,
+    },
+    /// Precedes a snapshot, which does not show its history: the first entry that the sender has applied in each recent term.
+    TermStarts(Vec<LogId>),
+}
+
+/// The data that a member can give to another.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The last entry that its newest snapshot covers.
+    pub snapshot: Index,
+    /// The entries of its log, and those that it has set aside.
+    pub spans: Spans,
 }
 
 /// The progress of the sender.
@@ -343,11 +379,13 @@ impl PeerMessage {
         const FIELDS: usize = 64;
         FIELDS
             + match self {
-                PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) => {
+                PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. })
+                | PeerMessage::Repair(RepairMessage::Entries { entries, .. }) => {
                     entries.iter().map(Entry::weight).sum()
                 }
                 PeerMessage::Forward { question: LeaderRequest::Decide { request, .. }, .. } => request.len(),
                 PeerMessage::ForwardResponse { outcome: LeaderResponse::Decided { reply, .. }, .. } => reply.len(),
+                PeerMessage::Repair(RepairMessage::Inventory(inventory)) => size_of_val(inventory.spans.as_slice()),
                 PeerMessage::Announce { delta, .. } => delta.len(),
                 PeerMessage::Touch { leases } => leases.len() * size_of::<LeaseId>(),
                 PeerMessage::Question { question: bytes, .. }
@@ -379,6 +417,7 @@ impl PeerMessage {
             | PeerMessage::Space { .. } => Lane::Control,
             PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. }
             | PeerMessage::BulkPing
+            | PeerMessage::Repair(_)
             | PeerMessage::Announce { .. } => Lane::Bulk,
             PeerMessage::Forward { .. } => Lane::Control,
             PeerMessage::ForwardResponse {

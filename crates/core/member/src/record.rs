@@ -28,6 +28,8 @@ pub struct DurableMark {
     pub ballot: Ballot,
     /// The last entry of the log.
     pub last: LogId,
+    /// An entry that was committed in its own term, or the place before the first one. Only notes have it, from peer protocol 10 on.
+    pub committed: LogId,
 }
 
 impl DurableMark {
@@ -46,6 +48,9 @@ impl DurableMark {
         let mut writer = Writer::default();
         writer.ballot(self.ballot);
         writer.log_id(self.last);
+        if self.committed != LogId::default() {
+            writer.log_id(self.committed);
+        }
         writer.finish().concat()
     }
 
@@ -53,8 +58,9 @@ impl DurableMark {
     #[must_use]
     pub fn decode(note: Bytes) -> Option<DurableMark> {
         let mut reader = Reader::new(note);
-        let promise = DurableMark { ballot: reader.ballot()?, last: reader.log_id()? };
-        reader.end(promise)
+        let (ballot, last) = (reader.ballot()?, reader.log_id()?);
+        let committed = reader.log_id().unwrap_or_default();
+        reader.end(DurableMark { ballot, last, committed })
     }
 }
 

@@ -18,7 +18,9 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
 /// understand.
-pub const NEWEST_VERSION: u16 = 9;
+pub const NEWEST_VERSION: u16 = 10;
+/// From this version on, members repair each other's logs without a leader, and note a committed entry behind their log.
+pub(crate) const REPAIR_VERSION: u16 = 10;
 /// From this version on, members understand [questions](crate::PeerMessage::Question) and [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
 pub const QUESTIONS_VERSION: u16 = 9;
 /// From this version on, members understand [`PeerMessage::HistoryRoom`](crate::PeerMessage::HistoryRoom).

@@ -1,10 +1,10 @@
-//! First revision of a restored ensemble. It may not know files.
+//! First revision and first term of a restored ensemble. It may not know files.
 //!
 //! A backup cannot tell which revisions were given out after it, by loads or by earlier restores. Only the time orders those histories.
 //! Each member restores by itself, and all must get the same state. So the restore leaves a mark, and the first leader reads the clock.
 
 use bytes::Bytes;
-use raft::Membership;
+use raft::{Membership, Term};
 
 use crate::release::{FeatureLevel, NEWEST_VERSION};
 use crate::roster::Roster;
@@ -17,6 +17,8 @@ const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
 const REVISIONS_PER_MILLISECOND: u64 = 100;
 /// A wrong clock counts for at most so many revisions.
 const MOST: u64 = 1 << 56;
+/// A wrong clock gives at most this term, which leaves room for protocols whose epochs have 31 bits.
+const TERM_MAX: u64 = 1 << 30;
 
 /// The membership of founders that begin with the data of another ensemble.
 #[must_use]
@@ -41,11 +43,24 @@ pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_
     since(EPOCH_UNIX_MILLISECONDS).max(revision.saturating_add(since(changed_unix_milliseconds)))
 }
 
+/// The term before the first election. Some clients refuse a cluster whose term is lower than one that they have seen, as Patroni
+/// does. An ensemble holds less than one election a second, so each restore gets a higher term than all before.
+#[must_use]
+pub fn first_term(now_unix_milliseconds: u64) -> Term {
+    Term((now_unix_milliseconds.saturating_sub(EPOCH_UNIX_MILLISECONDS) / 1000).clamp(1, TERM_MAX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const SAVED: u64 = EPOCH_UNIX_MILLISECONDS + 1_000_000_000;
+
+    #[test]
+    fn a_later_restore_starts_in_a_higher_term() {
+        assert_eq!([SAVED, SAVED + 2000].map(first_term), [Term(1_000_000), Term(1_000_002)]);
+        assert_eq!([0, u64::MAX].map(first_term), [Term(1), Term(TERM_MAX)]);
+    }
 
     #[test]
     fn a_later_restore_starts_higher_and_a_wrong_clock_lowers_no_revision() {

@@ -1,6 +1,7 @@
 //! Status of a member, for people, metrics and probes. It may not know how it is printed.
 
 use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,8 @@ pub struct Status {
     pub shortage: Option<ShortageStatus>,
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
     pub diverged: bool,
+    /// Acknowledged writes that the cluster may lack.
+    pub loss: Option<DataLoss>,
     /// How much longer elections wait because members stood still of late, in milliseconds.
     pub election_allowance_milliseconds: u64,
     /// What keeps this member from reaching a leader, if it knows: a peer's refusal, or the wait before a bootstrap.
@@ -82,6 +85,46 @@ pub struct Status {
     pub work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Counters since the start.
     pub counters: Counters,
+}
+
+/// Acknowledged writes that the cluster may lack, by the indexes of their entries. Its text names them, and gives the next step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataLoss {
+    /// This member's disk has lost these entries, and no connected member has them.
+    Unreadable {
+        /// The first one.
+        first: u64,
+        /// The last one.
+        last: u64,
+    },
+    /// This member has committed entries that the leader lacks.
+    Overwritten {
+        /// The last one.
+        last: u64,
+    },
+}
+
+impl Display for DataLoss {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        match *self {
+            DataLoss::Unreadable { first, last } => {
+                let entries =
+                    if first == last { format!("entry {first}") } else { format!("entries {first} to {last}") };
+                write!(
+                    out,
+                    "no connected member has an intact copy of log {entries}. Start all members with this version, and keep \
+                     their data folders. If that does not help, run `conclave member recover-majority` with all folders, or \
+                     restore a backup"
+                )
+            }
+            DataLoss::Overwritten { last } => write!(
+                out,
+                "the leader lacks acknowledged writes up to log entry {last}: a member was started from an old copy of its data \
+                 folder. This member keeps the writes, and serves no client. Save its data folder before you replace it: \
+                 `conclave log dump` prints them"
+            ),
+        }
+    }
 }
 
 /// A fault of a member that still answers heartbeats.
@@ -106,6 +149,11 @@ pub enum FindingKind {
     Behind,
     /// It has lost entries that it had acknowledged.
     LostEntries,
+    /// A peer knows it with another data folder, and refuses it for good.
+    FolderRefused {
+        /// That peer.
+        by: NodeId,
+    },
     /// Its wall clock differs from the observer's.
     ClockSkew {
         /// Negative if it is behind.
@@ -185,6 +233,10 @@ pub struct DiskUsage {
     pub reserve_bytes: u64,
     /// The snapshots, with the file for the next one.
     pub snapshot_bytes: u64,
+    /// Damaged files, and the data from before a recovery. They may hold the last copy of a write.
+    pub set_aside_bytes: u64,
+    /// One of those files is a state that differed from that of the other members.
+    pub has_diverged_state: bool,
     /// The free space of the file system.
     pub free_bytes: u64,
 }

@@ -5,6 +5,7 @@
 //! group. An ensemble has one group, and a message of any other is refused.
 
 mod progress;
+mod repair;
 
 use bytes::{Buf, Bytes, BytesMut};
 use raft::{Envelope, Index, Message, Term, VoteRefusal};
@@ -139,6 +140,7 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         }
         PeerMessage::Digest { index, hash } => write_hash(writer, 5, *index, *hash),
         PeerMessage::Progress(report) => progress::write(writer, report),
+        PeerMessage::Repair(message) => repair::write(writer, message),
         PeerMessage::BulkPing => writer.u8(progress::BULK_PING),
         PeerMessage::Ping { number } => write_number(writer, 6, *number),
         PeerMessage::Pong { number } => write_number(writer, 7, *number),
@@ -237,6 +239,7 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         7 => PeerMessage::Pong { number: reader.u64()? },
         progress::REPORT => PeerMessage::Progress(progress::read(reader)?),
         progress::BULK_PING => PeerMessage::BulkPing,
+        repair::KIND => PeerMessage::Repair(repair::read(reader)?),
         8 => PeerMessage::WantState { above: reader.u64()? },
         9 => PeerMessage::Compare { index: reader.u64()?, hash: reader.u128()? },
         10 => PeerMessage::Compared { index: reader.u64()?, hash: reader.u128()? },

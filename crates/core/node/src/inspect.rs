@@ -1,12 +1,15 @@
 //! A member's log and snapshots in words, for people and tools, whether the member runs, is stopped or cannot start.
 //! Nothing is changed. It may not know how the words are printed.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
+use log::aside::segment_files;
 use log::inspect::{EndKind, Finding, Problem, inspect};
-use log::{Folder, RecordHeader, RecordKind};
+use log::{Folder, Place, Record, RecordKind};
 use raft::{Body, Entry, Write};
 use serde::Serialize;
 use state::{Delta, Edit, TableId, TableSpec};
@@ -96,13 +99,38 @@ pub fn inspect_log(
 ) -> io::Result<LogSummary> {
     let tables: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
     let mut folder = Folder::inspect(&data.join("log")).map_err(io::Error::other)?;
-    let mut not_understood = 0;
+    let (mut not_understood, mut breaks) = (0, BTreeMap::new());
     let summary = inspect(&mut folder, |finding| {
+        match finding {
+            Finding::End { file, end } if end.records_behind > 0 => breaks.insert(file.to_owned(), end.offset),
+            Finding::Aside { file } | Finding::Unreadable { file, .. } => breaks.insert(file.to_owned(), 0),
+            _ => None,
+        };
         let line = describe(finding, &tables);
         not_understood += usize::from(line.what == "damage" && line.sequence.is_some());
         tell(line);
     });
     let summary = summary.map_err(io::Error::other)?;
+    // The intact records behind damage, and those that are set aside. A running member may remove their files meanwhile.
+    for file in segment_files(&mut folder).unwrap_or_default() {
+        let Some(&offset) = breaks.get(&file.name).filter(|_| file.is_aside || summary.refusal.is_some()) else {
+            continue;
+        };
+        let mut show = |place: Place, record: Record| {
+            let line = describe_record(RecordKind::Data, &record.bytes, &tables);
+            tell(LogLine {
+                file: file.name.clone(),
+                offset: Some(place.offset),
+                sequence: Some(place.sequence.0),
+                ..line
+            });
+            ControlFlow::Continue(())
+        };
+        match file.scan(&mut folder, offset, &mut show) {
+            Err(failure) if failure.source.kind() != io::ErrorKind::NotFound => return Err(io::Error::other(failure)),
+            _ => {}
+        }
+    }
     Ok(LogSummary {
         segments: summary.segments,
         records: summary.records,
@@ -125,7 +153,7 @@ fn describe(finding: Finding<'_>, tables: &[TableSpec]) -> LogLine {
             offset: Some(offset),
             sequence: Some(header.sequence),
             oldest_generation: purged_before,
-            ..describe_record(header, body, tables)
+            ..describe_record(header.kind, body, tables)
         },
         Finding::End { file, end } => {
             let (what, how) = match end.what {
@@ -156,15 +184,19 @@ fn describe(finding: Finding<'_>, tables: &[TableSpec]) -> LogLine {
             text: "waits to be used again".into(),
             ..LogLine::default()
         },
+        Finding::Aside { file } => {
+            let text = "a file of a damaged log, kept until the repair has its entries".into();
+            LogLine { file: file.to_owned(), what: "aside", text, ..LogLine::default() }
+        }
         Finding::Other { file } => {
             LogLine { file: file.to_owned(), what: "other", text: "not the log's".into(), ..LogLine::default() }
         }
     }
 }
 
-fn describe_record(header: &RecordHeader, body: &[u8], tables: &[TableSpec]) -> LogLine {
+fn describe_record(kind: RecordKind, body: &[u8], tables: &[TableSpec]) -> LogLine {
     let line = |what, text: String| LogLine { what, text, ..LogLine::default() };
-    match header.kind {
+    match kind {
         RecordKind::Seal => line("seal", "the segment is full".into()),
         RecordKind::Mark => line("end", "a mark".into()),
         RecordKind::Purge => line("release", "earlier segments are given back".into()),

@@ -48,7 +48,7 @@ pub use member::{
 };
 pub use member::{PeerAnswer, Topic};
 // Faults of members that still answer heartbeats.
-pub use member::{DiskUsage, Finding, FindingKind};
+pub use member::{DataLoss, DiskUsage, Finding, FindingKind};
 // What each protocol uses of the quota.
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
@@ -61,15 +61,16 @@ pub use restart::Unconfirmed;
 pub use shell::diary::read_diary;
 pub use shell::questions::{Answers, QUESTION_BYTES_MAX};
 pub use shell::{
-    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, random, start, start_with,
-    use_small_pages,
+    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, random, resident_bytes, start,
+    start_with, use_small_pages,
 };
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
 // read with it.
 pub use shell::{
-    DIARY_FOLDER, DamagedSegments, IncomingSnapshot, LOG_FOLDER, LogIndex, LogWriter, PEERS_FOLDER, PartialSnapshot,
-    Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots, TransferAttempts, copy_diary,
-    load_stream, recover_from, snapshot_head, snapshot_pieces, unfinished_recovery,
+    DIARY_FOLDER, DamagedSegments, FORMER_FOLDER, IncomingSnapshot, IntactEntries, LOG_FOLDER, LogIndex, LogWriter,
+    PEERS_FOLDER, PartialSnapshot, Promises, Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots,
+    TransferAttempts, copy_diary, former_folders, load_stream, recover_from, snapshot_head, snapshot_pieces,
+    unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
 pub use slow_readers::{Eviction, Reading, held_bytes};

@@ -10,6 +10,7 @@ use crate::entries::Entries;
 use crate::evicted::Evicted;
 use crate::fetch::Fetch;
 use crate::membership::Membership;
+use crate::spans::Spans;
 use crate::types::{Ballot, Body, Entry, Index, LogId, Payload, SnapshotMeta, Term};
 
 /// The durable part of a member.
@@ -30,9 +31,15 @@ pub struct Recovered<P> {
     /// Not part of the fold: the driver sets it before it restores.
     pub loaded: Option<SnapshotMeta>,
     /// The newest entry that this member is known to have acknowledged but no longer holds, if its disk was
-    /// damaged. Until a leader has brought it back, the member does not campaign and votes only for who has it: it may
+    /// damaged. Until it is back, the member does not campaign and votes only for who has it: it may
     /// not pose as one whose log is shorter. Not part of the fold: recovery sets it.
     pub missing: Option<LogId>,
+    /// The intact entries in the files of a damaged log. Recovery sets it, for the driver.
+    pub set_aside: Spans,
+    /// The newest membership in those files, if it is committed. Recovery sets it, for the driver.
+    pub set_aside_membership: Option<Membership>,
+    /// An entry that was committed in its own term, or the place before the first one. Recovery sets it, for the driver.
+    pub committed: LogId,
 }
 
 /// A record that does not fit behind the ones before it: records are missing or in the wrong order.
@@ -82,6 +89,9 @@ impl<P> Recovered<P> {
             entries: Vec::new(),
             loaded: None,
             missing: None,
+            set_aside: Spans::default(),
+            set_aside_membership: None,
+            committed: LogId::default(),
         }
     }
 }

@@ -30,6 +30,10 @@ pub enum Reader {
     Peer(NodeId),
     /// The driver needs them itself.
     Driver,
+    /// The driver sends them to this peer, which repairs its log.
+    Repair(NodeId),
+    /// They are in the files of a damaged log, and repair the log of this member or peer.
+    SetAside(NodeId),
 }
 
 /// A read of durable entries, all of one term. Any first part of them is an answer.
@@ -186,7 +190,7 @@ impl<P: Payload> Raft<P> {
                 assert!(fetch.last <= self.commit, "only committed entries are fetched to apply");
                 self.fetches.to_apply.push_back((before, entries));
             }
-            Reader::Apply | Reader::Driver => {}
+            Reader::Apply | Reader::Driver | Reader::Repair(_) | Reader::SetAside(_) => {}
         }
     }
 

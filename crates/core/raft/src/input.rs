@@ -4,6 +4,7 @@ use crate::entries::Entries;
 use crate::fetch::Fetch;
 use crate::membership::Membership;
 use crate::message::Envelope;
+use crate::spans::Span;
 use crate::types::{Index, LogId, NodeId, SnapshotMeta, Tag, Ticket};
 
 /// One thing that happened. Each can come at any moment and in any role.
@@ -52,7 +53,10 @@ pub enum Input<P> {
     /// The result of a read that [`Effects::fetch`](crate::Effects::fetch) asked for; no entries if it failed. A peer gets a
     /// snapshot then. Entries that are not applied yet are asked for again: if they stay unreadable, the driver must stop.
     Fetched(Fetch, Entries<P>),
-    /// A snapshot from the leader is received, verified and durable; continue from it. Ignored if this much
+    /// The first entries of a span that this member has lost. The span comes from [`Spans::next_toward`](crate::Spans::next_toward),
+    /// on the way to [`Raft::missing`](crate::Raft::missing). Ignored unless the log ends before it.
+    Repair(Span, Entries<P>),
+    /// A snapshot from a peer is received, verified and durable; continue from it. Ignored if this much
     /// is committed here already.
     InstallSnapshot(SnapshotMeta),
     /// What became of a snapshot that [`Effects::snapshots`](crate::Effects::snapshots) asked for.

@@ -57,6 +57,7 @@
 //! | leadership transfer: TimeoutNow | `leader_transfer` |
 //! | joint consensus, learners | `reconfiguration`, `membership`, `quorum` |
 //! | log compaction, InstallSnapshot | `snapshots` |
+//! | repair of lost entries from any disk | `repair`, `spans` |
 //! | `step`, term checks, role changes | `raft`, `roles` |
 //! | the interface: `Ready` is [`Effects`] | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
 //! | the log in memory | `log`, `runs`, `entries`, `proposals` |
@@ -102,10 +103,12 @@ mod quorum;
 mod raft;
 mod read_index;
 mod reconfiguration;
+mod repair;
 mod replication;
 mod roles;
 mod runs;
 mod snapshots;
+mod spans;
 mod status;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -125,6 +128,7 @@ pub use input::Input;
 pub use membership::{InvalidMembership, Learner, Membership};
 pub use message::{Envelope, Lane, Message, VoteRefusal};
 pub use raft::Raft;
+pub use spans::{Span, Spans};
 pub use status::{FlowStatus, LeaderStatus, PeerStatus, RaftStatus};
 pub use timers::{TimerEvent, TimerSettings, Timers};
 pub use types::{Ballot, Body, Config, Entry, Index, LogId, NodeId, Payload, SnapshotMeta, Tag, Term, Ticket};

@@ -32,7 +32,7 @@ pub struct Raft<P> {
     pub(crate) log: Log<P>,
     pub(crate) fetches: Fetches<P>,
     pub(crate) durable: Durable,
-    /// What the disk lost and no leader has brought back yet.
+    /// What the disk lost and is not back yet.
     pub(crate) missing: Option<LogId>,
     pub(crate) commit: Index,
     /// How far entries were handed out to apply.
@@ -115,6 +115,7 @@ impl<P: Payload> Raft<P> {
             Input::Compact(meta) => self.compact(meta.last.index),
             Input::Forget(index) => self.forget(index),
             Input::Fetched(fetch, entries) => self.fetched(&fetch, &entries),
+            Input::Repair(span, entries) => self.repair(span, &entries),
             Input::InstallSnapshot(meta) => self.install(meta),
             Input::SnapshotSent { to, at, delivered } => self.snapshot_sent(to, at, delivered),
         }

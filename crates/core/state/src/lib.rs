@@ -54,6 +54,7 @@ mod codec;
 #[cfg(debug_assertions)]
 mod damage;
 mod decisions;
+mod defragment;
 mod delta;
 mod edit;
 mod feed;
@@ -82,6 +83,7 @@ pub use branch::Branch;
 #[cfg(debug_assertions)]
 pub use damage::Damage;
 pub use decisions::{DEFAULT_DECISION_RECORDS, DecisionQueue};
+pub use defragment::Defragmentation;
 pub use delta::{Delta, Edit, Edits, MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES, Malformed};
 pub use feed::{Change, ChangeKind, ChangeRef, Changes};
 pub use formats::Formats;

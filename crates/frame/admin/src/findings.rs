@@ -10,6 +10,7 @@ const STALLED_LINKS: &str = "stalled_links";
 const STALLED_DISKS: &str = "stalled_disks";
 const LAGGING_MEMBERS: &str = "lagging_members";
 const LOST_ENTRIES: &str = "lost_entries";
+const REFUSED_FOLDERS: &str = "refused_folders";
 const CLOCK_SKEW: &str = "clock_skew";
 const FREQUENT_ELECTIONS: &str = "frequent_elections";
 
@@ -36,6 +37,7 @@ pub(crate) fn reports(status: &Status) -> Vec<FindingReport> {
             FindingKind::DiskStalled => (STALLED_DISKS, name.clone()),
             FindingKind::Behind => (LAGGING_MEMBERS, name.clone()),
             FindingKind::LostEntries => (LOST_ENTRIES, name.clone()),
+            FindingKind::FolderRefused { by } => (REFUSED_FOLDERS, format!("{name} by {}", status.member(by)?.name)),
             FindingKind::ClockSkew { ahead_seconds } => (CLOCK_SKEW, format!("{name} = {own} {ahead_seconds:+} s")),
             FindingKind::FrequentElections => (FREQUENT_ELECTIONS, name.clone()),
         };
@@ -61,7 +63,12 @@ pub(crate) fn problems<'a>(findings: impl IntoIterator<Item = &'a FindingReport>
         Problem::warning(
             LOST_ENTRIES,
             "members that started with an old or damaged disk",
-            "The leader sends the lost entries again. Never start a member from a copy of its data folder.",
+            "A member that has the lost entries sends them again. Never start a member from a copy of its data folder.",
+        ),
+        Problem::warning(
+            REFUSED_FOLDERS,
+            "members that a peer refuses, because it knows them with another data folder",
+            "Remove each of these members, and add it again with an empty data folder.",
         ),
         Problem::warning(CLOCK_SKEW, "clocks that differ from the leader's", "Synchronize the clocks with NTP."),
         Problem::warning(FREQUENT_ELECTIONS, "members that see frequent elections", "`conclave why` names the causes."),
@@ -79,6 +86,11 @@ pub(crate) fn problems<'a>(findings: impl IntoIterator<Item = &'a FindingReport>
 }
 
 impl Report {
+    /// Whether a peer refuses this member for good. It is then of no use for a quorum with that peer.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.findings.iter().any(|finding| finding.kind == REFUSED_FOLDERS)
+    }
+
     /// Whether this status knows that the member with this name makes no progress.
     #[must_use]
     pub fn is_stalled(&self, name: &str) -> bool {

@@ -25,19 +25,13 @@ impl MemoryReport {
     pub(crate) fn of(member: &Handle) -> MemoryReport {
         let status = member.status();
         MemoryReport {
-            resident_bytes: resident_bytes(),
+            resident_bytes: node::resident_bytes(),
             limit_bytes: member.limits().memory_bytes,
             history_bytes: status.usage.0.iter().map(|usage| usage.history_bytes).sum(),
             log_bytes: status.log_memory_bytes,
             client_bytes: member.memory().uses().values().map(|used| used.bytes as u64).sum(),
         }
     }
-}
-
-fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 /// The advice for a full disk, with what takes the room.

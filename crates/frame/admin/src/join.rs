@@ -9,14 +9,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
 use frontend::audit::{Kind, Outcome};
-use node::join::{JoinAnswer, JoinRequest};
+use node::join::{JoinAnswer, JoinRequest, cluster_mismatch};
 use node::{Handle, MemberAddress, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::client::{Authentication, Credentials, HttpError, order};
-use crate::{ADMIN, Caller, Failed, Shared, starting};
+use crate::client::{Authentication, Credentials, HttpError, get_json, order};
+use crate::{ADMIN, Caller, Failed, Report, Shared, starting, take_over};
 
 /// The pause between two rounds of requests.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -50,6 +50,9 @@ pub(crate) async fn answer(
     Json(asked): Json<Asked>,
 ) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
+    if let Some(text) = take_over::refusal_of_joins(&shared.admin).await {
+        return Json(Answered { is_leader: false, text, leader: None }).into_response();
+    }
     let Asked { ensemble, number, name, peer, client, priority, is_refused } = asked;
     let member = MemberAddress { id: NodeId(number), name: name.clone(), peer: peer.clone(), client, priority };
     let answer = match handle.answer_join(JoinRequest { ensemble, member, is_refused }).await {
@@ -83,13 +86,24 @@ pub async fn ask_to_join(
     while let Ok(Some(request)) = handle.join_request().await {
         let JoinRequest { ensemble, member: MemberAddress { id, name, peer, client, priority }, is_refused } = request;
         let asked = Asked { ensemble, number: id.0, name, peer, client, priority, is_refused };
-        let reason = match credentials() {
-            Ok(credentials) => ask_all(&listed, &mut leader, &asked, credentials.as_ref()).await,
-            Err(error) => format!("{error:#}"),
+        let reason = match (cluster_mismatch(&clusters(&listed, &asked.ensemble).await), credentials()) {
+            (Some(mismatch), _) => mismatch,
+            (None, Ok(credentials)) => ask_all(&listed, &mut leader, &asked, credentials.as_ref()).await,
+            (None, Err(error)) => format!("{error:#}"),
         };
         handle.join_answered(reason);
         sleep(PAUSE).await;
     }
+}
+
+/// The names of the listed members of this ensemble that answer, each with the ID of its cluster.
+async fn clusters(listed: &[String], ensemble: &str) -> Vec<(String, String)> {
+    let ask = |address: String| async move { get_json::<Report>(&address, "/status").await.ok() };
+    let reports = listed.iter().cloned().map(ask).collect::<JoinSet<_>>().join_all().await;
+    let own = reports.into_iter().flatten().filter(|report| report.ensemble == ensemble);
+    let mut clusters: Vec<_> = own.filter_map(|report| Some((report.name, report.host?.ensemble_id?))).collect();
+    clusters.sort();
+    clusters
 }
 
 /// One round: the leader's answer, or else those of all members. The file need not list the leader, so `leader` keeps its address.

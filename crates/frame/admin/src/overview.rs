@@ -158,7 +158,7 @@ impl Overview {
         let quorum = voters().count() / 2 + 1;
         let members = members(current, answers, &ranked);
         let makes_progress = |voter: &&MemberReport| {
-            let is_cut_off = ranked.iter().any(|(own, _)| own.id == voter.id && !own.can_read);
+            let is_cut_off = ranked.iter().any(|(own, _)| own.id == voter.id && (!own.can_read || own.is_refused()));
             voter.connected && !voter.disk_full && !is_cut_off && !current.is_stalled(&voter.name)
         };
         Some(Overview {
@@ -299,7 +299,7 @@ fn problems(
 fn broken_links(ranked: &[(&Report, &Answer)]) -> Option<Problem> {
     let mut broken = Problem::warning("broken_links", "broken links between running members", "Check the network.");
     let mut reports: Vec<&Report> = ranked.iter().map(|(report, _)| *report).collect();
-    reports.retain(|report| report.obstacle.is_none());
+    reports.retain(|report| report.obstacle.is_none() && !report.is_refused());
     reports.sort_by_key(|report| report.id);
     let misses = |one: &Report, other: &Report| one.members.iter().any(|peer| peer.id == other.id && !peer.connected);
     for (position, one) in reports.iter().enumerate() {

@@ -62,6 +62,9 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         ),
         disconnected,
     ];
+    let loss = |what: &String| Problem::critical("data_loss", "members that know of lost writes", what);
+    problems.splice(..0, report.data_loss.iter().map(|what| own(loss(what), true)));
+    problems.push(own(replaced_state(), report.disk.is_some_and(|disk| disk.has_diverged_state)));
     problems.extend(cannot_join(report));
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
@@ -70,9 +73,22 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems
 }
 
+fn replaced_state() -> Problem {
+    Problem::warning(
+        "state_replaced",
+        "members that have replaced a diverged state",
+        "If a member was started from an old copy of its data folder, `snapshots/diverged.aside` may hold lost writes: it is a backup \
+         file. Otherwise test the machine's memory. Then remove that file.",
+    )
+}
+
 fn split_brain(report: &Report) -> Problem {
     let advice = "Their clients write to a second cluster. Stop these members, and disable their services.";
-    let mut problem = Problem::critical("split_brain", "members of a replaced cluster that have a quorum", advice);
+    let mut problem = Problem::critical(
+        "split_brain",
+        "members of a replaced cluster or of its second successor that have a quorum",
+        advice,
+    );
     for name in report.host.iter().flat_map(|host| &host.take_over.split_brain) {
         problem.add(|| name.clone());
     }

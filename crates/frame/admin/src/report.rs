@@ -47,6 +47,9 @@ pub struct Report {
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
     #[serde(default)]
     pub diverged: bool,
+    /// The acknowledged writes that the cluster may lack, and the next step.
+    #[serde(default)]
+    pub data_loss: Option<String>,
     /// The reason why it cannot join the other members, if it knows one.
     #[serde(default)]
     pub obstacle: Option<String>,
@@ -241,6 +244,7 @@ impl Report {
             hash_at: status.hash_at.0,
             state_bytes: status.state_bytes,
             diverged: status.diverged,
+            data_loss: status.loss.map(|loss| loss.to_string()),
             obstacle: status.obstacle.clone(),
             findings: findings::reports(status),
             transfers: transfers(status),
@@ -376,6 +380,9 @@ fn receiving(status: &Status) -> Option<String> {
 }
 
 fn reason(status: &Status) -> String {
+    if let Some(loss) = status.loss {
+        return loss.to_string();
+    }
     if status.diverged {
         return "this member's state diverged and is being repaired".to_owned();
     }

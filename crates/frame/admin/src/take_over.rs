@@ -8,7 +8,7 @@
 //! - **No member fences its own cluster.** The list is written before the recovery, which may be interrupted.
 //! - **A fenced member does not start again,** also while it cannot reach the survivor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use node::join::drill_refusal;
 use node::{Handle, Members, PEERS_FOLDER};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,9 @@ pub struct Replaced {
     pub cluster: Cluster,
     /// Its members are to stop.
     pub fence: bool,
+    /// It had a quorum when it was left, and was to go on.
+    #[serde(default)]
+    pub is_drill: bool,
 }
 
 /// The part `host.take_over` of `/status`.
@@ -72,8 +76,19 @@ pub struct Replaced {
 pub struct TakeOverReport {
     /// The IDs of the replaced clusters whose members are to stop.
     pub fences: Vec<String>,
-    /// The members of replaced clusters that have a quorum.
+    /// The IDs of all replaced clusters. Older versions leave it out.
+    pub replaces: Vec<String>,
+    /// The members with a quorum of a replaced cluster, or of another successor of one.
     pub split_brain: Vec<String>,
+}
+
+impl Report {
+    /// Whether this member belongs to a cluster that was made from the cluster with this ID.
+    #[must_use]
+    pub fn has_replaced(&self, ensemble_id: &str) -> bool {
+        let Some(host) = &self.host else { return false };
+        host.take_over.replaces.iter().chain(&host.take_over.fences).any(|id| id == ensemble_id)
+    }
 }
 
 /// The clusters that the member with this data folder replaces.
@@ -90,12 +105,15 @@ pub fn replaced(data: &Path) -> anyhow::Result<Vec<Replaced>> {
 /// # Errors
 /// As [`replaced`].
 pub fn replaced_others(data: &Path) -> anyhow::Result<Vec<Cluster>> {
-    let own = read::<Cluster>(&cluster_file(data)).ok().flatten().map(|own| own.ensemble_id);
-    Ok(replaced(data)?
-        .into_iter()
-        .map(|old| old.cluster)
-        .filter(|old| Some(&old.ensemble_id) != own.as_ref())
-        .collect())
+    let own = own_cluster_id(data);
+    let all = replaced(data)?.into_iter().map(|old| old.cluster);
+    Ok(all.filter(|old| Some(&old.ensemble_id) != own.as_ref()).collect())
+}
+
+/// The ID of the cluster of the member with this data folder, once it has run there.
+#[must_use]
+pub fn own_cluster_id(data: &Path) -> Option<String> {
+    read::<Cluster>(&cluster_file(data)).ok().flatten().map(|own| own.ensemble_id)
 }
 
 /// Adds a cluster to that list, durably.
@@ -216,6 +234,8 @@ async fn look_for_survivor(admin: &Arc<Admin>, member: &Handle, list: &[Replaced
         }
         if let Some(own) = &known {
             admin.host.take_over().fences = fences(list, own);
+            let ids = list.iter().map(|old| old.cluster.ensemble_id.clone());
+            admin.host.take_over().replaces = ids.filter(|id| *id != own.ensemble_id).collect();
             let mut answers = ask_disconnected::<Report>(admin, member, own, "/status");
             while let Some(answer) = answers.join_next().await {
                 if let Ok(Some((name, Report { host: Some(host), .. }))) = answer
@@ -234,22 +254,46 @@ async fn look_for_split_brain(admin: &Arc<Admin>, member: &Handle, list: &[Repla
         return std::future::pending().await;
     }
     loop {
-        let own = Cluster::of(&member.view().members, admin.member());
-        let is_other = |old: &&Cluster| own.as_ref().is_some_and(|own| own.ensemble_id != old.ensemble_id);
-        let mut serving = Vec::new();
-        for old in list.iter().map(|old| &old.cluster).filter(is_other) {
-            // Members of every version answer `/members` only with a quorum.
-            let answers = ask_disconnected::<MembersReport>(admin, member, old, "/members").join_all().await;
-            let answers = answers.into_iter().flatten();
-            serving.extend(answers.filter(|(_, report)| report.ensemble_id == old.ensemble_id).map(|(name, _)| name));
-        }
-        serving.sort();
+        let is_founded = member.view().members.ensemble_id != 0;
+        let serving = serving_rivals(admin, member, list).await;
         let before = std::mem::replace(&mut admin.host.take_over().split_brain, serving.clone());
         if before.is_empty() && !serving.is_empty() {
-            warn!("split brain: the replaced cluster has a quorum on {}. Stop these members", serving.join(", "));
+            let names = serving.join(", ");
+            warn!("split brain: the replaced cluster or another successor has a quorum on {names}. Stop these members");
         }
-        sleep(if own.is_some() { SPLIT_BRAIN_INTERVAL } else { FENCE_INTERVAL }).await;
+        sleep(if is_founded { SPLIT_BRAIN_INTERVAL } else { FENCE_INTERVAL }).await;
     }
+}
+
+/// The reason why this member adds no member by itself. Only a survivor asks other members for that.
+pub(crate) async fn refusal_of_joins(admin: &Arc<Admin>) -> Option<String> {
+    let list = in_folder(admin, replaced).await.unwrap_or_default();
+    let member = admin.handle()?;
+    // After an interrupted recovery, the list names the member's own cluster.
+    let own = format!("{:016x}", member.view().members.ensemble_id);
+    let is_drill = list.last().is_some_and(|last| last.is_drill && last.cluster.ensemble_id != own);
+    drill_refusal(is_drill, &serving_rivals(admin, member, &list).await)
+}
+
+async fn serving_rivals(admin: &Arc<Admin>, member: &Handle, list: &[Replaced]) -> Vec<String> {
+    let Some(own) = Cluster::of(&member.view().members, admin.member()) else { return Vec::new() };
+    let others = list.iter().map(|old| &old.cluster).filter(|old| old.ensemble_id != own.ensemble_id);
+    // Members of every version answer `/members` only with a quorum. All requests run at the same time.
+    let ask = |old| {
+        let lists = ask_disconnected::<MembersReport>(admin, member, old, "/members");
+        (old, lists, ask_disconnected::<Report>(admin, member, old, "/status"))
+    };
+    let mut serving = BTreeSet::new();
+    for (old, lists, reports) in others.map(ask).collect::<Vec<_>>() {
+        let reports: BTreeMap<String, Report> = reports.join_all().await.into_iter().flatten().collect();
+        for (name, MembersReport { ensemble_id, .. }) in lists.join_all().await.into_iter().flatten() {
+            let is_successor = reports.get(&name).is_some_and(|report| report.has_replaced(&old.ensemble_id));
+            if ensemble_id == old.ensemble_id || (is_successor && ensemble_id != own.ensemble_id) {
+                serving.insert(name);
+            }
+        }
+    }
+    serving.into_iter().collect()
 }
 
 /// Asks the members of `cluster` at the same time, except those whose address belongs to a connected peer.
@@ -281,7 +325,7 @@ mod tests {
     fn the_list_is_bounded_and_an_interrupted_recovery_fences_nothing() {
         let folder = tempfile::tempdir().unwrap();
         for (id, fence) in (0..=REPLACED_MAX).map(|id| (id, id < 4)).chain([(3, false)]) {
-            note_replaced(folder.path(), Replaced { cluster: cluster(id), fence }).unwrap();
+            note_replaced(folder.path(), Replaced { cluster: cluster(id), fence, is_drill: false }).unwrap();
         }
         let list = replaced(folder.path()).unwrap();
         assert_eq!(list.len(), REPLACED_MAX);

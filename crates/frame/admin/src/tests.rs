@@ -63,10 +63,17 @@ pub(crate) fn leading() -> Status {
         scrub: node::ScrubStatus::default(),
         backup: None,
         log_memory_bytes: 0,
-        disk: Some(node::DiskUsage { log_bytes: 1 << 20, reserve_bytes: 2, snapshot_bytes: 3 << 30, free_bytes: 4 }),
+        disk: Some(node::DiskUsage {
+            log_bytes: 1 << 20,
+            reserve_bytes: 2,
+            snapshot_bytes: 3 << 30,
+            free_bytes: 4,
+            ..node::DiskUsage::default()
+        }),
         shortage: None,
         election_allowance_milliseconds: 0,
         diverged: false,
+        loss: None,
         obstacle: None,
         stall: None,
         findings: Vec::new(),

@@ -243,6 +243,10 @@ impl ObjectStore for Encrypted {
         self.store.list()
     }
 
+    fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
+        self.store.visit(show)
+    }
+
     fn folders(&mut self) -> io::Result<Vec<String>> {
         self.store.folders()
     }

@@ -102,6 +102,32 @@ impl Disk {
         }
     }
 
+    /// A copy of the folders, as an image of the machine has them.
+    #[must_use]
+    pub fn copy(&self) -> Disk {
+        let [log_folder, snapshot_folder] = self.handles().map(|folder| folder.fork().kill());
+        Disk { log_folder, snapshot_folder, record_bytes_max: self.record_bytes_max, ..Disk::new(0, self.sabotage) }
+    }
+
+    /// Tells the log writer of a commit, for the note behind its next write.
+    pub fn set_committed(&self, committed: LogId) {
+        self.writer.iter().for_each(|writer| writer.index().note_commit(committed));
+    }
+
+    /// The log writer has been idle for a while, and notes the newest commit.
+    ///
+    /// # Errors
+    /// The log failed.
+    pub fn note_commit(&mut self) -> Result<(), String> {
+        self.writer.as_mut().map_or(Ok(()), LogWriter::note_commit).map_err(|why| why.to_string())
+    }
+
+    /// The index of the running process's log.
+    #[must_use]
+    pub fn log_index(&self) -> LogIndex {
+        self.writer.as_ref().map(LogWriter::index).unwrap_or_default()
+    }
+
     /// Hands a write to the log writer.
     pub fn submit(&mut self, write: Write<Batch>) {
         self.queue.push_back(write);
@@ -319,7 +345,7 @@ fn recover(
     protocols: &[Arc<dyn Protocol>],
     salt: u32,
 ) -> Result<Recovery<MemoryStorage>, String> {
-    let name = format!("m{}", options.id.0);
+    let name = format!("m{}", node::id_of(options.id));
     recover_from(log.clone(), snapshots.clone(), options, &name, protocols, salt).map_err(|why| why.to_string())
 }
 

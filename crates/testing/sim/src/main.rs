@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use conclave_sim::campaign::{self, Campaign, CampaignResult, Finding};
+use conclave_sim::recovery::{FAMILIES, Tally};
 use conclave_sim::{Coverage, Fault, Invariant, Settings, World};
 
 const HELP: &str = "\
@@ -24,6 +25,8 @@ Simulates a whole ensemble, deterministically, under faults, and checks it after
   --joins K          run K seeds of members that join and replace themselves instead (with --from and --minutes)
   --partitions K     run K seeds of Kafka partitions instead: brokers with records, under crashes and reassignments, by
                      the decisions of the controller (with --from and --minutes)
+  --recovery [FAMILY [CASE]]
+                     run all cases of recovery instead, or those of one family, or one case
   --list             print every kind of fault and every invariant, and end
 
 Prints what was covered, and at last one line that begins with \"summary\", for programs. Exits with 1 if something was
@@ -65,6 +68,8 @@ fn main() -> ExitCode {
     let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
     let ran = if has("--help") || has("-h") {
         say(HELP).map(|()| true)
+    } else if arguments.first().is_some_and(|first| first == "--recovery") {
+        recovery(&arguments[1..])
     } else if has("--list") {
         say(&Coverage::list()).map(|()| true)
     } else {
@@ -84,6 +89,35 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+/// Runs cases of recovery, and prints a table of their outcomes. False if one has broken the rule.
+fn recovery(arguments: &[String]) -> io::Result<bool> {
+    let families: Vec<_> =
+        FAMILIES.iter().filter(|family| arguments.first().is_none_or(|name| name == family.name)).collect();
+    let case = arguments
+        .get(1)
+        .map(|case| case.parse::<u64>().ok().filter(|case| families.iter().all(|one| *case < one.cases)));
+    if families.is_empty() || case == Some(None) || arguments.len() > 2 {
+        let known = FAMILIES.map(|family| format!("{} (0 to {})", family.name, family.cases - 1)).join(", ");
+        return Err(io::Error::other(format!("unknown family or case. The families are: {known}")));
+    }
+    say("| family | cases | all writes served | loss named, nothing erased | seconds |\n|---|---|---|---|---|\n")?;
+    let mut holds = true;
+    for family in families {
+        let begun = Instant::now();
+        match family.run(case.flatten().map_or(0..family.cases, |case| case..case + 1)) {
+            Ok(Tally { served, named }) => {
+                let seconds = begun.elapsed().as_secs();
+                say(&format!("| {} | {} | {served} | {named} | {seconds} |\n", family.name, served + named))?;
+            }
+            Err(broken) => {
+                holds = false;
+                say(&format!("{broken}\n"))?;
+            }
+        }
+    }
+    Ok(holds)
 }
 
 /// Runs seeds of members that join by themselves. False if a rule was broken.

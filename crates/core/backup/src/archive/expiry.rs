@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use super::outline::KEYS;
 use super::restore::points;
 use super::{Object, ObjectStore, may_descend, named};
 use crate::BackupOptions;
 
-/// The empty object `keys-CHECKSUM` tells a member, which cannot decrypt, for which keys the newest full copy is encrypted.
-const KEYS: &str = "keys-";
+/// Expired objects that are collected from one listing.
+const DELETES_MAX: usize = 50_000;
 /// Deletes that may fail in a row. A bucket with object lock refuses thousands.
 const REFUSALS_MAX: usize = 16;
 /// The least time that a full copy may be ahead of the one before it, without being taken for a jump of the clock.
@@ -25,7 +26,7 @@ pub(super) fn has_other_keys(names: &[String], options: &BackupOptions) -> bool 
     !names.iter().filter(|name| name.starts_with(KEYS)).eq(&keys_name(options))
 }
 
-/// Records the keys of a full copy that was just put. `names` are those of all objects.
+/// Records the keys of a full copy that was just put. `names` include those of all objects with keys.
 pub(super) fn note_keys(store: &mut dyn ObjectStore, names: &[String], options: &BackupOptions) -> io::Result<()> {
     let own = keys_name(options);
     if let Some(own) = own.as_ref().filter(|own| !names.contains(own)) {
@@ -53,26 +54,43 @@ pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = St
 
 /// The time by which objects expire after a full copy at `now_milliseconds`. A clock that has jumped ahead must not expire
 /// the whole history at once, so a long step counts only from the next full copy on.
-pub(super) fn trusted_time(names: &[String], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
-    let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
     let before =
-        points(&objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
+        points(objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
     let step = u64::try_from(snapshot_interval.saturating_mul(2).max(STEP_MIN).as_millis()).unwrap_or(u64::MAX);
     before.map_or(now_milliseconds, |before| now_milliseconds.min(before.saturating_add(step)))
 }
 
-/// The objects to delete, in this order. `now_milliseconds` is the time of the last change of the ensemble `own`.
-///
-/// Snapshots come first, so that no snapshot is left with only a part of its entries.
-pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: Duration) -> Vec<Object> {
+/// Deletes the objects for which `is_expired` holds. Snapshots go first, so that no snapshot is left with only a part of its entries.
+pub(super) fn remove_expired(store: &mut dyn ObjectStore, is_expired: impl Fn(&Object) -> bool) -> io::Result<()> {
+    loop {
+        let (mut going, mut is_all) = (Vec::new(), true);
+        store.visit(&mut |name| match Object::parse(name).filter(&is_expired) {
+            Some(Object::Entries { .. }) if going.len() >= DELETES_MAX => is_all = false,
+            object => going.extend(object),
+        })?;
+        going.sort_unstable();
+        remove(store, going.into_iter().map(Object::name))?;
+        if is_all {
+            return Ok(());
+        }
+    }
+}
+
+/// The test for expired objects; `None` if none is. `objects` are sorted, and include all snapshots. `now_milliseconds` is the time
+/// of the last change of the ensemble `own`.
+pub(super) fn expiry(
+    objects: &[Object],
+    own: u64,
+    now_milliseconds: u64,
+    keep: Duration,
+) -> Option<impl Fn(&Object) -> bool + use<>> {
     let keep = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
-    let Some(oldest) = now_milliseconds.checked_sub(keep).filter(|_| keep > 0) else { return Vec::new() };
-    let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
-    objects.sort_unstable();
+    let oldest = now_milliseconds.checked_sub(keep).filter(|_| keep > 0)?;
     let (mut begin, mut old_times, mut kept) = (None, BTreeSet::new(), BTreeSet::new());
     // Behind a recent snapshot, an old time is that of a clock that was set back.
     let mut is_behind_recent = false;
-    for object in &objects {
+    for object in objects {
         let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };
         if time_milliseconds > oldest {
             kept.insert(ensemble);
@@ -82,7 +100,7 @@ pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: D
             old_times.insert(time_milliseconds);
         }
     }
-    let Some((begin, revision)) = begin else { return Vec::new() };
+    let (begin, revision) = begin?;
     // An ensemble that began empty does not replace another one: that backup may be all that is left of the data.
     kept.extend(objects.iter().filter_map(|object| match *object {
         Object::Snapshot { ensemble, revision: other, .. } if !may_descend(revision, other) => Some(ensemble),
@@ -90,10 +108,22 @@ pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: D
     }));
     // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for `keep`.
     let outlived_others = old_times.len() > 1;
-    objects.retain(|object| match *object {
-        _ if object.ensemble() != own => outlived_others && !kept.contains(&object.ensemble()),
+    // An ensemble that appears after this listing is new.
+    let others: BTreeSet<u64> =
+        objects.iter().map(|object| object.ensemble()).filter(|id| !kept.contains(id)).collect();
+    Some(move |object: &Object| match *object {
+        _ if object.ensemble() != own => outlived_others && others.contains(&object.ensemble()),
         Object::Snapshot { index, .. } => index < begin,
         Object::Entries { last, .. } => last <= begin,
-    });
+    })
+}
+
+/// The expired objects among these names, in the order of their deletion.
+#[cfg(test)]
+pub(super) fn expired(names: &[String], own: u64, now_milliseconds: u64, keep: Duration) -> Vec<Object> {
+    let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+    objects.sort_unstable();
+    let is_expired = expiry(&objects, own, now_milliseconds, keep);
+    objects.retain(|object| is_expired.as_ref().is_some_and(|is_expired| is_expired(object)));
     objects
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use member::Archived;
 use node::Handle;
 
-use super::newest::NEWEST;
-use super::{Object, Place};
+use super::Place;
+use super::outline::Outline;
 
 /// The pause before the store is asked again, after a failure and after it has shown a backup.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
@@ -45,7 +45,8 @@ fn obstacle(place: &Place, holds_backup: io::Result<bool>) -> Option<String> {
 
 fn holds_backup(place: &Place) -> io::Result<bool> {
     for place in place.with_folders()? {
-        if place.read()?.list()?.iter().any(|name| name == NEWEST || Object::parse(name).is_some()) {
+        let outline = Outline::read(&mut *place.read()?)?;
+        if outline.has_newest || !outline.objects.is_empty() {
             return Ok(true);
         }
     }

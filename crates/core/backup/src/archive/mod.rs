@@ -20,6 +20,7 @@ mod lag;
 mod listing;
 mod newest;
 mod object_store;
+mod outline;
 mod place;
 mod read_ahead;
 mod restore;

@@ -18,6 +18,15 @@ pub trait ObjectStore: Send {
     /// The place's own.
     fn list(&mut self) -> io::Result<Vec<String>>;
 
+    /// Shows the same names one by one, in any order. A store with long listings does so without holding them all.
+    ///
+    /// # Errors
+    /// The place's own.
+    fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
+        self.list()?.iter().for_each(|name| show(name));
+        Ok(())
+    }
+
     /// Puts an object there, durably, in place of one of the same name, and gives its length in bytes. After an error it
     /// may or may not be there, as a whole.
     ///

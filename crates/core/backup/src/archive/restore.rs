@@ -202,6 +202,8 @@ fn replay(
                     break 'objects;
                 }
             }
+            // Otherwise the state would keep every old row since the full copy.
+            state.reclaim(usize::MAX);
             last = LogId::new(entry.term, Index(index));
         }
     }
@@ -247,9 +249,18 @@ fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) 
 
 /// The entries of an object, if they are those that its name promises.
 pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
+    entries_in(object, read_bytes(store, object, ENTRIES_BYTES_MAX)?)
+}
+
+/// The first bytes of an object.
+pub(super) fn read_bytes(store: &mut dyn ObjectStore, object: Object, most: u64) -> io::Result<Vec<u8>> {
+    let (name, mut bytes) = (object.name(), Vec::new());
+    open(store, &name)?.take(most).read_to_end(&mut bytes).map_err(|problem| named(&name, &problem))?;
+    Ok(bytes)
+}
+
+pub(super) fn entries_in(object: Object, bytes: Vec<u8>) -> io::Result<Vec<Entry<Batch>>> {
     let name = object.name();
-    let mut bytes = Vec::new();
-    open(store, &name)?.take(ENTRIES_BYTES_MAX).read_to_end(&mut bytes).map_err(|problem| named(&name, &problem))?;
     let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
     let held = (previous.saturating_add(1), previous.saturating_add(entries.len() as u64));
     if !matches!(object, Object::Entries { first, last, .. } if (first, last) == held) {

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use raft::NodeId;
 use tracing::{info, warn};
 
+use super::outline::Outline;
 use super::writer::{ArchiveWriter, FullCopy};
 use super::{Object, ObjectStore, RestorePoint, UNPOISONED, expiry, guard};
 use crate::BackupOptions;
@@ -219,14 +220,14 @@ fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
     if std::mem::replace(&mut lock(shared).is_deleting, true) {
         return;
     }
-    let deleted = store.list().and_then(|names| {
-        let noted = if result.is_ok() { expiry::note_keys(&mut *store, &names, options) } else { Ok(()) };
+    let deleted = Outline::read(&mut *store).and_then(|Outline { objects, keys, .. }| {
+        let noted = if result.is_ok() { expiry::note_keys(&mut *store, &keys, options) } else { Ok(()) };
         let now = match result {
-            Ok(_) => expiry::trusted_time(&names, object.ensemble(), now_milliseconds, options.snapshot_interval),
+            Ok(_) => expiry::trusted_time(&objects, object.ensemble(), now_milliseconds, options.snapshot_interval),
             Err(_) => now_milliseconds,
         };
-        let expired = expiry::expired(&names, object.ensemble(), now, options.keep);
-        expiry::remove(&mut *store, expired.into_iter().map(Object::name)).and(noted)
+        let is_expired = expiry::expiry(&objects, object.ensemble(), now, options.keep);
+        is_expired.map_or(Ok(()), |is_expired| expiry::remove_expired(&mut *store, is_expired)).and(noted)
     });
     if let Err(why) = deleted {
         // No failure of the backup: a bucket with object lock refuses deletes.

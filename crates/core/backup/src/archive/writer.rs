@@ -12,6 +12,7 @@ use tracing::warn;
 
 use super::expiry::has_other_keys;
 use super::newest::{NEWEST, Newest};
+use super::outline::Outline;
 use super::restore::{points, reach};
 use super::{Object, ObjectStore, encode_entries, named};
 use crate::BackupOptions;
@@ -207,7 +208,7 @@ impl ArchiveWriter {
         let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.left_out) else {
             return Ok(());
         };
-        let objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
+        let objects = Outline::read(store)?.objects;
         let state = points(&objects, progress.ensemble).last();
         let reached = state.map_or(0, |state| reach(&objects, progress.ensemble, state.index));
         if reached < self.saved {
@@ -241,12 +242,12 @@ impl ArchiveWriter {
 
     /// How far the archive of this ensemble reaches already. Another member of the same name may have written it.
     fn found(&mut self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
-        let names = store.list()?;
-        let mut objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
+        let Outline { mut objects, run_ends, keys, .. } = Outline::read(store)?;
         objects.retain(|object| object.ensemble() == ensemble);
-        self.has_other_keys = has_other_keys(&names, &self.options);
+        self.has_other_keys = has_other_keys(&keys, &self.options);
         self.newest = Newest::default();
-        objects.iter().for_each(|object| self.newest.add(*object));
+        let real = objects.iter().filter(|object| matches!(object, Object::Snapshot { .. })).chain(&run_ends);
+        real.filter(|object| object.ensemble() == ensemble).for_each(|object| self.newest.add(*object));
         let Some(Object::Snapshot { index, time_milliseconds: newest_snapshot, .. }) = self.newest.state else {
             return Ok(None);
         };

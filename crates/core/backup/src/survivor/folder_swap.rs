@@ -9,12 +9,42 @@ use std::path::{Path, PathBuf};
 
 use log::crash_site;
 
-use node::{DIARY_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfinished_recovery as unfinished};
+use node::{
+    DIARY_FOLDER, FORMER_FOLDER, LOG_FOLDER, Options, PEERS_FOLDER, SNAPSHOT_FOLDER, former_folders,
+    unfinished_recovery as unfinished,
+};
 
 /// The folders that come before the new log.
 const OTHERS: [&str; 3] = [SNAPSHOT_FOLDER, PEERS_FOLDER, DIARY_FOLDER];
-/// What the folder of the old ones is called, with the seconds since 1970 behind it.
-const BEFORE: &str = "before-";
+/// A data folder keeps the data from before this many recoveries. Only a person can tell that they are not needed any more.
+const FORMER_FOLDERS_MAX: usize = 8;
+
+/// Whether a data folder may keep the data from before one more recovery.
+///
+/// # Errors
+/// It has reached the limit, or cannot be read.
+pub fn check_former_folders(data: &Path) -> io::Result<()> {
+    let former = former_folders(data)?;
+    match former.first().filter(|_| former.len() >= FORMER_FOLDERS_MAX) {
+        None => Ok(()),
+        Some(oldest) => Err(io::Error::other(format!(
+            "it holds the data from before {} recoveries, the limit is {FORMER_FOLDERS_MAX}. Move {} elsewhere, or delete it",
+            former.len(),
+            oldest.display()
+        ))),
+    }
+}
+
+/// The options with which the new folders are made.
+pub(crate) fn prepare(options: &Options) -> io::Result<Options> {
+    check_former_folders(&options.data)?;
+    let data = unfinished(&options.data);
+    if data.exists() {
+        // Of an attempt that was interrupted before anything was set aside.
+        fs::remove_dir_all(&data)?;
+    }
+    Ok(Options { data, ..options.clone() })
+}
 
 /// Whether the old log is set aside and the new one has not taken its place.
 fn is_half_done(data: &Path) -> bool {
@@ -30,7 +60,7 @@ pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     sync(&unfinished(data))?;
     crash_site("survivor.before-setting-aside");
     // A script may repeat the command within a second.
-    let name = |seconds: u64| data.join(format!("{BEFORE}{seconds}"));
+    let name = |seconds: u64| data.join(format!("{FORMER_FOLDER}{seconds}"));
     let aside = name((unix_seconds..u64::MAX).find(|seconds| !name(*seconds).is_dir()).unwrap_or(unix_seconds));
     fs::create_dir(&aside)
         .map_err(|error| io::Error::new(error.kind(), format!("{} cannot be made: {error}", aside.display())))?;
@@ -48,15 +78,10 @@ pub(super) fn finish(data: &Path) -> io::Result<bool> {
     if !is_half_done(data) {
         return Ok(false);
     }
-    let mut newest = None;
-    for entry in fs::read_dir(data)? {
-        let name = entry?.file_name();
-        newest = newest.max(name.to_str().and_then(|name| name.strip_prefix(BEFORE)?.parse::<u64>().ok()));
-    }
-    let newest = newest.ok_or_else(|| {
-        io::Error::other(format!("the old log was set aside in {}/{BEFORE}…, and that is gone", data.display()))
+    let newest = former_folders(data)?.pop().ok_or_else(|| {
+        io::Error::other(format!("the old log was set aside in {}/{FORMER_FOLDER}…, and that is gone", data.display()))
     })?;
-    take_places(data, &data.join(format!("{BEFORE}{newest}")))?;
+    take_places(data, &newest)?;
     Ok(true)
 }
 

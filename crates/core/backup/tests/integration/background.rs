@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_backup::{
-    BackupOptions, FolderStore, Place, Until, archive_states, force_new_ensemble, read_survivor, restore_archive, start,
+    BackupOptions, FolderStore, History, Place, Until, archive_states, force_new_ensemble, read_survivor,
+    restore_archive, start,
 };
 use node::{Handle, Limits, MemberAddress, MembershipChange, Options, Running, Status};
 use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
@@ -110,15 +111,16 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
 
     let running = alone(&options, None).await;
     assert_eq!(running.handle().view().state.hash(), hash, "nothing is lost");
-    assert!(read_survivor(&data, &options, &protocols()).is_err(), "a member that runs is no survivor");
+    assert!(read_survivor(&data, &protocols()).is_err(), "a member that runs is no survivor");
     running.stop().await;
 
-    let survivor = read_survivor(&data, &options, &protocols()).unwrap();
-    assert_eq!((survivor.state.hash(), survivor.problems.len()), (hash, 0));
-    assert_eq!(survivor.identity.name, "m1");
-    let number = survivor.members.ensemble_id;
+    let survivor = read_survivor(&data, &protocols()).unwrap();
+    assert_eq!((survivor.identity.name.as_str(), survivor.problems.len()), ("m1", 0));
+    let number = survivor.ensemble_id;
+    let history = History::of(&mut [survivor], &options, &protocols()).unwrap();
+    assert_eq!((history.state.hash(), history.lost), (hash, None));
     let place = std::fs::metadata(&data).unwrap().ino();
-    let aside = force_new_ensemble(&options, &protocols(), survivor, 1).unwrap();
+    let aside = force_new_ensemble(&options, &protocols(), history, 1).unwrap();
     assert!(aside.join("log").exists());
     assert_eq!(std::fs::metadata(&data).unwrap().ino(), place, "a folder on which a disk is mounted has to stay");
     let running = alone(&options, None).await;
@@ -156,6 +158,27 @@ async fn the_continuous_backup_gives_every_revision_back() {
         let restored = restore_archive(&backup.place, &protocols(), None, Until::Revision(revision)).unwrap();
         assert_eq!(restored.state.hash(), hash, "revision {revision}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_frees_the_history_that_the_member_has_compacted() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
+    options.limits.history_revisions = 10;
+    let (place, flush_interval) = (Place::folder(&folder.path().join("archive")), Duration::from_millis(20));
+    let backup = BackupOptions { place, flush_interval, ..BackupOptions::default() };
+    let running = alone(&options, Some(backup.clone())).await;
+    let handle = running.handle();
+    wait_for_status(&handle, "the full copy", |status| status.backup.as_ref().is_some_and(|one| one.snapshots > 0))
+        .await;
+    for _ in 0..100 {
+        put(&handle, 1, 100).await;
+    }
+    let is_saved = |status: &Status| status.backup.as_ref().is_some_and(|one| one.reached == status.applied);
+    wait_for_status(&handle, "a saved compaction", |status| status.compacted > 50 && is_saved(status)).await;
+    running.stop().await;
+    let restored = restore_archive(&backup.place, &protocols(), None, Until::Newest).unwrap();
+    assert!(restored.state.compacted() > 50 && restored.state.is_reclaimed());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -278,7 +278,7 @@ fn the_inspector_shows_everything_there_is() {
             others += 1;
         }
         Finding::Segment { header, .. } => assert_eq!(header.salt, 0xc0de),
-        Finding::Unreadable { file, .. } => panic!("{file} can be read"),
+        Finding::Unreadable { file, .. } | Finding::Aside { file } => panic!("{file} is not damaged"),
     })
     .unwrap();
     assert_eq!((data, summary.records), (records.len(), records.len()));

@@ -6,7 +6,7 @@ use conclave_log::memory::MemoryStorage;
 use conclave_log::salvage::KnownEnd;
 use conclave_log::{Append, Log, LogOptions, OpenError, Place, Record, read_records};
 
-use crate::salvage::salvage_records;
+use crate::salvage::{salvage_records, set_aside};
 
 const FIRST: &str = "00000000000000000001.segment";
 
@@ -57,7 +57,7 @@ fn a_mark_across_the_end_of_a_piece_still_proves_damage() {
         assert_eq!(Log::open(storage.fork(), options()).unwrap().1.len(), 2);
         storage.edit(FIRST, |bytes| bytes[4096] ^= 1);
         assert!(matches!(Log::open(storage.fork(), options()), Err(OpenError::Damaged { .. })), "{length}");
-        assert_eq!(salvage_records(&mut storage.kill()).2, [all[1].1.clone()], "{length}");
+        assert_eq!(salvage_records(&mut storage.kill()).1, [all[1].1.clone()], "{length}");
     }
 }
 
@@ -65,10 +65,10 @@ fn a_mark_across_the_end_of_a_piece_still_proves_damage() {
 fn a_log_is_salvaged_around_a_loss_of_whole_pieces() {
     let (mut storage, ..) = written(&[100_000; 9]);
     storage.make_unreadable(FIRST, 350_000..750_000);
-    let (left, before, behind) = salvage_records(&mut storage);
-    assert_eq!((before.len(), behind.len(), &left.end), (6, 3, &KnownEnd::Read));
-    left.cut(&mut storage, &options(), true, &[Append { group: 1, parts: &[] }], b"").unwrap();
-    assert!(Log::open(storage, options()).unwrap().1[..6] == before);
+    let (left, intact) = salvage_records(&mut storage);
+    assert_eq!((intact.len(), left.end), (9, KnownEnd::Read));
+    left.replace_log(&mut storage, &options(), &[Append { group: 1, parts: &[] }], b"").unwrap();
+    assert!(set_aside(&mut storage) == intact);
 }
 
 #[test]

@@ -1,14 +1,14 @@
-//! Tests of salvage: it keeps all records before the damage and the intact ones behind it, and never claims an end that it did not
-//! read. A salvaged log opens again, wherever a crash interrupts the salvaging.
+//! Tests of salvage: it finds all intact records, and never claims an end that it did not read. A salvaged log opens again and its
+//! records stay, wherever a crash interrupts the salvaging.
 
 use std::ops::ControlFlow;
 
+use conclave_log::aside::segment_files;
 use conclave_log::inspect::{Finding, inspect};
 use conclave_log::memory::{MemoryStorage, MisdirectedWrite};
 use conclave_log::salvage::KnownEnd;
 use conclave_log::{Append, Log, LogOptions, OpenError, Record, RecordKind, Salvage, Sequence};
 
-const ROOM: u64 = 256;
 const GROUP: u32 = 4;
 
 fn options() -> LogOptions {
@@ -37,22 +37,33 @@ fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
     (storage, records, note(batches - 1))
 }
 
-fn salvage(storage: &mut MemoryStorage, room: u64) -> Result<Salvage, OpenError> {
-    conclave_log::salvage(storage, room, drop)
+fn salvage(storage: &mut MemoryStorage) -> Result<Salvage, OpenError> {
+    conclave_log::salvage(storage, drop)
 }
 
-/// Also gives the records that can stay, and the intact ones behind them.
-pub(crate) fn salvage_records(storage: &mut MemoryStorage) -> (Salvage, Vec<Record>, Vec<Record>) {
-    let (mut all, mut before) = (Vec::new(), Vec::new());
-    let left = conclave_log::salvage(storage, ROOM, |record| all.push(record)).unwrap();
-    let keep = |_, record| {
-        before.push(record);
-        ControlFlow::<()>::Continue(())
-    };
-    left.replay(storage, keep).unwrap();
-    let behind = all.split_off(before.len());
-    assert!(all == before);
-    (left, before, behind)
+/// Also gives the intact records.
+pub(crate) fn salvage_records(storage: &mut MemoryStorage) -> (Salvage, Vec<Record>) {
+    let mut all = Vec::new();
+    (conclave_log::salvage(storage, |record| all.push(record)).unwrap(), all)
+}
+
+/// The intact records in the files that are set aside.
+pub(crate) fn set_aside(storage: &mut MemoryStorage) -> Vec<Record> {
+    let mut all = Vec::new();
+    for file in segment_files(storage).unwrap().iter().filter(|file| file.is_aside) {
+        let mut keep = |_, record| {
+            all.push(record);
+            ControlFlow::Continue(())
+        };
+        file.scan(storage, 0, &mut keep).unwrap();
+    }
+    all
+}
+
+/// Whether all of `some` are among `all`, in the same order.
+fn is_part(some: &[Record], all: &[Record]) -> bool {
+    let mut rest = all.iter();
+    some.iter().all(|found| rest.any(|written| written == found))
 }
 
 fn segments(storage: &MemoryStorage) -> Vec<String> {
@@ -85,30 +96,26 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
         Err(refusal) => refusal,
     };
     let mut storage = damaged.kill();
-    let (left, before, behind) = salvage_records(&mut storage);
-    assert!(records.starts_with(&before), "{refusal}: not what was written first");
-    let mut rest = records[before.len()..].iter();
-    for found in &behind {
-        assert!(rest.any(|written| written == found), "{refusal}: found what was never written, or out of order");
-    }
-    let last = records.last().unwrap().sequence;
-    let read_last = before.iter().chain(&behind).any(|record| record.sequence == last);
-    assert!(left.end != KnownEnd::Read || read_last, "{refusal}: the last record was not read");
-    let end = left.end.clone();
+    let (left, intact) = salvage_records(&mut storage);
+    assert!(is_part(&intact, records), "{refusal}: found what was never written, or out of order");
+    assert!(left.end != KnownEnd::Read || intact.last() == records.last(), "{refusal}: the last record was not read");
+    assert!(left.end != KnownEnd::Noted || left.note == note(84), "{refusal}: the note is not the last one");
+    let end = left.end;
 
     let continued: [&[u8]; 1] = [b"continued"];
     let append = [Append { group: GROUP, parts: &continued }];
-    left.cut(&mut storage, &options(), left.can_keep(), &append, b"after").unwrap();
+    left.replace_log(&mut storage, &options(), &append, b"after").unwrap();
+    let kept = set_aside(&mut storage);
+    assert!(is_part(&intact, &kept) && is_part(&kept, records), "{refusal}: other records are set aside");
     let (mut log, found, _) = Log::open(storage, options()).unwrap();
-    assert!(found.starts_with(&before) && found.len() == before.len() + 1, "{refusal}");
-    assert_eq!(&found.last().unwrap().bytes[..], b"continued");
+    assert!(found.len() == 1 && found[0].bytes == b"continued"[..], "{refusal}");
     log.append(&append).unwrap();
     Some(end)
 }
 
 #[test]
 fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
-    let (storage, records, note) = sample(85);
+    let (storage, records, _) = sample(85);
     let (last_file, begin, end) = last_record(&storage);
     let (mut read, mut noted) = (0, 0);
     for file in segments(&storage) {
@@ -119,9 +126,8 @@ fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
             match check(&damaged, &records) {
                 None => {}
                 Some(KnownEnd::Read) => read += 1,
-                Some(KnownEnd::Noted(found)) => {
+                Some(KnownEnd::Noted) => {
                     assert!(file == last_file && (begin..end).contains(&place), "byte {place} of {file}");
-                    assert_eq!(found, note);
                     noted += 1;
                 }
                 Some(KnownEnd::Unknown) => panic!("byte {place} of {file}: the end is in another place"),
@@ -133,7 +139,7 @@ fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
 
 #[test]
 fn of_a_log_of_which_the_disk_lost_a_block_the_end_is_known_unless_it_stood_there() {
-    let (storage, records, note) = sample(85);
+    let (storage, records, _) = sample(85);
     let (last_file, begin, end) = last_record(&storage);
     let mut read = 0;
     for file in segments(&storage) {
@@ -145,7 +151,7 @@ fn of_a_log_of_which_the_disk_lost_a_block_the_end_is_known_unless_it_stood_ther
             match check(&damaged, &records) {
                 None => {}
                 Some(KnownEnd::Read) => read += 1,
-                Some(KnownEnd::Noted(found)) => assert!(near_the_end && found == note, "byte {block} of {file}"),
+                Some(KnownEnd::Noted) => assert!(near_the_end, "byte {block} of {file}"),
                 Some(KnownEnd::Unknown) => assert!(near_the_end || block == 0, "byte {block} of {file}"),
             }
         }
@@ -168,7 +174,7 @@ fn of_a_shortened_log_the_end_is_unknown_unless_the_mark_is_there() {
             match known {
                 KnownEnd::Read => assert!(*file != last_file || place >= mark_end, "byte {place} of {file}"),
                 KnownEnd::Unknown => assert!(*file == last_file && place < mark_end, "byte {place} of {file}"),
-                KnownEnd::Noted(_) => panic!("nothing of a shortened file has a note without its record"),
+                KnownEnd::Noted => panic!("nothing of a shortened file has a note without its record"),
             }
         }
         let lost = storage.fork();
@@ -183,6 +189,8 @@ fn salvaging_may_be_interrupted_anywhere() {
     let (storage, records, _) = sample(85);
     let file = &segments(&storage)[1];
     storage.edit(file, |bytes| bytes[6000] ^= 1);
+    let (_, intact) = salvage_records(&mut storage.fork());
+    assert_eq!(intact.len(), records.len() - 1);
     let continued: [&[u8]; 1] = [b"continued"];
     let append = [Append { group: GROUP, parts: &continued }];
     let mut finished = false;
@@ -190,20 +198,19 @@ fn salvaging_may_be_interrupted_anywhere() {
         for seed in 0..10 {
             let mut interrupted = storage.fork();
             interrupted.halt_after(operations);
-            let left = salvage(&mut interrupted, ROOM).unwrap();
-            finished = left.cut(&mut interrupted, &options(), true, &append, b"after").is_ok();
+            let left = salvage(&mut interrupted).unwrap();
+            finished = left.replace_log(&mut interrupted, &options(), &append, b"after").is_ok();
             let mut after = interrupted.crash(seed);
             if let Err(refusal) = Log::open(after.kill(), options()) {
                 assert!(matches!(refusal, OpenError::Damaged { .. } | OpenError::MissingSegment { .. }), "{refusal}");
                 after = after.kill();
-                let left = salvage(&mut after, ROOM).unwrap();
+                let left = salvage(&mut after).unwrap();
                 assert_eq!(left.end, KnownEnd::Read, "what was behind the damage is there until it is not needed");
-                left.cut(&mut after, &options(), true, &append, b"after").unwrap();
+                left.replace_log(&mut after, &options(), &append, b"after").unwrap();
             }
             let (_, found, _) = Log::open(after.kill(), options()).unwrap();
-            let kept = found.iter().zip(&records).take_while(|(found, written)| found == written).count();
-            assert!(found[kept..].iter().all(|record| &record.bytes[..] == b"continued"), "after {operations}");
-            assert!(!found[kept..].is_empty(), "after {operations}");
+            assert!(found.len() == 1 && found[0].bytes == b"continued"[..], "after {operations}");
+            assert!(set_aside(&mut after.kill()) == intact, "after {operations}");
         }
     }
     assert!(finished, "the last attempts were not interrupted");
@@ -229,9 +236,9 @@ fn the_end_of_a_damaged_log_is_known_wherever_the_process_died() {
         let damaged = storage.kill();
         let oldest = &segments(&damaged)[0];
         damaged.edit(oldest, |bytes| bytes[6000] ^= 1);
-        let (left, before, behind) = salvage_records(&mut damaged.kill());
+        let (left, intact) = salvage_records(&mut damaged.kill());
         assert_eq!(left.end, KnownEnd::Read, "after {operations} operations: {:?}", segments(&damaged));
-        let last = before.iter().chain(&behind).next_back().unwrap().sequence;
+        let last = intact.last().unwrap().sequence;
         assert!(last >= records.last().unwrap().sequence, "after {operations} operations");
     }
     assert!(rolled > 0, "a segment was full on the way");
@@ -243,14 +250,14 @@ fn a_segment_that_is_lost_behind_a_damaged_one_is_missed() {
     let files = segments(&storage);
     let [.., damaged, lost] = &files[..] else { panic!("a log of several segments: {files:?}") };
     storage.edit(damaged, |bytes| bytes[6000] ^= 1);
-    assert_eq!(salvage(&mut storage.kill(), ROOM).unwrap().end, KnownEnd::Read);
+    assert_eq!(salvage(&mut storage.kill()).unwrap().end, KnownEnd::Read);
     storage.lose(lost);
-    assert_eq!(salvage(&mut storage.kill(), ROOM).unwrap().end, KnownEnd::Unknown);
+    assert_eq!(salvage(&mut storage.kill()).unwrap().end, KnownEnd::Unknown);
 }
 
-/// An opening reads only the two newest segments past the system's cache, and behind a cut those are others.
+/// An opening reads only the two newest segments past the system's cache.
 #[test]
-fn damage_that_the_cache_hides_is_cut_out_with_the_damage_that_is_seen() {
+fn damage_that_the_cache_hides_is_found_with_the_damage_that_is_seen() {
     let (storage, records, _) = sample(170);
     let files = segments(&storage);
     let [.., oldest, older, _newest] = &files[..] else { panic!("a log of three segments: {files:?}") };
@@ -276,8 +283,8 @@ fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_sta
     let mut damaged = storage.kill();
     let refusal = Log::open(damaged.clone(), options()).err();
     assert!(matches!(refusal, Some(OpenError::Damaged { .. })), "{refusal:?}");
-    let (left, before, behind) = salvage_records(&mut damaged);
-    assert_eq!((before.len(), behind.len(), left.end), (10, 2, KnownEnd::Read));
+    let (left, intact) = salvage_records(&mut damaged);
+    assert_eq!((intact.len(), left.end), (12, KnownEnd::Read));
 }
 
 #[test]
@@ -297,20 +304,33 @@ fn salvaging_may_be_interrupted_anywhere_though_the_newest_segment_is_unused() {
         for operations in 0..30 {
             let mut interrupted = damaged.fork();
             interrupted.halt_after(operations);
-            let left = salvage(&mut interrupted, ROOM).unwrap();
-            let done = left.cut(&mut interrupted, &options(), true, &append, b"after").is_ok();
+            let left = salvage(&mut interrupted).unwrap();
+            let done = left.replace_log(&mut interrupted, &options(), &append, b"after").is_ok();
             let mut after = interrupted.crash(operations);
             if Log::open(after.kill(), options()).is_err() {
                 assert!(!done);
                 after = after.kill();
-                let left = salvage(&mut after, ROOM).unwrap();
-                let known = left.end == KnownEnd::Read || left.end == KnownEnd::Noted(b"after".as_slice().into());
-                assert!(known, "{died_after}, {operations}: {:?} of {:?}", left.end, segments(&after));
-                left.cut(&mut after, &options(), true, &append, b"after").unwrap();
+                let left = salvage(&mut after).unwrap();
+                assert_eq!(left.end, KnownEnd::Read, "{died_after}, {operations}: {:?}", segments(&after));
+                left.replace_log(&mut after, &options(), &append, b"after").unwrap();
                 again += 1;
             }
             Log::open(after.kill(), options()).unwrap();
         }
     }
     assert!(again > 100, "{again} were interrupted in the middle");
+}
+
+#[test]
+fn a_lost_header_costs_no_record_even_of_the_only_segment() {
+    for batches in [3, 70] {
+        let (storage, records, note) = sample(batches);
+        for file in segments(&storage) {
+            let mut damaged = storage.fork();
+            damaged.edit(&file, |bytes| bytes[..4096].fill(0));
+            let (left, found) = salvage_records(&mut damaged);
+            assert!(records.iter().all(|record| found.contains(record)), "{file}");
+            assert_eq!((left.end, &left.note[..]), (KnownEnd::Read, &note[..]), "{file}");
+        }
+    }
 }

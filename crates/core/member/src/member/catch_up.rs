@@ -67,6 +67,7 @@ impl Member {
     /// Has the newest snapshot sent to a member.
     pub(super) fn send_snapshot(&mut self, to: NodeId) {
         self.storage.catch_up.keep_log_for(to);
+        self.send_term_starts(to);
         self.effects.send_snapshot.push(to);
     }
 

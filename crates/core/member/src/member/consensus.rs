@@ -1,7 +1,7 @@
 //! Effects of Raft: role changes, committed entries, ReadIndex results, messages and writes. It may not
 //! know where questions come from.
 
-use raft::{Body, Entry, Index, RaftRefusal, Role, SoftState, Tag};
+use raft::{Body, Entry, Index, LogId, RaftRefusal, Role, SoftState, Tag};
 use state::State;
 
 use super::Member;
@@ -27,6 +27,7 @@ impl Member {
                 self.effects.applied.push((committed.index.0, entry));
             }
             self.settled_by(&committed);
+            self.note_commit(LogId::new(committed.term, committed.index));
         }
         self.start_leading(now);
         for (tag, index) in effects.reads {

@@ -187,6 +187,8 @@ pub enum Event {
     DiskShort(Option<DiskShortage>),
     /// The sizes of its files, and the free space. Told about twice a second.
     DiskMeasured(DiskUsage),
+    /// The process holds most of `limits.memory_bytes`. Told about twice a second, as long as it does.
+    MemoryShort,
     /// The log cannot be written any more: what the disk holds is unknown from here on.
     LogFailed {
         /// What the log said.
@@ -226,7 +228,10 @@ pub enum Event {
         number: NodeId,
     },
     /// A peer knows this member's number with another data folder.
-    FolderRefused,
+    FolderRefused {
+        /// That peer.
+        by: NodeId,
+    },
     /// A member with an empty data folder asks to be added. Answered at once with [`Answer::Join`].
     Join {
         /// The tag of the answer.
@@ -299,10 +304,14 @@ pub struct MemberEffects {
     pub send: Vec<(NodeId, PeerMessage)>,
     /// Records for the log, in order. Report each with [`Event::Written`].
     pub write: Vec<Write<Batch>>,
+    /// The newest entry that was committed in its own term, for the note behind the log. Nothing waits for that note.
+    pub committed: Option<LogId>,
     /// Read these entries from the log, away from the core thread. Report each read with [`Event::Fetched`].
     pub fetch: Vec<Fetch>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
     pub save_snapshot: Option<SnapshotRequest>,
+    /// Write this diverged state into a file that is set aside. Nothing waits for it.
+    pub keep_diverged: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.
     pub jobs: Vec<Job>,
     /// What was applied, by its index, if this member keeps a continuous backup: for that, after `publish`.

@@ -9,7 +9,7 @@
 //! - **A request removes only the member at its own peer address.** A copied file must not displace a member that reboots.
 //! - **Only the leader decides, at once.** No request is forwarded or queued, so the silence of the old holder is never old news.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{Input, Membership, Message, NodeId};
 
@@ -31,8 +31,8 @@ const REASON_MAX: usize = 1000;
 pub(super) struct Joining {
     /// Until this time, in nanoseconds, an empty member gives all listed members the chance to refuse its folder.
     listens_until: u64,
-    /// A peer knows this member's number with another folder.
-    is_refused: bool,
+    /// The peers that know this member's number with another folder.
+    refused_by: BTreeSet<NodeId>,
     /// The outcome of its last request.
     reason: Option<String>,
     /// As leader: the members that a request wants to replace, and the time awake since which each has been silent.
@@ -43,7 +43,7 @@ impl Joining {
     pub(super) fn new(now: Now, limits: &Limits) -> Joining {
         let wait = u64::try_from(limits.bootstrap_wait.as_nanos()).unwrap_or(u64::MAX);
         let listens_until = now.nanoseconds.saturating_add(wait);
-        Joining { listens_until, is_refused: false, reason: None, silent_since: BTreeMap::new() }
+        Joining { listens_until, refused_by: BTreeSet::new(), reason: None, silent_since: BTreeMap::new() }
     }
 
     /// A peer takes part in consensus.
@@ -62,16 +62,22 @@ impl Member {
     #[must_use]
     pub fn join_request(&self) -> Option<JoinRequest> {
         let member = self.options.own().filter(|_| self.options.limits.auto_join && self.is_blank())?.clone();
-        let is_refused = self.membership.joining.is_refused;
+        let is_refused = !self.membership.joining.refused_by.is_empty();
         Some(JoinRequest { ensemble: self.options.ensemble.clone(), member, is_refused })
     }
 
     /// A peer knows this member's number with another folder. An empty member then takes no data under that number.
-    pub(super) fn folder_refused(&mut self) {
+    pub(super) fn folder_refused(&mut self, by: NodeId) {
+        self.schedule.status_due |= self.membership.joining.refused_by.insert(by);
         if self.join_request().is_some() {
-            self.membership.joining.is_refused = true;
             self.membership.wait_for_number();
         }
+    }
+
+    /// The members that refuse this member although it has data. Only a leader that never met its lost folder gave it those.
+    pub(super) fn refusing_peers(&self) -> impl Iterator<Item = NodeId> {
+        let refuses = |peer: &NodeId| self.raft.membership().contains(*peer) && !self.ensemble.connected.contains(peer);
+        self.membership.joining.refused_by.iter().copied().filter(refuses).filter(|_| !self.is_empty())
     }
 
     /// Keeps the outcome of this member's request for its status, and notes each new one.

@@ -57,18 +57,22 @@ impl Member {
     pub(super) fn fetched(&mut self, now: Now, fetch: Fetch, entries: Result<Entries<Batch>, String>) {
         if let Err(why) = &entries
             && self.raft.is_current(&fetch)
+            && !matches!(fetch.reader, Reader::SetAside(_))
         {
             let what = format!("cannot read log entry {}: {why}", fetch.first.index);
             if fetch.first.index > self.applied {
                 return self.fail(DiaryKind::Fatal, format!("{what}. Restart this member, which checks its log"));
             }
-            self.read_met_damage(&what);
+            self.read_met_damage(fetch.first.index, what);
         }
         if let Reader::Peer(id) = fetch.reader {
             self.storage.catch_up.keep_log_for(id);
         }
         match fetch.reader {
             Reader::Driver => self.fetched_for_repair(now, &fetch, &entries.unwrap_or_default()),
+            Reader::Repair(member) | Reader::SetAside(member) => {
+                self.fetched_for_log_repair(member, fetch.first, entries.unwrap_or_default());
+            }
             Reader::Apply | Reader::Peer(_) => self.raft.step(Input::Fetched(fetch, entries.unwrap_or_default())),
         }
     }

@@ -395,8 +395,9 @@ impl Member {
         let uncommitted =
             proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
         let certain = Roster::of(applied);
+        let in_log = uncommitted.map_or(roster.identity, |(_, before)| before);
         Peers {
-            ensemble_id: uncommitted.map_or(roster.identity, |(_, before)| before),
+            ensemble_id: self.storage.log_repair.ensemble_id.unwrap_or(in_log),
             list: self.known_members(),
             last_id: certain.last_id,
             is_survivor: restored::is_marked(&certain) && certain.members.keys().eq([&self.options.id]),

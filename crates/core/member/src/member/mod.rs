@@ -12,6 +12,7 @@ mod bootstrap;
 mod catch_up;
 mod checkpoints;
 mod confirmation;
+mod conflict;
 mod consensus;
 #[cfg(debug_assertions)]
 mod damage;
@@ -33,6 +34,7 @@ mod leading;
 mod lease_ages;
 mod leases;
 mod log_memory;
+mod log_repair;
 mod membership;
 mod parts;
 mod progress;
@@ -60,6 +62,7 @@ use state::State;
 pub use self::archiving::Archived;
 use self::bootstrap::Bootstrap;
 use self::confirmation::Confirmation;
+use self::conflict::CommitGuard;
 pub use self::consensus::apply_batch;
 use self::diary_writer::DiaryWriter;
 pub use self::disk_space::DiskShortage;
@@ -70,6 +73,7 @@ use self::joining::Joining;
 use self::leading::LeaderState;
 pub use self::leading::{Job, JobResult};
 use self::lease_ages::LeaseAges;
+use self::log_repair::LogRepair;
 use self::membership::MembershipState;
 use self::parts::{Integrity, PeerState, PendingApply, Reports, Schedule, Storage};
 use self::progress::Progress;
@@ -160,6 +164,8 @@ impl Member {
         };
         let timers = Timers::new(options.pacing(), random.next(), now.nanoseconds);
         let snapshots = SnapshotPlan::restore(&recovered, &state, &options.limits);
+        let storage = Storage::new(snapshots, LogRepair::new(&recovered));
+        let integrity = Integrity { guard: CommitGuard::new(recovered.committed), ..Integrity::default() };
         let raft = Raft::restore(config, recovered);
         let applied = raft.applied();
         let log_end = raft.last();
@@ -201,8 +207,8 @@ impl Member {
             committed: state,
             applied,
             preparation: PendingApply::default(),
-            integrity: Integrity::default(),
-            storage: Storage::new(snapshots),
+            integrity,
+            storage,
             forwarder,
             warm_up: WarmUp::default(),
             leading: None,
@@ -298,7 +304,7 @@ impl Member {
             Event::GiveWay { to, why } => self.give_way(to, why),
             Event::Removed { by } => self.expelled(now, by),
             Event::Numbered { number } => self.numbered(number),
-            Event::FolderRefused => self.folder_refused(),
+            Event::FolderRefused { by } => self.folder_refused(by),
             Event::Join { tag, request } => self.join(now, tag, &request),
             Event::NextJoinRequest { tag } => self.next_join_request(tag),
             Event::JoinAnswered { reason } => self.join_answered(&reason),
@@ -315,6 +321,7 @@ impl Member {
             Event::CorruptionGone { file } => self.corruption_gone(&file),
             Event::Scrubbed { files, bytes } => self.scrubbed(now, files, bytes),
             Event::DiskMeasured(usage) => self.disk_measured(usage),
+            Event::MemoryShort => self.memory_short(now),
             Event::DiskShort(shortage) => self.disk_short(now, shortage),
             Event::LogFailed { why } => self.fail(DiaryKind::Fatal, format!("the log failed: {why}")),
             Event::Stop => {
@@ -352,6 +359,7 @@ impl Member {
         self.schedule.hurried |= marks.applied < marks.commit && self.raft.unapplied().next().is_some();
         self.apply_announced(now);
         self.continue_repair(now);
+        self.continue_log_repair(now);
         self.trim_log_memory();
         self.gate.open(&mut self.effects.send);
         self.follow_membership();
@@ -359,6 +367,7 @@ impl Member {
         self.effects.send.extend(self.diary.pings());
         self.publish();
         self.reclaim();
+        self.defragment();
         self.retire(now);
         self.effects.answers = self.forwarder.take_answers();
         self.effects.request_traces = std::mem::take(&mut self.forwarder.tracer.traces);
@@ -419,6 +428,7 @@ impl Member {
             // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
             let campaigns = edge == TimerEvent::ElectionTimeout && self.soft_state.role != Role::Leader;
             let waits = self.membership.waits() || self.delays_bootstrap() || self.is_unfit_to_campaign();
+            let waits = waits || self.integrity.guard.conflict().is_some();
             let passes = campaigns && (waits || self.integrity.repair.lets_pass() || self.lets_others_campaign());
             if !passes {
                 self.raft.step(edge.into());
@@ -465,6 +475,7 @@ impl Member {
         self.peer_unfit(peer, false);
         self.diary.lost(peer);
         self.ensemble.stalls.lost(peer);
+        self.storage.log_repair.connection_lost(peer);
         // Questions and answers under way may be gone with the connection.
         self.forwarder.parted(peer);
         self.leading.iter_mut().for_each(|leading| leading.branched(peer, None));

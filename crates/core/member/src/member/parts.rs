@@ -8,8 +8,10 @@ use super::announced::Announced;
 use super::apply_ahead::ApplyAhead;
 use super::bootstrap::Bootstrap;
 use super::catch_up::CatchUp;
+use super::conflict::CommitGuard;
 use super::digests::Digests;
 use super::disk_space::Space;
+use super::log_repair::LogRepair;
 use super::quota::{QuotaState, RefusalsNoted};
 use super::scrub::ScrubState;
 use super::snapshot_transfer::SnapshotTransfers;
@@ -46,10 +48,11 @@ pub(super) struct Storage {
     pub(super) announced_held: Index,
     pub(super) space: Space,
     pub(super) scrub: ScrubState,
+    pub(super) log_repair: LogRepair,
 }
 
 impl Storage {
-    pub(super) fn new(snapshots: SnapshotPlan) -> Storage {
+    pub(super) fn new(snapshots: SnapshotPlan, log_repair: LogRepair) -> Storage {
         Storage {
             snapshots,
             transfers: SnapshotTransfers::default(),
@@ -57,15 +60,17 @@ impl Storage {
             announced_held: Index::ZERO,
             space: Space::default(),
             scrub: ScrubState::default(),
+            log_repair,
         }
     }
 }
 
-/// The hash check of the replicas, and the repair of a state that fails it.
+/// The hash check of the replicas, the repair of a state that fails it, and the check of the leader's log.
 #[derive(Default)]
 pub(super) struct Integrity {
     pub(super) digests: Digests,
     pub(super) repair: StateRepair,
+    pub(super) guard: CommitGuard,
 }
 
 /// Work that is due, and its times in nanoseconds.

@@ -197,10 +197,12 @@ impl Member {
         let own = [
             (FindingKind::DiskStalled, self.is_disk_stalled(member)),
             (FindingKind::Behind, self.progress.lag.is_behind),
+            (FindingKind::LostEntries, self.raft.missing().is_some()),
             (FindingKind::FrequentElections, is_restless),
         ];
         let mut findings = self.findings_of_followers();
         findings.extend(own.into_iter().filter_map(|(kind, holds)| holds.then_some(Finding { member, kind })));
+        findings.extend(self.refusing_peers().map(|by| Finding { member, kind: FindingKind::FolderRefused { by } }));
         findings.extend(self.progress.remembered.keys());
         findings.sort_unstable();
         findings.dedup();

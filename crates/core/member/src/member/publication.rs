@@ -1,15 +1,24 @@
-//! Publication of the committed state to readers, and the reclaiming of compacted history after it.
+//! Publication of the committed state to readers, and the memory that is given back after it: compacted history, and
+//! sparse pages of the allocator.
 
 use raft::Index;
-use state::State;
+use state::{Defragmentation, State};
 
 use super::leading::LeaderState;
 use super::{Member, Published};
+use crate::Now;
+use crate::clock::MILLISECOND;
 
 /// Changes whose history is given back in one turn, if that did not add more.
 const RECLAIM_PER_TURN: u64 = 1024;
 /// Changes whose history is given back in one turn at most: where one added more, the next ones make up for it.
 const RECLAIM_AT_MOST: u64 = 32 * 1024;
+/// Bytes of rows that are moved in one turn.
+const DEFRAGMENT_PER_TURN: usize = 128 << 10;
+/// The shortest time from one defragmentation to the next, in nanoseconds.
+const DEFRAGMENT_EVERY: u64 = 2_000 * MILLISECOND;
+/// Only data up to this part of `limits.memory_bytes` are moved. A reader of an older state keeps the rows beside their copies.
+const DEFRAGMENT_SHARE: u64 = 8;
 
 /// The state that readers see.
 pub(super) struct Publication {
@@ -19,11 +28,15 @@ pub(super) struct Publication {
     reclaimed: bool,
     /// The value of `State::history_steps` when history was reclaimed last.
     history_steps: u64,
+    defragmentation: Option<Defragmentation>,
+    /// When the last one began, in nanoseconds, and the compaction point then.
+    defragmented: (u64, u64),
 }
 
 impl Publication {
     pub(super) fn new(index: Index, state: &State) -> Publication {
-        Publication { index, reclaimed: false, history_steps: state.history_steps() }
+        let history_steps = state.history_steps();
+        Publication { index, reclaimed: false, history_steps, defragmentation: None, defragmented: (0, 0) }
     }
 }
 
@@ -77,6 +90,32 @@ impl Member {
             // An idle member has few turns.
             self.schedule.hurried |= !state.is_reclaimed();
         }
+        self.publish_same_rows();
+    }
+
+    /// Begins a defragmentation, if rows have grown old since the last one.
+    pub(super) fn memory_short(&mut self, now: Now) {
+        let (limits, (began, compacted)) = (&self.options.limits, self.publication.defragmented);
+        let fits = limits.counted_bytes(&self.committed) <= limits.memory_bytes.unwrap_or(u64::MAX) / DEFRAGMENT_SHARE;
+        if fits && compacted < self.committed.compacted() && now.nanoseconds >= began.saturating_add(DEFRAGMENT_EVERY) {
+            self.publication.defragmented = (now.nanoseconds, self.committed.compacted());
+            self.publication.defragmentation.get_or_insert_default();
+        }
+    }
+
+    /// Moves the next rows of a defragmentation that is under way.
+    pub(super) fn defragment(&mut self) {
+        if self.publication.defragmentation.is_none() || self.has_branch() {
+            return;
+        }
+        let state = self.leading.as_mut().map_or(&mut self.committed, LeaderState::newest_mut);
+        self.publication.defragmentation.take_if(|pass| !state.defragment(pass, DEFRAGMENT_PER_TURN));
+        self.schedule.hurried = true;
+        self.publish_same_rows();
+    }
+
+    /// The newest state holds the same rows in less memory. That is freed once readers get this state.
+    fn publish_same_rows(&mut self) {
         match self.leading.as_ref().map(LeaderState::settled) {
             // It is shown with what is in flight.
             Some(None) => return,

@@ -20,6 +20,9 @@ impl Member {
     pub(super) fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
         self.diary.heard(from);
         self.check_stall_of(now, from);
+        if self.conflicts_with(from, &message) {
+            return;
+        }
         if self.soft_state.leader == Some(from) && matches!(message, PeerMessage::Raft(_)) {
             self.count_lease_time();
         }
@@ -63,6 +66,7 @@ impl Member {
             PeerMessage::Unfit { is_unfit } => self.peer_unfit(from, is_unfit),
             // The transport hands these to the front ends.
             PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}
+            PeerMessage::Repair(message) => self.handle_repair(from, message),
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
             // Only older releases need it.
             PeerMessage::Held { .. } => {}

@@ -6,13 +6,15 @@
 
 use std::collections::BTreeMap;
 
+use raft::Index;
+
 use super::Member;
 use crate::{DiaryKind, Now, ScrubStatus};
 
 /// Something on the disk that is not what was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Corruption {
-    /// A segment of the log, not the newest.
+    /// A segment of the log.
     Segment {
         /// By which it is told of again.
         file: String,
@@ -34,12 +36,15 @@ pub(super) struct ScrubState {
     told: ScrubStatus,
     /// Segments that are damaged and still part of the log, by file.
     damaged: BTreeMap<String, String>,
+    /// The newest entry that a read could not give, and why.
+    unreadable: Option<(Index, String)>,
 }
 
 impl ScrubState {
-    /// For people.
-    pub(super) fn status(&self) -> ScrubStatus {
-        ScrubStatus { damaged: self.damaged.values().cloned().collect(), ..self.told.clone() }
+    /// For people. The log begins behind `base`.
+    pub(super) fn status(&self, base: Index) -> ScrubStatus {
+        let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, what)| what);
+        ScrubStatus { damaged: self.damaged.values().chain(unreadable).cloned().collect(), ..self.told.clone() }
     }
 }
 
@@ -76,10 +81,12 @@ impl Member {
     }
 
     /// The file is purged before a round can find it, so it counts here.
-    pub(super) fn read_met_damage(&mut self, what: &str) {
+    pub(super) fn read_met_damage(&mut self, index: Index, what: String) {
         self.schedule.status_due = true;
         self.storage.scrub.told.found += 1;
         self.diary.note(DiaryKind::Damage, format!("{what}; a fresh snapshot replaces this part of the log"));
+        let unreadable = &mut self.storage.scrub.unreadable;
+        *unreadable = unreadable.take().max(Some((index, what)));
         self.storage.snapshots.order_and_let_go();
     }
 

@@ -192,9 +192,12 @@ impl Member {
         }
     }
 
-    /// Continues behind a snapshot of the leader's, unless this member got further in the meantime.
+    /// Continues behind a snapshot of a peer, unless this member got further in the meantime.
     pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
         // Whichever state is of no use any more: none is freed here, for that may take long.
+        if self.conflicts_with_snapshot(meta.last) {
+            return self.effects.discarded.push(state);
+        }
         let heals = self.integrity.repair.replaces_state();
         let unused = if heals { self.heal(now, &meta, state) } else { Some(self.take_up(now, meta, state)) };
         self.effects.discarded.extend(unused);

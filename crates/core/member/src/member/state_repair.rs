@@ -18,7 +18,7 @@ use raft::{Body, Entries, Fetch, Index, Input, NodeId, Reader, Role, SnapshotMet
 use state::State;
 
 use super::digests::{Digests, Divergence};
-use super::{Member, apply_batch};
+use super::{Member, SnapshotRequest, apply_batch};
 use crate::clock::{MILLISECOND, Now};
 use crate::message::PeerMessage;
 use crate::{Batch, DiaryKind, Reason};
@@ -125,6 +125,10 @@ impl Member {
                  serving and is repaired from the leader"
             ),
         );
+        // Nothing proves that the memory is at fault. This state may hold writes that an old copy has made the others forget.
+        let meta = self.raft.meta_at(self.applied).filter(|_| !self.storage.space.disks.budget.is_tight);
+        self.effects.keep_diverged =
+            meta.map(|meta| SnapshotRequest { meta, state: self.committed.clone(), alone: false });
         self.give_up_state(now, now.nanoseconds);
     }
 
@@ -227,10 +231,12 @@ impl Member {
         self.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
 
-    /// A peer needs the state after entry `above` or a later one.
+    /// A peer needs the state after entry `above` or a later one. Only a leader writes a snapshot for that.
     pub(super) fn state_wanted(&mut self, peer: NodeId, above: Index) {
         if self.leading.is_some() {
             self.send_state(peer, above);
+        } else if above > Index::ZERO && self.snapshot_for_repairs() >= above {
+            self.effects.send_snapshot.push(peer);
         }
     }
 

@@ -63,12 +63,13 @@ impl Member {
             members: members.collect(),
             changes: self.diary.changes(),
             transfers: self.storage.transfers.values().copied().collect(),
-            scrub: self.storage.scrub.status(),
+            scrub: self.storage.scrub.status(self.raft.positions().base.index),
             backup: self.reports.backup.clone(),
             log_memory_bytes: self.raft.held_weight() as u64,
             disk: self.storage.space.disks.usage,
             shortage: self.storage.space.status(),
             diverged,
+            loss: self.integrity.guard.conflict().or(self.storage.log_repair.loss()),
             election_allowance_milliseconds: self.ensemble.stalls.allowance_milliseconds(self.options.pacing()),
             obstacle: if reaches_leader { None } else { self.obstacle() },
             stall: self.stall_in_words(diverged),
@@ -97,6 +98,7 @@ impl Member {
     /// asks for an election: the leader that it knew of may lead on, but not for it. That it is connected again says nothing,
     /// for its process may be another one; what it says as a leader does.
     fn leader_in_reach(&self, diverged: bool) -> Option<NodeId> {
-        self.soft_state.leader.filter(|_| !diverged && self.soft_state.role != Role::PreCandidate)
+        let serves = !diverged && self.integrity.guard.conflict().is_none();
+        self.soft_state.leader.filter(|_| serves && self.soft_state.role != Role::PreCandidate)
     }
 }

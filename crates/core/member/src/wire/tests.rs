@@ -111,6 +111,25 @@ fn samples_of_front_ends() -> Vec<PeerMessage> {
     ]
 }
 
+#[test]
+fn messages_of_a_repair_come_back_as_they_were_sent() {
+    let (previous, first) = (LogId::new(Term(2), Index(8)), LogId::new(Term(3), Index(9)));
+    let spans = std::iter::once(raft::Span { previous, last: first }).collect();
+    for message in [
+        crate::RepairMessage::WantInventory,
+        crate::RepairMessage::Inventory(crate::Inventory { snapshot: Index(4), spans }),
+        crate::RepairMessage::WantEntries { first, last: Index(12) },
+        crate::RepairMessage::Entries { first, entries: Entries::none() },
+        crate::RepairMessage::TermStarts(vec![previous, first]),
+    ] {
+        let mut writer = Writer::default();
+        repair::write(&mut writer, &message);
+        let bytes = Bytes::from(writer.finish().concat()).slice(1..);
+        assert_eq!(repair::read(&mut Reader::new(bytes.clone())), Some(message));
+        assert!((0..bytes.len()).all(|length| repair::read(&mut Reader::new(bytes.slice(..length))).is_none()));
+    }
+}
+
 fn framed(message: &PeerMessage) -> Vec<u8> {
     encode_frame(message).concat()
 }

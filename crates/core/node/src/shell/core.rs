@@ -14,6 +14,7 @@ use super::Fatal;
 use super::diary::DiarySender;
 use super::inbox::{Class, Taken};
 use super::large_pages::LargePages;
+use super::layout::LogIndex;
 use super::log_writer::SyncTimes;
 use super::snapshot_transfer::Store;
 use super::transport::Transport;
@@ -107,6 +108,7 @@ pub(super) struct Core {
     /// For the log. The event loop takes them after each turn.
     pub(super) writes: Vec<Write<Batch>>,
     pub(super) fetches: Sender<Fetch>,
+    pub(super) log_index: LogIndex,
     pub(super) transport: Arc<Transport>,
     pub(super) store: Store,
     /// To the continuous backup, if there is one.
@@ -229,11 +231,15 @@ impl Core {
             self.transport.follow(&self.runtime, &peers);
         }
         self.writes.extend(effects.write);
+        effects.committed.into_iter().for_each(|committed| self.log_index.note_commit(committed));
         if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }
         if let Some(order) = effects.save_snapshot {
             self.store.clone().save(order);
+        }
+        if let Some(order) = effects.keep_diverged {
+            self.runtime.spawn(self.store.clone().keep_diverged(order));
         }
         for peer in effects.send_snapshot {
             self.runtime.spawn(self.store.clone().send(self.transport.clone(), peer));

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use log::{Place, Sequence};
 use raft::{Index, LogId, Write};
 
+use super::intact_entries::IntactEntries;
 use crate::Batch;
 use member::DurableMark;
 
 /// Bytes of the log from one remembered place to the next. A read skips up to this much.
-const PLACE_EVERY: u64 = 64 << 10;
+pub(super) const PLACE_EVERY: u64 = 64 << 10;
 
 /// A sparse index of the log. The log writer extends it, and readers share it. Its lock is never held during I/O.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,12 @@ pub(super) struct Places {
     records: Vec<(Place, Index)>,
     /// The newest durable record, and the last entry of the log then.
     end: (Sequence, LogId),
+    /// The entries in the segments that a repair has set aside.
+    pub(super) set_aside: IntactEntries,
+    /// The newest segment in which a reader has found damage. The writer leaves it, so that it can be purged.
+    pub(super) damaged_generation: u64,
+    /// The member's newest commit, for the note behind the log.
+    pub(super) committed: LogId,
 }
 
 impl LogIndex {
@@ -33,6 +40,22 @@ impl LogIndex {
         let places = self.lock();
         let position = places.records.partition_point(|&(_, previous)| previous < index);
         Some((places.records[position.checked_sub(1)?].0, places.end.0))
+    }
+
+    /// The newest durable record with entries or a ballot.
+    pub(super) fn durable(&self) -> Sequence {
+        self.lock().end.0
+    }
+
+    /// A reader has found damage in the segment of this generation.
+    pub(super) fn note_damage(&self, generation: u64) {
+        let places = &mut *self.lock();
+        places.damaged_generation = places.damaged_generation.max(generation);
+    }
+
+    /// Takes [`MemberEffects::committed`](crate::MemberEffects::committed).
+    pub fn note_commit(&self, committed: LogId) {
+        self.lock().committed = committed;
     }
 
     /// The last durable entry.
@@ -68,7 +91,8 @@ impl Layout {
         let base = write.base.as_ref().map(|base| (sequence, base.last.index));
         self.base = base.filter(|&(_, at)| self.base.is_none_or(|(_, newest)| newest <= at)).or(self.base);
         let previous = write.previous.index;
-        let Places { records, end } = &mut *self.index.lock();
+        let Places { records, end, set_aside, .. } = &mut *self.index.lock();
+        set_aside.note_written(write);
         *end = (sequence, self.promise.last);
         while records.pop_if(|(_, before)| *before >= previous).is_some() {}
         let is_near = |(last, _): &(Place, Index)| {

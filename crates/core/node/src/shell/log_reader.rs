@@ -8,10 +8,11 @@ use std::path::PathBuf;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use log::{Folder, Storage, read_records};
+use log::{Folder, OpenError, Record, Storage, read_records};
 use member::{Batch, Event, Logged, decode_logged};
-use raft::{Entries, Fetch};
+use raft::{Entries, Entry, Fetch, Index, Reader};
 
+use super::intact_entries;
 use super::layout::LogIndex;
 use crate::handle::Shared;
 
@@ -27,27 +28,52 @@ impl LogIndex {
     /// # Errors
     /// The first entry is cut, purged or damaged, or the storage fails.
     pub fn read<S: Storage>(&self, storage: &mut S, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        if matches!(fetch.reader, Reader::SetAside(_)) {
+            let places = self.lock().set_aside.find(fetch.first);
+            return intact_entries::read_at(storage, &places, fetch);
+        }
         let (from, last) = self.find(fetch.first.index).ok_or("it is purged")?;
-        let (mut entries, mut weight, mut next) = (Vec::new(), 0, fetch.first.index);
-        let read = read_records(storage, from, last, |_, record| {
-            if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
-                for (index, entry) in (write.previous.index.0 + 1..=fetch.last.0).zip(&write.append) {
-                    if index == next.0 && entry.term == fetch.first.term {
-                        (weight, next) = (weight + entry.weight(), next.next());
-                        entries.push(entry.clone());
-                    }
+        let mut collector = Collector::new(fetch);
+        let read = read_records(storage, from, last, |_, record| collector.add(record));
+        if let Err(OpenError::Damaged { file, .. }) = &read {
+            log::generation_of(file).into_iter().for_each(|generation| self.note_damage(generation));
+        }
+        let why = || read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into());
+        collector.finish().ok_or_else(why)
+    }
+}
+
+/// Picks the entries of a read from records.
+pub(super) struct Collector<'a> {
+    fetch: &'a Fetch,
+    entries: Vec<Entry<Batch>>,
+    weight: usize,
+    next: Index,
+}
+
+impl Collector<'_> {
+    pub(super) fn new(fetch: &Fetch) -> Collector<'_> {
+        Collector { fetch, entries: Vec::new(), weight: 0, next: fetch.first.index }
+    }
+
+    /// Breaks when the read is complete.
+    pub(super) fn add(&mut self, record: Record) -> ControlFlow<()> {
+        let Collector { fetch, entries, weight, next } = self;
+        if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
+            for (index, entry) in (write.previous.index.0 + 1..=fetch.last.0).zip(&write.append) {
+                if index == next.0 && entry.term == fetch.first.term {
+                    (*weight, *next) = (*weight + entry.weight(), next.next());
+                    entries.push(entry.clone());
                 }
             }
-            if next > fetch.last || weight >= fetch.weight.max(1) || entries.len() >= ENTRIES_MAX {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        });
-        if entries.is_empty() {
-            return Err(read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into()));
         }
-        Ok(entries.into())
+        let is_complete = *next > fetch.last || *weight >= fetch.weight.max(1) || entries.len() >= ENTRIES_MAX;
+        if is_complete { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// `None` if no record had the first entry.
+    pub(super) fn finish(self) -> Option<Entries<Batch>> {
+        (!self.entries.is_empty()).then(|| self.entries.into())
     }
 }
 
@@ -62,7 +88,9 @@ impl LogReader {
     pub(crate) fn read(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
         let mut read = self.read_once(fetch);
         for _ in 0..RETRIES {
-            if read.is_ok() || self.index.find(fetch.first.index).is_none() {
+            let is_purged =
+                !matches!(fetch.reader, Reader::SetAside(_)) && self.index.find(fetch.first.index).is_none();
+            if read.is_ok() || is_purged {
                 break;
             }
             std::thread::sleep(RETRY_AFTER);
@@ -76,7 +104,7 @@ impl LogReader {
         self.index.read(&mut folder, fetch)
     }
 
-    /// Serves the member until its core thread ends. At most one read waits for each peer, and two for the member itself.
+    /// Serves the member until its core thread ends. At most two reads wait for each peer, and three for the member itself.
     pub(super) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
         for fetch in fetches {
             shared.inbox.post(Event::Fetched { fetch, entries: self.read(&fetch) });

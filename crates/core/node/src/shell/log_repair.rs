@@ -1,49 +1,48 @@
-//! Repair of a log with corruption in acknowledged data: the member keeps its ballot and its acknowledged index, and continues
-//! without the lost entries. It may not know how damage is found (see `recovery`) or how what is missing comes back (the consensus
-//! core's).
+//! Repair of a damaged log at the start, as far as the member's own disk can do it. It may not know how damage is found (see
+//! `recovery`), or how the peers give the rest (see `log_repair` in the crate `member`).
 //!
-//! Invariant: **a member never speaks for entries or votes that it cannot show.** What was acknowledged and lost is
-//! written into the log as *missing* before the damage is cut out of it, in the same step. While anything is missing the
-//! member takes entries in but does not campaign, and votes only for a log that reaches as far as its own once did, so no
-//! majority can come about without what it once helped to commit. Its newest ballot stands in every record and in the note
-//! behind the last one, so it survives the loss of any of them. A member of which that cannot be said - its disk is empty,
-//! or the end of its log is gone with the note - has forgotten promises that nobody else remembers: it is refused, and joins
-//! as a new member.
+//! A new log begins behind the newest snapshot. The old segments are set aside, and their intact entries are appended again, up to
+//! the first hole. So damage that the snapshot covers costs nothing, and the entries behind a hole wait until it is filled.
+//!
+//! Invariants:
+//! - **No segment is removed before the log holds its entries again**, or reaches as far as before by a leader's entries.
+//! - **A member never speaks for entries or votes that it cannot show.** The new log begins with the ballot, and names the last
+//!   acknowledged entry as *missing*. Until the log reaches that far, the member does not campaign, and votes only for a log that
+//!   does. The ballot stands in every record and in the note behind the last one, so it survives the loss of any of them. A member
+//!   whose log has lost its end with the note has forgotten its promises. It is refused, and joins as a new member.
 
-use std::ops::ControlFlow;
 use std::path::Path;
 
+use log::aside::{SegmentFile, segment_files};
 use log::salvage::KnownEnd;
-use log::{Append, Salvage, Storage, salvage};
-use raft::{Entries, LogId, Membership, SnapshotMeta, Ticket, Write};
-use tracing::warn;
+use log::{Append, AppendError, Salvage, Sequence, Storage, salvage};
+use raft::{Entries, Fetch, Index, LogId, NodeId, Reader, Recovered, SnapshotMeta, Ticket, Write};
 
-use super::layout::Layout;
-use super::recovery::{RecoveryError, fold_record, not_understood};
-use crate::{Batch, LogReplay, Options};
+use super::intact_entries::IntactEntries;
+use super::log_writer::LogWriter;
+use super::recovery::{RecoveryError, not_understood};
+use crate::{Batch, Options};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged, encode_missing, encode_records};
 
 /// For a member that has nobody to fetch anything from.
 const ALONE: &str = "The cluster has no other member to copy from: check the log with `conclave log verify`, or restore \
-                     a backup with `conclave snapshot restore` into an empty data folder";
+                     a backup with `conclave snapshot restore` into an empty data folder. `conclave member recover-majority` \
+                     goes on with the writes before the damage";
 /// For a member that cannot know what it promised.
 pub(super) const JOIN_AS_NEW: &str = "The member's votes are lost, so it must not rejoin as it is: remove the member and add \
-                                      it again with an empty data folder";
+                                      it again with an empty data folder. If the other members have no quorum, keep this \
+                                      folder for `conclave member recover-majority`";
 
-/// Bytes of the records that continue a log, beside what grows with the number of members.
-const ROOM: u64 = 1024;
-/// Bytes that each member takes in a membership, generously.
-const ROOM_PER_MEMBER: u64 = 64;
+/// Bytes of entries that are copied with one sync.
+const COPY_BYTES: usize = 1 << 20;
 
 /// What is wrong with a log.
 pub(super) struct Damage<'a> {
     /// In words, with file and offset.
-    pub(super) what: String,
+    pub(super) what: &'a str,
     /// The newest snapshot that is whole.
     pub(super) snapshot: Option<&'a SnapshotMeta>,
-    /// Nothing of the log is of use: not even its beginning is covered by anything.
-    pub(super) begin_anew: bool,
 }
 
 /// Whose log it is.
@@ -53,128 +52,132 @@ pub(super) struct LogRepair<'a> {
     pub(super) log_options: &'a log::LogOptions,
 }
 
-/// How a log goes on where it was cut.
-struct Continuation {
-    /// What was read before the damage stays.
-    keep: bool,
-    /// The first record behind the cut.
-    write: Write<Batch>,
-    /// Where the log ends then, and who is a member there.
-    last: LogId,
-    membership: Membership,
+/// The promises of a member whose log may be damaged.
+pub struct Promises {
+    /// Its newest ballot, the last entry that it acknowledged, and its newest commit.
+    pub mark: DurableMark,
+    /// The end of its log is known. Otherwise it may have promised more.
+    pub is_complete: bool,
+    /// A record of an unknown format.
+    pub unsupported: Option<Sequence>,
+    salvage: Salvage,
+}
+
+impl Promises {
+    /// Reads a log, and changes nothing.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn read<S: Storage>(log: &mut S) -> Result<Promises, log::OpenError> {
+        let (mut mark, mut lost, mut unsupported) = (DurableMark::default(), LogId::default(), None);
+        let salvage = salvage(log, |record| match decode_logged(record.bytes) {
+            Some(Logged::Write(write)) => mark.add(&write),
+            Some(Logged::Missing(missing)) => lost = lost.max(missing),
+            None => unsupported = unsupported.or(Some(record.sequence)),
+        })?;
+        let note = DurableMark::decode(salvage.note.clone());
+        let known = match salvage.end {
+            KnownEnd::Read => Some(DurableMark { committed: note.unwrap_or_default().committed, ..mark }),
+            KnownEnd::Noted => note,
+            KnownEnd::Unknown => None,
+        };
+        let mark = known.unwrap_or(mark);
+        let mark = DurableMark { last: mark.last.max(lost), ..mark };
+        Ok(Promises { mark, is_complete: known.is_some(), unsupported, salvage })
+    }
 }
 
 impl LogRepair<'_> {
-    /// Cuts the log where the damage begins and continues it with what this member promised and with what it misses.
-    /// Gives the sentence for the diary.
+    /// Sets the log aside, and begins a new one with the snapshot and this member's promises.
     ///
     /// # Errors
     /// The member must not take part. Nothing was changed then, unless the storage failed.
-    pub(super) fn cut_out<S: Storage>(&self, storage: &mut S, damage: &Damage<'_>) -> Result<String, RecoveryError> {
-        let (left, promise, lost) = self.promised(storage)?.ok_or_else(|| self.refused(damage, JOIN_AS_NEW))?;
-        let continuation = self.continuation(storage, &left, damage, promise)?;
-        if continuation.membership.all_voters().into_iter().eq([self.options.id]) {
-            return Err(self.refused(damage, ALONE));
-        }
-        let missing = Some(lost).filter(|&lost| continuation.last < lost);
-        let mut records = vec![encode_one(continuation.write)];
-        records.extend(missing.map(encode_missing));
-        let parts: Vec<[&[u8]; 1]> = records.iter().map(|record| [record.as_slice()]).collect();
-        let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
-        let note = DurableMark { ballot: promise.ballot, last: lost.max(continuation.last) }.encode();
-        left.cut(storage, self.log_options, continuation.keep, &appends, &note)
-            .map_err(|source| self.unreadable(source))?;
-        let finding = match missing {
-            None => format!("{}; no acknowledged entry is lost", damage.what),
-            Some(lost) => format!(
-                "{}; entries up to {lost} were acknowledged, and those up to {} are intact. The member copies the rest from \
-                 its peers, and cannot become leader until then",
-                damage.what, continuation.last
-            ),
-        };
-        warn!("{finding}");
-        Ok(finding)
-    }
-
-    /// What is left of the log, with the newest ballot and the newest entry that this member acknowledged; `None` if nothing tells.
-    fn promised<S: Storage>(&self, storage: &mut S) -> Result<Option<(Salvage, DurableMark, LogId)>, RecoveryError> {
-        let room = ROOM + ROOM_PER_MEMBER * self.options.members.len() as u64;
-        let (mut promise, mut lost, mut unknown) = (DurableMark::default(), LogId::default(), None);
-        let left = salvage(storage, room, |record| match decode_logged(record.bytes) {
-            Some(Logged::Write(write)) => promise.add(&write),
-            Some(Logged::Missing(missing)) => lost = lost.max(missing),
-            None => unknown = unknown.or(Some(record.sequence)),
-        });
-        let left = left.map_err(|source| self.unreadable(source))?;
-        if let Some(sequence) = unknown {
+    pub(super) fn replace_log<S: Storage>(&self, storage: &mut S, damage: &Damage<'_>) -> Result<(), RecoveryError> {
+        let Promises { mark, is_complete, unsupported, salvage } =
+            Promises::read(storage).map_err(|source| self.unreadable(source))?;
+        if let Some(sequence) = unsupported {
             return Err(not_understood(self.folder, sequence, "unknown format".into()));
         }
-        match &left.end {
-            KnownEnd::Read => {}
-            KnownEnd::Unknown => return Ok(None),
-            KnownEnd::Noted(note) => match DurableMark::decode(note.clone()) {
-                Some(noted) => promise = noted,
-                None => return Ok(None),
-            },
+        if !is_complete {
+            return Err(self.refused(damage, JOIN_AS_NEW));
         }
-        Ok(Some((left, promise, lost.max(promise.last))))
-    }
-
-    fn continuation<S: Storage>(
-        &self,
-        storage: &mut S,
-        left: &Salvage,
-        damage: &Damage<'_>,
-        promise: DurableMark,
-    ) -> Result<Continuation, RecoveryError> {
-        let initial = self.options.initial_membership();
-        let (mut read, mut layout) = (LogReplay::new(initial.clone()).keeping(0), Layout::default());
-        let unfit = left.replay(storage, |place, record| match fold_record(&mut read, &mut layout, place, record) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(why) => ControlFlow::Break(not_understood(self.folder, place.sequence, why)),
-        });
-        if let Some(unfit) = unfit.map_err(|source| self.unreadable(source))? {
-            return Err(unfit);
+        let covered = damage.snapshot.map_or_else(LogId::default, |meta| meta.last);
+        let intact = self.index(storage, |_| true)?;
+        if intact.spans.reach(covered, mark.last) < mark.last && self.is_alone(intact, damage.snapshot) {
+            return Err(self.refused(damage, ALONE));
         }
-        let write = |base: Option<SnapshotMeta>, previous| Write {
+        let write = Write {
             ticket: Ticket::NONE,
-            ballot: Some(promise.ballot),
+            ballot: Some(mark.ballot),
             cut: None,
-            base,
-            previous,
+            base: damage.snapshot.cloned(),
+            previous: covered,
             append: Entries::none(),
         };
-        let snapshot = damage.snapshot.cloned();
-        let covered = snapshot.as_ref().map(|meta| meta.last);
-        // What was read goes on, if it says where it begins or a snapshot does; or the snapshot stands alone.
-        let mut ways = Vec::new();
-        if left.can_keep() && !damage.begin_anew {
-            if covered.is_none_or(|covered| covered <= read.last()) {
-                ways.push((true, read.clone(), write(None, read.last())));
-            }
-            if let Some(covered) = covered {
-                ways.push((true, read.clone(), write(snapshot.clone(), read.last())));
-                ways.push((true, read.clone(), write(snapshot.clone(), covered)));
-            }
-        }
-        ways.push((false, LogReplay::new(initial), write(snapshot, covered.unwrap_or_default())));
-        for (keep, mut fold, write) in ways {
-            if fold.add(write.clone()).is_ok()
-                && let Ok(folded) = fold.finish()
-            {
-                let (last, membership) = (folded.last(), folded.membership().clone());
-                return Ok(Continuation { keep, write, last, membership });
-            }
-        }
-        Err(self.refused(damage, JOIN_AS_NEW))
+        let mut records = vec![encode_one(write)];
+        records.extend((covered < mark.last).then(|| encode_missing(mark.last)));
+        let parts: Vec<[&[u8]; 1]> = records.iter().map(|record| [record.as_slice()]).collect();
+        let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
+        let note = DurableMark { last: mark.last.max(covered), ..mark }.encode();
+        salvage.replace_log(storage, self.log_options, &appends, &note).map_err(|source| self.unreadable(source))
+    }
+
+    /// The intact entries of the chosen segments.
+    pub(super) fn index<S: Storage>(
+        &self,
+        storage: &mut S,
+        is_chosen: fn(&SegmentFile) -> bool,
+    ) -> Result<IntactEntries, RecoveryError> {
+        let files = segment_files(storage).map(|files| files.into_iter().filter(is_chosen).collect());
+        files.and_then(|files| IntactEntries::index(storage, files)).map_err(|source| self.unreadable(source.into()))
+    }
+
+    /// Whether the newest membership on this disk has no other member. A learner has the entries too.
+    fn is_alone(&self, intact: IntactEntries, snapshot: Option<&SnapshotMeta>) -> bool {
+        let known = intact.membership.into_iter().chain(snapshot.map(|meta| (meta.last, meta.membership.clone())));
+        let newest = known.max_by_key(|(id, _)| *id).map(|(_, membership)| membership);
+        newest.unwrap_or_else(|| self.options.initial_membership()).members().into_iter().eq([self.options.id])
     }
 
     fn refused(&self, damage: &Damage<'_>, advice: &'static str) -> RecoveryError {
-        RecoveryError::Damaged { folder: self.folder.to_owned(), damage: damage.what.clone(), advice }
+        RecoveryError::Damaged { folder: self.folder.to_owned(), damage: damage.what.to_owned(), advice }
     }
 
     fn unreadable(&self, source: log::OpenError) -> RecoveryError {
         RecoveryError::Log { folder: self.folder.to_owned(), source: Box::new(source.into()) }
+    }
+}
+
+/// Appends the entries that were set aside, up to the first hole. A failed read or a full disk leaves the rest to the running member.
+pub(super) fn append_intact_entries<S: Storage>(
+    writer: &mut LogWriter<S>,
+    log: &Recovered<Batch>,
+) -> Result<(), AppendError> {
+    let (mut end, target) = (log.last(), log.missing.unwrap_or_default());
+    while let Some(span) = log.set_aside.next_held(end, target) {
+        let (first, last) = (span.first(), span.last.index);
+        let fetch = Fetch { reader: Reader::SetAside(NodeId(0)), first, last, weight: COPY_BYTES };
+        let Ok(append) = writer.read(&fetch) else { break };
+        let previous = end;
+        end = LogId::new(first.term, Index(previous.index.0 + append.len() as u64));
+        writer.take([Write { ticket: Ticket::NONE, ballot: None, cut: None, base: None, previous, append }]);
+        writer.flush()?;
+        if writer.shortage().is_some_and(|shortage| shortage.waits) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The damage with its cost, for the diary.
+pub(super) fn report(what: &str, log: &Recovered<Batch>) -> String {
+    match log.missing {
+        None => format!("{what}; no acknowledged entry is lost"),
+        Some(lost) => format!(
+            "{what}; entries up to {lost} were acknowledged, and the log now ends at {}. The member keeps the other intact \
+             entries, copies the rest from its peers, and cannot become leader until then",
+            log.last()
+        ),
     }
 }
 

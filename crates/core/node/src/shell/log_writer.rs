@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use log::{Append, AppendError, Log, Sequence, Storage};
-use raft::{Entries, Index, SnapshotMeta, Ticket, Write};
+use raft::{Entries, Fetch, Index, SnapshotMeta, Ticket, Write};
 use tracing::warn;
 
 use super::layout::{Layout, LogIndex};
 use crate::handle::Shared;
 use crate::{Batch, Options};
 use member::wire::GROUP;
-use member::{DiskShortage, Event};
+use member::{DiskShortage, DurableMark, Event};
 use member::{encode_missing, encode_records};
 
 #[cfg(test)]
@@ -28,6 +28,8 @@ mod tests;
 
 /// How often the log looks whether there is room again, while there is too little.
 pub(super) const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
+/// A commit that no record follows gets into the note behind the log after this time.
+const NOTE_COMMIT_AFTER: Duration = Duration::from_millis(100);
 /// The part of a segment that is kept for the word of a snapshot when there is no other.
 const KEPT_FREE: u64 = 16;
 /// The member hears of the reserve again when this part of it more or less is left.
@@ -79,6 +81,8 @@ pub struct LogWriter<S: Storage> {
     told: Option<DiskShortage>,
     /// When the writer last looked for room on a full disk.
     looked: Instant,
+    /// When it last wrote a note.
+    noted: Instant,
 }
 
 /// A record that waits for the disk.
@@ -92,8 +96,28 @@ struct Piece {
 impl<S: Storage> LogWriter<S> {
     /// Writes on a log in which records lie as `layout` says.
     pub(super) fn new(log: Log<S>, layout: Layout, segment_bytes: u64) -> LogWriter<S> {
-        let (times, queue, looked) = (Arc::default(), VecDeque::new(), Instant::now());
-        LogWriter { log, layout, segment_bytes, times, bytes_written: 0, queue, given_up: None, told: None, looked }
+        LogWriter {
+            log,
+            layout,
+            segment_bytes,
+            times: Arc::default(),
+            bytes_written: 0,
+            queue: VecDeque::new(),
+            given_up: None,
+            told: None,
+            looked: Instant::now(),
+            noted: Instant::now(),
+        }
+    }
+
+    /// Gives the log back. Writes that wait are dropped.
+    pub(super) fn into_log(self) -> Log<S> {
+        self.log
+    }
+
+    /// Reads entries, as the reader's thread does once the member runs.
+    pub(super) fn read(&mut self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        self.layout.index.read(self.log.storage(), fetch)
     }
 
     /// The generation of the segment that is being written, and where in it the next record goes.
@@ -120,14 +144,45 @@ impl<S: Storage> LogWriter<S> {
         u64::from(crc32c::crc32c_append(named, &salt)) << 32 | u64::from(crc32c::crc32c_append(!named, &salt))
     }
 
-    /// Whether there is [work](LogWriter::work) without a new write: a full disk is to be reported, or tried again.
+    /// Whether there is [work](LogWriter::work) without a new write.
     pub(super) fn is_due(&self) -> bool {
+        self.is_shortage_due() || (self.noted.elapsed() >= NOTE_COMMIT_AFTER && self.lacks_commit())
+    }
+
+    /// Whether a full disk is to be reported, or tried again.
+    fn is_shortage_due(&self) -> bool {
         self.log.shortage().is_some() && (self.told.is_none() || self.looked.elapsed() >= RETRY_FULL_DISK_EVERY)
+    }
+
+    fn lacks_commit(&self) -> bool {
+        self.layout.index.lock().committed > self.layout.promise.committed
+    }
+
+    /// Puts the newest commit into the note behind the log, without a sync.
+    ///
+    /// # Errors
+    /// The log's own; after one of them nothing more is written.
+    pub fn note_commit(&mut self) -> Result<(), AppendError> {
+        if self.lacks_commit() {
+            let note = self.note_after(0);
+            self.log.replace_note(&note.encode())?;
+            (self.layout.promise.committed, self.noted) = (note.committed, Instant::now());
+        }
+        Ok(())
+    }
+
+    /// The note behind the log, once it has the first `count` records that wait.
+    fn note_after(&self, count: usize) -> DurableMark {
+        let mut note = self.layout.promise;
+        self.queue.range(..count).for_each(|piece| note.add(&piece.write));
+        note.last = note.last.max(self.layout.missing().unwrap_or_default());
+        note.committed = note.committed.max(self.layout.index.lock().committed);
+        note
     }
 
     /// Writes what was taken, on a thread of the event loop, and tells the member how far that came. The caller then owes a turn.
     pub(super) fn work(&mut self, shared: &Shared) -> Result<(), AppendError> {
-        if self.is_due() {
+        if self.is_shortage_due() {
             self.replenish()?;
             self.looked = Instant::now();
         }
@@ -136,6 +191,8 @@ impl<S: Storage> LogWriter<S> {
             shared.timings.log_writes.note(began.elapsed());
             shared.timings.log_bytes.store(self.bytes_written, Ordering::Relaxed);
             shared.inbox.post_from_loop(Event::Written(ticket));
+        } else {
+            self.note_commit()?;
         }
         if self.given_up.is_some() {
             shared.inbox.hand_over();
@@ -150,8 +207,8 @@ impl<S: Storage> LogWriter<S> {
     }
 
     /// Lets the next start tell the end of the log from a torn one.
-    pub(super) fn close(self) {
-        if let Err(failure) = self.log.close() {
+    pub(super) fn close(mut self) {
+        if let Err(failure) = self.note_commit().and_then(|()| self.log.close()) {
             warn!("the log was not closed cleanly: {failure}");
         }
     }
@@ -193,8 +250,20 @@ impl<S: Storage> LogWriter<S> {
                 }
                 written = Some(piece.write.ticket).filter(|_| piece.last).or(written);
             }
+            self.remove_set_aside();
         }
         Ok(written)
+    }
+
+    /// Removes the segments that a repair has set aside, as far as the log holds their entries again.
+    pub(super) fn remove_set_aside(&mut self) {
+        let unneeded = self.layout.index.lock().set_aside.take_unneeded(self.layout.missing.is_none());
+        for file in unneeded {
+            // The next start tries again.
+            if let Err(failure) = file.remove(self.log.storage()) {
+                warn!("cannot remove a log file that is not needed any more: {failure}");
+            }
+        }
     }
 
     /// What is to be known of a full disk, while it is.
@@ -246,14 +315,20 @@ impl<S: Storage> LogWriter<S> {
         {
             return Err(AppendError::Full { failure: short.failure, appended: 0 });
         }
-        let parts: Vec<Vec<&[u8]>> =
+        let is_damaged = self.layout.index.lock().damaged_generation >= self.log.status().generation;
+        if is_damaged && self.log.shortage().is_none() {
+            self.log.seal()?;
+        }
+        let note = self.note_after(count);
+        // Each batch repeats what is missing, so that no damage to one record makes this member forget it.
+        let missing = self.layout.missing().map(encode_missing);
+        let mut parts: Vec<Vec<&[u8]>> =
             self.queue.range(..count).map(|piece| piece.record.iter().map(|part| &part[..]).collect()).collect();
+        parts.extend(missing.iter().map(|record| vec![&record[..]]));
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         let began = Instant::now();
-        let mut promise = self.layout.promise;
-        self.queue.range(..count).for_each(|piece| promise.add(&piece.write));
-        promise.last = promise.last.max(self.layout.missing().unwrap_or_default());
-        self.log.append_noted(&appends, &promise.encode())?;
+        self.log.append_noted(&appends, &note.encode())?;
+        (self.layout.promise.committed, self.noted) = (note.committed, began);
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.bytes_written += bytes;
         for (place, piece) in self.log.places_of(&appends).zip(&self.queue) {

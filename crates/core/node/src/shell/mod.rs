@@ -6,11 +6,11 @@
 mod channel;
 mod core;
 pub(crate) mod diary;
-mod disk_usage;
 mod event_loop;
 mod folder_lock;
 mod handshake;
 pub(crate) mod inbox;
+mod intact_entries;
 mod large_pages;
 mod layout;
 pub(crate) mod log_reader;
@@ -33,6 +33,7 @@ mod snapshots;
 mod tests;
 mod transfer_retry;
 mod transport;
+mod usage;
 
 use std::io;
 use std::path::PathBuf;
@@ -49,13 +50,16 @@ use self::core::{Clock, Core, Turns};
 pub use self::diary::{DIARY_FOLDER, copy_diary};
 use self::event_loop::EventLoop;
 use self::inbox::Inbox;
+pub use self::intact_entries::IntactEntries;
 use self::large_pages::LargePages;
 pub use self::large_pages::{forbid_large_pages, use_small_pages};
 pub use self::layout::LogIndex;
 use self::log_reader::LogReader;
+pub use self::log_repair::Promises;
 pub use self::log_writer::LogWriter;
 pub use self::recovery::{
-    LOG_FOLDER, PEERS_FOLDER, Recovery, RecoveryError, SNAPSHOT_FOLDER, recover_from, unfinished_recovery,
+    FORMER_FOLDER, LOG_FOLDER, PEERS_FOLDER, Recovery, RecoveryError, SNAPSHOT_FOLDER, former_folders, recover_from,
+    unfinished_recovery,
 };
 use self::scrub::Scrubber;
 pub use self::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
@@ -63,6 +67,7 @@ use self::snapshot_transfer::Store;
 pub use self::snapshots::{IncomingSnapshot, SnapshotFile, Snapshots, load_stream, snapshot_head, snapshot_pieces};
 pub use self::transfer_retry::{PartialSnapshot, TransferAttempts};
 use self::transport::Transport;
+pub use self::usage::resident_bytes;
 use crate::applied::AppliedQueue;
 use crate::handle::Shared;
 use crate::hub::Hub;
@@ -205,12 +210,11 @@ pub async fn start_with(
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
     }
-    let (log_folder, snapshots) = (options.data.join(LOG_FOLDER), options.data.join(SNAPSHOT_FOLDER));
     let store = Store::new(recovered.snapshots, shared.clone());
     let (fetches, reader_thread) = start_reader(&options, recovered.writer.index(), archive.as_ref(), shared.clone())?;
     let folder = recovered.writer.folder_number(&options);
     let (scrubs, stopped) = mpsc::channel();
-    let scrubber = Scrubber { log: log_folder, snapshots, store: store.clone(), shared: shared.clone(), stopped };
+    let scrubber = Scrubber::new(&options.data, recovered.writer.index(), store.clone(), shared.clone(), stopped);
     let transport = Transport::new(&options, own.clone(), folder, release, identities, store.clone(), shared.clone());
 
     let listener = port.listen().map_err(cannot_listen)?;
@@ -232,6 +236,7 @@ pub async fn start_with(
         turns: Turns::default(),
         writes: Vec::new(),
         fetches,
+        log_index: recovered.writer.index(),
         transport: transport.clone(),
         store,
         archive,
@@ -245,7 +250,7 @@ pub async fn start_with(
     };
     let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();
-    disk_usage::start(&options.data, &shared)?;
+    usage::start(&options.data, &shared)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
     for event_loop in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
         let spawned = spawn("core", move || event_loop.run());

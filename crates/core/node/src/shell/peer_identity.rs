@@ -65,6 +65,11 @@ impl<S: Storage> PeerIdentities<S> {
         self.known.clear();
     }
 
+    /// Whether [`meet`](PeerIdentities::meet) answers without the disk.
+    pub(super) fn has_met(&self, peer: NodeId) -> bool {
+        self.known.contains_key(&peer)
+    }
+
     /// A peer comes with this folder.
     ///
     /// # Errors

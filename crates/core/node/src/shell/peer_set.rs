@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use raft::{Lane, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
@@ -37,6 +37,8 @@ pub(super) struct Peer {
     pub(super) id: NodeId,
     /// Where it is dialled the next time. What stands with it stands, wherever it is said to be.
     address: ArcSwap<MemberAddress>,
+    /// The address in its last greeting. A member that has moved can tell the ensemble only once it is dialled there.
+    announced: ArcSwapOption<String>,
     /// Its tasks, to be ended when it is no peer any more.
     tasks: Mutex<Vec<AbortHandle>>,
     pub(super) lanes: BTreeMap<Lane, Outbox>,
@@ -118,6 +120,7 @@ impl Peer {
         Peer {
             id: address.id,
             address: ArcSwap::from_pointee(address),
+            announced: ArcSwapOption::empty(),
             tasks: Mutex::default(),
             lanes: LANES.map(|lane| (lane, Outbox::default())).into(),
             established: Mutex::default(),
@@ -129,6 +132,14 @@ impl Peer {
 
     pub(super) fn address(&self) -> Arc<MemberAddress> {
         self.address.load_full()
+    }
+
+    pub(super) fn announce(&self, address: &str) {
+        self.announced.store(Some(Arc::new(address.to_owned())));
+    }
+
+    pub(super) fn announced(&self) -> Option<String> {
+        self.announced.load().as_deref().cloned()
     }
 
     /// The peer is dialled where it says it is, until the ensemble's log tells.

@@ -20,7 +20,7 @@ use super::peer_identity::PeerIdentities;
 use super::snapshots::Snapshots;
 use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
-use member::{Logged, decode_logged};
+use member::{DurableMark, Logged, decode_logged};
 
 /// The folder of the log within the data folder.
 pub const LOG_FOLDER: &str = "log";
@@ -28,6 +28,9 @@ pub const LOG_FOLDER: &str = "log";
 pub const SNAPSHOT_FOLDER: &str = "snapshots";
 /// The folder of what is known of the peers' folders.
 pub const PEERS_FOLDER: &str = "peers";
+
+/// The beginning of the name of a folder with the data from before a recovery. The seconds since 1970 follow.
+pub const FORMER_FOLDER: &str = "before-";
 
 /// For a member whose disk does not give a snapshot.
 const READ_AGAIN: &str = "Restart the member once the disk is readable. If the file is lost, move it out of the folder: the member \
@@ -132,6 +135,21 @@ pub fn unfinished_recovery(data: &Path) -> PathBuf {
     data.join("recovered.unfinished")
 }
 
+/// The folders with the data from before each recovery, the newest last.
+///
+/// # Errors
+/// The data folder cannot be read.
+pub fn former_folders(data: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(data)? {
+        let entry = entry?;
+        let seconds = entry.file_name().to_str().and_then(|name| name.strip_prefix(FORMER_FOLDER)?.parse::<u64>().ok());
+        found.extend(seconds.map(|seconds| (seconds, entry.path())));
+    }
+    found.sort();
+    Ok(found.into_iter().map(|(_, folder)| folder).collect())
+}
+
 /// Whether the old log is set aside and the new one has not taken its place.
 fn is_half_done(data: &Path) -> bool {
     !data.join(LOG_FOLDER).exists() && unfinished_recovery(data).join(LOG_FOLDER).exists()
@@ -154,8 +172,8 @@ pub(super) fn recover(
 
 /// Checks whose the folders are, and reads log and snapshot. Where they really are only errors tell.
 ///
-/// Damage behind acknowledged data is cut out if there are peers to fetch it from; the member then begins with
-/// [`Recovered::missing`]: before it has everything back it does not campaign, and votes only for who has it.
+/// A damaged log is built again from the newest snapshot and its intact records. If acknowledged entries are lost, and there are
+/// peers to fetch them from, the member begins with [`Recovered::missing`].
 ///
 /// # Errors
 /// [`RecoveryError`] tells what is wrong, for people.
@@ -177,11 +195,15 @@ pub fn recover_from<S: Storage>(
         return Err(start.refused(error));
     }
     let (snapshots, newest, mut findings) = open_snapshots(snapshots, &options.data.join(SNAPSHOT_FOLDER), &specs)?;
+    let mut damage = None;
     let opened = match opened {
         Ok(opened) => opened,
-        Err(refused) => start.heal_damage(refused, &snapshots, &newest, &mut findings)?,
+        Err(refused) => start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?,
     };
-    let (mut consensus, layout, log) = start.fold_or_start_anew(opened, &snapshots, &newest, &mut findings)?;
+    tell(&opened.1, &mut findings);
+    let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
+    let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
+    findings.extend(damage.map(|what| log_repair::report(&what, &consensus)));
     let base = consensus.base.last.index;
     let state = match newest {
         Some((meta, state)) if meta.last.index >= base => {
@@ -190,8 +212,8 @@ pub fn recover_from<S: Storage>(
         }
         _ => State::new(&specs),
     };
-    consensus.missing = layout.missing();
-    let writer = LogWriter::new(log, layout, options.limits.segment_bytes);
+    let mut writer = LogWriter::new(log, layout, options.limits.segment_bytes);
+    writer.remove_set_aside();
     Ok(Recovery { writer, snapshots, consensus, state, findings })
 }
 
@@ -211,6 +233,8 @@ pub(super) fn peers_folder(
 }
 
 type Found = Option<(SnapshotMeta, State)>;
+/// A log, what Raft begins with, and where the records stand.
+type Folded<S> = (Recovered<Batch>, Layout, Log<S>);
 
 fn open_snapshots<S: Storage>(
     storage: S,
@@ -254,7 +278,7 @@ impl Start<'_> {
         }
     }
 
-    /// Before anything is cut out of the log: what that costs depends on the snapshots, and a disk that does not answer for a
+    /// Before a log is replaced: what that costs depends on the snapshots, and a disk that does not answer for a
     /// moment is no reason to let go of anything.
     fn check_read<S: Storage>(&self, snapshots: &Snapshots<S>) -> Result<(), RecoveryError> {
         let Some((file, problem)) = snapshots.unread() else { return Ok(()) };
@@ -267,19 +291,19 @@ impl Start<'_> {
         })
     }
 
-    fn healing(&self) -> log_repair::LogRepair<'_> {
+    fn repair(&self) -> log_repair::LogRepair<'_> {
         log_repair::LogRepair { folder: self.folder, options: self.options, log_options: &self.log_options }
     }
 
-    /// Cuts the damage out of a log that was refused for it, and opens what is left.
-    fn heal_damage<S: Storage>(
+    /// Replaces a log that was refused for its damage, and opens the new one. `found` gets the damage in words.
+    fn replace_damaged_log<S: Storage>(
         &self,
         refused: LogRefused<S>,
         snapshots: &Snapshots<S>,
         newest: &Found,
-        findings: &mut Vec<String>,
+        found: &mut Option<String>,
     ) -> Result<log::Opened<S>, RecoveryError> {
-        let LogRefused { error, storage: Some(mut storage) } = refused else { return Err(self.refused(refused.error)) };
+        let LogRefused { error, storage: Some(storage) } = refused else { return Err(self.refused(refused.error)) };
         let IdentityError::Log(
             damage @ (OpenError::Damaged { .. } | OpenError::MissingSegment { .. } | OpenError::NotOurs { .. }),
         ) = error
@@ -287,43 +311,53 @@ impl Start<'_> {
             return Err(self.refused(error));
         };
         self.check_read(snapshots)?;
-        let snapshot = newest.as_ref().map(|(meta, _)| meta);
-        let damage = Damage { what: damage.to_string(), snapshot, begin_anew: false };
-        findings.push(self.healing().cut_out(&mut storage, &damage)?);
-        self.open(storage).map_err(|refused| self.refused(refused.error))
+        self.replace_log(storage, found.insert(damage.to_string()), newest)
     }
 
-    /// Folds what the log holds. A log that begins in the middle, at a place that no whole snapshot reaches, is begun
-    /// anew, if there are peers to fetch everything from.
+    fn replace_log<S: Storage>(&self, mut log: S, what: &str, newest: &Found) -> Result<log::Opened<S>, RecoveryError> {
+        self.repair().replace_log(&mut log, &Damage { what, snapshot: newest.as_ref().map(|(meta, _)| meta) })?;
+        self.open(log).map_err(|refused| self.refused(refused.error))
+    }
+
+    /// Folds what the log holds. A log that begins in the middle, at a place that no whole snapshot reaches, is replaced.
     fn fold_or_start_anew<S: Storage>(
         &self,
-        opened: log::Opened<S>,
+        log: Log<S>,
         snapshots: &Snapshots<S>,
         newest: &Found,
-        findings: &mut Vec<String>,
-    ) -> Result<(Recovered<Batch>, Layout, Log<S>), RecoveryError> {
-        let (mut log, report) = opened;
-        tell(&report, findings);
-        let snapshot = newest.as_ref().map(|(meta, _)| meta);
-        let (consensus, layout) = self.fold(&mut log)?;
-        let (base, reached) = (consensus.base.last, snapshot.map_or(Index::ZERO, |meta| meta.last.index));
+        found: &mut Option<String>,
+    ) -> Result<Folded<S>, RecoveryError> {
+        let (consensus, layout, log) = self.fold(log)?;
+        let (base, reached) = (consensus.base.last, newest.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index));
         if base.index <= reached {
             return Ok((consensus, layout, log));
         }
         self.check_read(snapshots)?;
         let what = format!("the log starts after entry {base}, and no intact snapshot covers the entries before");
-        let mut storage = log.close().map_err(|failure| self.refused(OpenError::from(failure_of(failure)).into()))?;
-        let damage = Damage { what, snapshot, begin_anew: true };
-        findings.push(self.healing().cut_out(&mut storage, &damage)?);
-        let (mut log, _) = self.open(storage).map_err(|refused| self.refused(refused.error))?;
-        let (consensus, layout) = self.fold(&mut log)?;
-        Ok((consensus, layout, log))
+        let storage = log.close().map_err(|failure| self.failed(failure))?;
+        self.fold(self.replace_log(storage, found.insert(what), newest)?.0)
+    }
+
+    /// Continues a repair with the entries that this member has itself.
+    fn append_intact_entries<S: Storage>(&self, folded: Folded<S>) -> Result<Folded<S>, RecoveryError> {
+        let (consensus, layout, log) = folded;
+        if consensus.missing.is_none() {
+            return Ok((consensus, layout, log));
+        }
+        let mut writer = LogWriter::new(log, layout, self.options.limits.segment_bytes);
+        // Files that the snapshot covers make room for the copies.
+        writer.remove_set_aside();
+        log_repair::append_intact_entries(&mut writer, &consensus).map_err(|failure| self.failed(failure))?;
+        self.fold(writer.into_log())
     }
 
     /// Folds the records into what consensus begins with, and remembers where they stand. Only the newest entries stay in memory.
-    fn fold<S: Storage>(&self, log: &mut Log<S>) -> Result<(Recovered<Batch>, Layout), RecoveryError> {
+    fn fold<S: Storage>(&self, mut log: Log<S>) -> Result<Folded<S>, RecoveryError> {
         let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
         let (mut layout, mut sequence) = (Layout::default(), Sequence(0));
+        let set_aside = self.repair().index(log.storage(), |file| file.is_aside)?;
+        let (spans, membership) = (set_aside.spans.clone(), set_aside.membership.clone());
+        layout.index.lock().set_aside = set_aside;
         let read = log.replay(|place, record| {
             sequence = place.sequence;
             fold_record(&mut fold, &mut layout, place, record).map_or_else(ControlFlow::Break, ControlFlow::Continue)
@@ -332,14 +366,24 @@ impl Start<'_> {
             Some(why) => Err(why),
             None => fold.finish().map_err(|unfoldable| unfoldable.to_string()),
         };
-        Ok((folded.map_err(|why| not_understood(self.folder, sequence, why))?, layout))
+        let folded = folded.map_err(|why| not_understood(self.folder, sequence, why))?;
+        let committed = DurableMark::decode(log.last_note().to_vec().into()).unwrap_or_default().committed;
+        layout.promise.committed = committed;
+        let set_aside_membership = membership.filter(|(id, _)| *id <= committed).map(|(_, membership)| membership);
+        let missing = layout.missing();
+        Ok((Recovered { missing, set_aside: spans, set_aside_membership, committed, ..folded }, layout, log))
     }
-}
 
-fn failure_of(error: log::AppendError) -> log::StorageError {
-    match error {
-        log::AppendError::Failed(failure) | log::AppendError::Full { failure, .. } => failure,
-        log::AppendError::TooLarge { .. } => unreachable!("closing a log appends nothing"),
+    fn failed(&self, error: log::AppendError) -> RecoveryError {
+        let failure = match error {
+            log::AppendError::Failed(failure) | log::AppendError::Full { failure, .. } => failure,
+            // The entry was written with a larger `limits.segment_bytes`.
+            large @ log::AppendError::TooLarge { .. } => {
+                let (folder, advice) = (self.folder.to_owned(), "Raise limits.segment_bytes");
+                return RecoveryError::Damaged { folder, damage: large.to_string(), advice };
+            }
+        };
+        self.refused(OpenError::from(failure).into())
     }
 }
 

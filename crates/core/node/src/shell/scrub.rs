@@ -1,7 +1,5 @@
-//! Scrubbing: reads old segments and snapshots again, slowly, and reports corruption to the member. It has a thread of low priority.
+//! Scrubbing: reads the segments and snapshots again, slowly, and reports corruption to the member. It has a thread of low priority.
 //! `scrub_round` decides which files are read and what a result means. This file has the folders, the rate limit and the pauses.
-//!
-//! The newest segment is left out, for it is being written; every restart reads it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,10 +9,10 @@ use std::time::{Duration, Instant};
 use log::Folder;
 use tracing::warn;
 
-use super::lower_priority;
 use super::rate_limit::RateLimiter;
 use super::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
 use super::snapshot_transfer::Store;
+use super::{LOG_FOLDER, LogIndex, SNAPSHOT_FOLDER, lower_priority};
 use crate::Limits;
 use crate::handle::Shared;
 
@@ -23,18 +21,23 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// What the scrub's thread works with.
 pub(super) struct Scrubber {
-    pub(super) log: PathBuf,
-    pub(super) snapshots: PathBuf,
-    pub(super) store: Store,
-    pub(super) shared: Arc<Shared>,
+    log: PathBuf,
+    snapshots: PathBuf,
+    index: LogIndex,
+    store: Store,
+    shared: Arc<Shared>,
     /// Ends the thread when its other end is dropped.
-    pub(super) stopped: Receiver<()>,
+    stopped: Receiver<()>,
 }
 
 /// The member stops.
 struct Stopped;
 
 impl Scrubber {
+    pub(super) fn new(data: &Path, index: LogIndex, store: Store, shared: Arc<Shared>, stopped: Receiver<()>) -> Self {
+        Scrubber { log: data.join(LOG_FOLDER), snapshots: data.join(SNAPSHOT_FOLDER), index, store, shared, stopped }
+    }
+
     /// Works until the member stops.
     pub(super) fn run(self) {
         let Limits { scrub_interval, .. } = self.shared.limits;
@@ -58,7 +61,7 @@ impl Scrubber {
         let (Some(log), Some(snapshots)) = (look(&self.log), look(&self.snapshots)) else { return Ok(()) };
         let mut pace = RateLimiter::new(self.shared.limits.scrub_bytes_per_second);
         let began = Instant::now();
-        let mut round = ScrubRound::begin(log, snapshots);
+        let mut round = ScrubRound::begin(log, self.index.clone(), snapshots);
         let damaged = loop {
             match round.step() {
                 ScrubStep::Read(bytes) => self.rest(pace.worked(bytes, began.elapsed()))?,

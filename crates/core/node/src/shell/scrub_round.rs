@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 use log::Storage;
-use log::scrub::{Scrub, Step, sealed_segments};
+use log::scrub::{Scrub, Step, segments};
 
+use super::LogIndex;
 use super::snapshot_file::Checking;
 use super::snapshots::complete;
 use member::{Corruption, Event};
@@ -18,6 +19,7 @@ const TELL_AGAIN: u32 = 30;
 /// A round that is under way.
 pub struct ScrubRound<S: Storage> {
     log: S,
+    index: LogIndex,
     snapshots: S,
     rest: VecDeque<Target>,
     /// The snapshots come behind the segments, and are listed only then.
@@ -73,11 +75,12 @@ enum Read {
 }
 
 impl<S: Storage> ScrubRound<S> {
-    /// Begins to read the sealed segments of a log and then the snapshots, through handles of its own.
-    pub fn begin(mut log: S, snapshots: S) -> ScrubRound<S> {
-        let generations = sealed_segments(&mut log).unwrap_or_default();
+    /// Begins to read the durable records of a log and then the snapshots, through handles of its own.
+    pub fn begin(mut log: S, index: LogIndex, snapshots: S) -> ScrubRound<S> {
+        let generations = segments(&mut log).unwrap_or_default();
         ScrubRound {
             log,
+            index,
             snapshots,
             rest: generations.into_iter().map(|generation| Target::Segment(generation, false)).collect(),
             listed: false,
@@ -145,7 +148,8 @@ impl<S: Storage> ScrubRound<S> {
     fn open(&mut self, target: &Target) -> Result<Reading<S::File>, Read> {
         match target {
             Target::Segment(generation, _) => {
-                Scrub::open(&mut self.log, *generation).map(Reading::Segment).map_err(|problem| unreadable(&problem))
+                let opened = Scrub::open(&mut self.log, *generation, self.index.durable());
+                opened.map(Reading::Segment).map_err(|problem| unreadable(&problem))
             }
             Target::Snapshot(name, _) => {
                 let file = self.snapshots.open(name).map_err(|problem| match problem.kind() {
@@ -167,6 +171,7 @@ impl<S: Storage> ScrubRound<S> {
                 return None;
             }
             (Target::Segment(generation, true), Read::Damaged(what)) => {
+                self.index.note_damage(generation);
                 self.damaged.segments.insert(generation, (format!("segment {generation}"), what));
             }
             // What was wrong on the way here passes.
@@ -216,7 +221,7 @@ impl DamagedSegments {
     /// # Errors
     /// The storage's own.
     pub fn look<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
-        let present = sealed_segments(log)?;
+        let present = segments(log)?;
         let gone = self.segments.extract_if(.., |generation, _| !present.contains(generation));
         Ok(gone.map(|(_, (file, _))| Event::CorruptionGone { file }).collect())
     }

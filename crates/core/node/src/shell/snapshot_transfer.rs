@@ -31,7 +31,7 @@ use super::transfer_retry::{PartialSnapshot, TransferAttempts};
 use super::transport::Transport;
 use super::{lower_priority, spawn};
 use crate::handle::Shared;
-use member::{Event, SnapshotRequest, SnapshotTransferStep};
+use member::{DataLoss, Event, SnapshotRequest, SnapshotTransferStep};
 
 mod receive_writer;
 #[cfg(test)]
@@ -92,6 +92,13 @@ impl Store {
         match spawn("snapshot", work) {
             Ok(thread) => *saving.lock().expect("no holder of the thread panics") = Some(thread),
             Err(problem) => shared.inbox.post(Event::SnapshotFailed { why: problem.to_string() }),
+        }
+    }
+
+    /// Sets a diverged state aside. The snapshot that replaces it waits for the folder meanwhile.
+    pub(super) async fn keep_diverged(self, order: SnapshotRequest) {
+        if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&order)).await {
+            warn!("cannot keep the diverged state: {problem}");
         }
     }
 
@@ -235,6 +242,7 @@ impl Store {
         let Ok(mut received) = self.received.try_lock() else {
             return Err(io::Error::other("another snapshot is just being received"));
         };
+        self.check_no_conflict()?;
         let counted = self.shared.traffic.with(from).begin_receiving();
         let length = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
         let _large_pages = LargePages::for_state(length);
@@ -264,6 +272,7 @@ impl Store {
             }
             return Err(problem);
         }
+        self.check_no_conflict()?;
         let kept = self.finish_receiving(partial).await;
         if let Err(problem) = &kept {
             self.tell(from, false, SnapshotTransferStep::Failed { why: problem.to_string() });
@@ -278,6 +287,14 @@ impl Store {
         counted.succeeded();
         stream.write_u8(KEPT).await?;
         stream.flush().await
+    }
+
+    /// The next start would use a received snapshot, in place of the commits that its sender lacks.
+    fn check_no_conflict(&self) -> io::Result<()> {
+        match self.shared.status.borrow().loss {
+            Some(conflict @ DataLoss::Overwritten { .. }) => Err(io::Error::other(conflict.to_string())),
+            _ => Ok(()),
+        }
     }
 
     async fn receive_rest(&self, from: NodeId, stream: &mut MaybeTls, partial: &mut Received) -> io::Result<()> {

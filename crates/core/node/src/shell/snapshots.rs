@@ -27,10 +27,12 @@ use state::{State, TableSpec};
 use super::snapshot_file::{Blocks, Checking, Loading, at, encode_head, is_damage, refused};
 use member::SnapshotRequest;
 
+mod diverged;
 mod receiving;
 #[cfg(test)]
 mod tests;
 
+pub(super) use self::diverged::DIVERGED_FILE;
 pub use self::receiving::IncomingSnapshot;
 
 const PREFIX: &str = "snapshot-";

@@ -8,6 +8,7 @@
 //! Invariant: **a message reaches the member only once the way back is open.** Both ends count their fourth connection at different
 //! times, and an answer without a way would be lost on a connection that stands.
 
+mod admission;
 mod reading;
 
 use std::collections::BTreeMap;
@@ -35,10 +36,10 @@ use super::peer_identity::PeerIdentities;
 use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
 use super::snapshot_transfer::Store;
 use crate::handle::Shared;
-use crate::{Encryption, FileBudget, MemberAddress, Options, Slot, Slots};
+use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Slot, Slots};
 use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
 use member::wire::encode_frame;
-use member::{Event, PeerAnswer, PeerKind, PeerMessage, Peers, id_of, initial_revision};
+use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
 
 /// A greeting must come within this time.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,7 +64,9 @@ pub(super) struct Transport {
     folder: u64,
     /// What this member understands.
     release: Release,
-    identities: Mutex<PeerIdentities<Folder>>,
+    identities: Arc<tokio::sync::Mutex<PeerIdentities<Folder>>>,
+    /// Limits the warnings about refused peers, which dial again and again.
+    refusals: LogThrottle,
     encryption: Option<Encryption>,
     /// Where the configuration says that members are, by id: tried when they are not where the ensemble knows them.
     hints: BTreeMap<u64, String>,
@@ -106,7 +109,8 @@ impl Transport {
             folder,
             release,
             encryption: options.encryption.clone(),
-            identities: Mutex::new(identities),
+            identities: Arc::new(identities.into()),
+            refusals: LogThrottle::default(),
             hints: others.map(|member| (id_of(member.id), member.peer.clone())).collect(),
             peer_set: ArcSwap::default(),
             replacing: Mutex::default(),
@@ -160,6 +164,8 @@ impl Transport {
     pub(super) async fn close_down(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks());
         tasks.shutdown().await;
+        // A thread may still be saving the folder of a peer.
+        let _ = timeout(HANDSHAKE_TIMEOUT, self.identities.lock()).await;
     }
 
     fn disconnect(&self, peer: &Peer) {
@@ -234,11 +240,15 @@ impl Transport {
         Err(problem)
     }
 
-    /// How to try a peer: where the ensemble knows it, then where the configuration says it is.
+    /// How to try a peer: where the ensemble knows it, where it says it is, and where the configuration says it is.
     fn routes(&self, peer: &Peer) -> Vec<Route> {
-        let known = peer.address().peer.clone();
-        let hint = self.hints.get(&id_of(peer.id)).filter(|hint| **hint != known).cloned();
-        channel::routes(std::iter::once(known).chain(hint), self.encryption.as_ref())
+        let mut addresses = vec![peer.address().peer.clone()];
+        for other in peer.announced().into_iter().chain(self.hints.get(&id_of(peer.id)).cloned()) {
+            if !addresses.contains(&other) {
+                addresses.push(other);
+            }
+        }
+        channel::routes(addresses.into_iter(), self.encryption.as_ref())
     }
 
     /// A peer's name, for people.
@@ -278,7 +288,7 @@ impl Transport {
                 return Ok(None);
             }
             Err(problem @ HandshakeError::Version(_)) => {
-                return refuse(&mut stream, problem, true).await.map(|()| None);
+                return self.refuse(&mut stream, problem, true).await.map(|()| None);
             }
             received => received?,
         };
@@ -287,11 +297,11 @@ impl Transport {
         let admitted = if must_encrypt && matches!(stream, MaybeTls::Plain(_)) {
             Err(HandshakeError::Plain(handshake.from))
         } else {
-            self.admit(handshake)
+            self.admit(handshake).await
         };
         match admitted {
             Ok((peer, purpose)) => Ok(Some((stream, peer, purpose, release))),
-            Err(problem) => refuse(&mut stream, problem, release.newest == FIRST_VERSION).await.map(|()| None),
+            Err(problem) => self.refuse(&mut stream, problem, release.newest == FIRST_VERSION).await.map(|()| None),
         }
     }
 
@@ -313,82 +323,6 @@ impl Transport {
         };
         self.close(&peer, &generation);
         ended.map_err(HandshakeError::Broken)
-    }
-
-    /// Whether whoever greets is a peer of this member, or becomes one.
-    fn admit(self: &Arc<Self>, handshake: Handshake) -> Result<(Arc<Peer>, Purpose), HandshakeError> {
-        if handshake.ensemble == self.ensemble && handshake.gives_number_to(self.own.id, self.is_unplaced()) {
-            self.shared.inbox.post(Event::Numbered { number: handshake.to });
-            return Err(HandshakeError::Numbered { own: self.own.id, number: handshake.to });
-        }
-        if handshake.to != self.own.id || handshake.ensemble != self.ensemble {
-            return Err(HandshakeError::Stranger {
-                handshake: Box::new(handshake),
-                own: self.own.id,
-                ensemble: self.ensemble.clone(),
-            });
-        }
-        if handshake.from == self.own.id {
-            return Err(HandshakeError::Itself(handshake.from));
-        }
-        let own = self.peer_set.load().said.ensemble_id;
-        // A mark that this member lacks may be that of a restored backup.
-        let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
-        self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
-        if initial_revision::differ(own, handshake.ensemble_id) {
-            return Err(HandshakeError::OtherBeginning(handshake.from));
-        }
-        if !initial_revision::is_mark(own)
-            && !initial_revision::is_mark(handshake.ensemble_id)
-            && ![0, own].contains(&handshake.ensemble_id)
-            && own != 0
-        {
-            return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
-        }
-        let peer_set = self.peer_set.load();
-        if let Err(why) = peer_set.said.level.check(&handshake.release) {
-            // One that was removed is to stop, whatever it runs.
-            return Err(match peer_set.said.classify(handshake.from, handshake.ensemble_id) {
-                PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
-                _ => HandshakeError::Release { from: handshake.from, why },
-            });
-        }
-        let peer = match self.peer(handshake.from) {
-            Some(peer) => peer,
-            None => self.receive_newer(&handshake)?,
-        };
-        let mut identities = self.identities.lock().expect("no holder of the acquaintances panics");
-        let met = identities.meet(handshake.from, handshake.folder);
-        met.map_err(|why| HandshakeError::unmet(handshake.from, why))?;
-        if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
-            // The configuration gives this ID to another member.
-            peer.locate(&handshake);
-        }
-        Ok((peer, handshake.purpose))
-    }
-
-    /// Whether this member joins, and knows the IDs of the members by its configuration alone.
-    fn is_unplaced(&self) -> bool {
-        self.joins && self.peer_set.load().said.ensemble_id == 0
-    }
-
-    /// Somebody greets who is no peer: if it was added behind everything that this member has heard, it becomes one.
-    fn receive_newer(self: &Arc<Self>, handshake: &Handshake) -> Result<Arc<Peer>, HandshakeError> {
-        let _alone = self.replacing.lock().expect("no holder of the circle panics");
-        let peer_set = self.peer_set.load_full();
-        if let Some(peer) = peer_set.peers.get(&handshake.from) {
-            return Ok(peer.clone());
-        }
-        let told = || Box::new(handshake.clone());
-        match peer_set.said.classify(handshake.from, handshake.ensemble_id) {
-            PeerKind::Newer | PeerKind::Known => {}
-            PeerKind::Removed => return Err(HandshakeError::Removed(told())),
-            PeerKind::Unknown => return Err(HandshakeError::NotAMember(told())),
-        }
-        let larger = peer_set.receive(handshake).ok_or_else(|| HandshakeError::TooManyUnknownPeers(told()))?;
-        info!("accepted new member {} at {}", handshake.name, handshake.address);
-        self.replace(&Handle::current(), larger);
-        Ok(self.peer(handshake.from).expect("it was just put there"))
     }
 
     /// Keeps up the connection on which this member speaks to a peer on one lane.
@@ -432,7 +366,7 @@ impl Transport {
         };
         if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
             inbox.post(Event::PeerHasData { peer, has_data: true });
-            inbox.post(Event::FolderRefused);
+            inbox.post(Event::FolderRefused { by: peer });
         }
         inbox.post(Event::DialFailed { peer, refusal });
     }
@@ -554,22 +488,6 @@ impl Transport {
             self.shared.inbox.post(Event::ConnectionLost(peer.id));
         }
     }
-}
-
-/// Tells whoever greeted, and people here, why it is not let in.
-async fn refuse(stream: &mut MaybeTls, problem: HandshakeError, first: bool) -> Result<(), HandshakeError> {
-    match &problem {
-        HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => debug!("peer refused: {problem}"),
-        // An empty member knows its peers only by their IDs, until it has joined.
-        HandshakeError::Stranger { handshake, own, ensemble }
-            if handshake.ensemble == *ensemble && handshake.to.0 == id_of(*own) && !handshake.knows_ensemble() =>
-        {
-            debug!("peer refused: {problem}");
-        }
-        _ => warn!("peer refused: {problem}"),
-    }
-    Handshake::refuse(stream, &problem, first).await?;
-    Err(problem)
 }
 
 /// Resolves when the other side says something or closes.

@@ -5,6 +5,7 @@ mod branch;
 mod damage;
 mod decisions;
 mod decoding;
+mod defragment;
 mod format;
 mod incremental;
 mod model;

@@ -21,6 +21,12 @@ pub(super) fn from_store(error: &object_store::Error) -> io::Error {
     io::Error::new(kind, format!("S3: {}", reason(error)))
 }
 
+/// The status of the server's answer, if it has answered.
+pub(super) fn status(error: &object_store::Error) -> Option<u16> {
+    let mut causes = std::iter::successors(Some(error as &(dyn Error + 'static)), |&error| error.source());
+    causes.find_map(|cause| cause.downcast_ref::<RetryError>()?.status()).map(|status| status.as_u16())
+}
+
 /// The server's answer, or else the first cause.
 pub(super) fn reason(error: &(dyn Error + 'static)) -> String {
     let causes = || std::iter::successors(Some(error), |&error| error.source());

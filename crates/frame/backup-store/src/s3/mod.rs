@@ -6,9 +6,11 @@ mod credentials;
 mod failure;
 pub(crate) mod key_file;
 mod options;
+mod retry;
 pub(crate) mod store;
 
 use std::io::{self, ErrorKind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ use tokio::runtime::Runtime;
 pub(crate) use self::client::Environment;
 use self::options::Checked;
 pub use self::options::S3Options;
+use self::retry::Retry;
 use self::store::S3Store;
 use crate::InvalidOption;
 
@@ -36,6 +39,8 @@ struct Shared {
     environment: Environment,
     timeout: Duration,
     client: Mutex<Option<AmazonS3>>,
+    /// A request has succeeded, so the address and the certificate are right.
+    has_answered: AtomicBool,
 }
 
 impl S3 {
@@ -48,15 +53,26 @@ impl S3 {
     }
 
     pub(crate) fn with(options: S3Options, environment: Environment, timeout: Duration) -> Result<S3, InvalidOption> {
-        Ok(S3(Arc::new(Shared { checked: options.checked()?, environment, timeout, client: Mutex::new(None) })))
+        let (checked, client, has_answered) = (options.checked()?, Mutex::default(), AtomicBool::new(false));
+        Ok(S3(Arc::new(Shared { checked, environment, timeout, client, has_answered })))
     }
 
     /// The objects in a folder below the prefix, or in the prefix itself for `""`. The store must not be used inside a runtime.
     #[must_use]
     pub fn store(&self, folder: &str) -> Box<dyn ObjectStore> {
+        self.store_with(folder, Retry::NEVER)
+    }
+
+    /// The same for a restore, which would have to start over: each read outlasts a server that throttles or fails for minutes.
+    #[must_use]
+    pub fn store_for_restore(&self, folder: &str) -> Box<dyn ObjectStore> {
+        self.store_with(folder, Retry::FOR_RESTORE)
+    }
+
+    fn store_with(&self, folder: &str, retry: Retry) -> Box<dyn ObjectStore> {
         let slash = if folder.is_empty() { "" } else { "/" };
         let prefix = format!("{}{folder}{slash}", self.0.checked.prefix);
-        Box::new(S3Store { shared: Arc::clone(&self.0), prefix, listed_bytes: 0 })
+        Box::new(S3Store { shared: Arc::clone(&self.0), prefix, retry, listed_bytes: 0 })
     }
 }
 
@@ -75,16 +91,30 @@ impl Shared {
 
     /// Waits for a request, which is cancelled at the timeout.
     fn wait<T>(&self, timeout: Duration, request: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
-        let error = match runtime()?.block_on(async { tokio::time::timeout(timeout, request).await }) {
-            Ok(Ok(value)) => return Ok(value),
-            Ok(Err(error)) => failure::from_store(&error),
-            Err(_) => io::Error::new(ErrorKind::TimedOut, "S3: the request timed out"),
+        self.try_once(timeout, request).map_err(|failure| failure.error)
+    }
+
+    /// The same. A failure tells whether it may pass.
+    fn try_once<T>(
+        &self,
+        timeout: Duration,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, retry::Failure> {
+        let (error, status) = match runtime()?.block_on(async { tokio::time::timeout(timeout, request).await }) {
+            Ok(Ok(value)) => {
+                self.has_answered.store(true, Ordering::Relaxed);
+                return Ok(value);
+            }
+            Ok(Err(error)) => (failure::from_store(&error), failure::status(&error)),
+            Err(_) => (io::Error::new(ErrorKind::TimedOut, "S3: the request timed out"), None),
         };
-        if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) {
+        let is_refusal = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied);
+        if !is_refusal {
             // The next client has new connections, and reads the authorities again.
             *self.slot() = None;
         }
-        Err(error)
+        let may_pass = status.map_or_else(|| self.has_answered.load(Ordering::Relaxed), retry::is_temporary);
+        Err(retry::Failure { error, may_pass: may_pass && !is_refusal })
     }
 }
 

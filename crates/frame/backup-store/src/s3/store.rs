@@ -10,10 +10,13 @@ use bytes::Bytes;
 use object_store::aws::AmazonS3;
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
-use object_store::{ListResult, MultipartUpload, ObjectStoreExt as _, PutPayload};
+use object_store::{
+    GetOptions, GetRange, ListResult, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutPayload,
+};
 use tokio::task::JoinHandle;
 use tokio_stream::{Stream, StreamExt as _};
 
+use super::retry::{Failure, Retry};
 use super::{Shared, runtime};
 
 /// The length of a part. An upload holds two: one is sent while the next is filled.
@@ -29,6 +32,7 @@ pub(super) struct S3Store {
     pub(super) shared: Arc<Shared>,
     /// Empty, or with a `/` at its end.
     pub(super) prefix: String,
+    pub(super) retry: Retry,
     pub(super) listed_bytes: u64,
 }
 
@@ -39,11 +43,12 @@ impl S3Store {
 
     /// Lists one level. Each page has its own timeout.
     fn pages(&self, mut take: impl FnMut(ListResult)) -> io::Result<()> {
-        let (client, mut page_token) = (self.shared.client()?, None);
+        let (prefix, mut page_token) = (Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty()), None);
         for _ in 0..PAGES_MAX {
             let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
-            let prefix = Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty());
-            let page = self.shared.wait(self.shared.timeout, client.list_paginated(prefix, options))?;
+            let page = self.retry.run(|| {
+                self.shared.try_once(self.shared.timeout, self.shared.client()?.list_paginated(prefix, options.clone()))
+            })?;
             take(page.result);
             page_token = page.page_token.filter(|token| !token.is_empty());
             if page_token.is_none() {
@@ -142,6 +147,12 @@ impl ObjectStore for S3Store {
         Ok(names)
     }
 
+    fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
+        self.pages(|page| {
+            page.objects.iter().filter_map(|object| self.name(&object.location)).for_each(|name| show(&name));
+        })
+    }
+
     fn folders(&mut self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         self.pages(|page| names.extend(page.common_prefixes.iter().filter_map(|path| self.name(path))))?;
@@ -167,9 +178,11 @@ impl ObjectStore for S3Store {
     }
 
     fn open(&mut self, name: &str) -> io::Result<Box<dyn Read + '_>> {
-        let (client, path) = (self.shared.client()?, self.path(name)?);
-        let chunks = self.shared.wait(self.shared.timeout, client.get(&path))?.into_stream();
-        Ok(Box::new(Download { shared: &self.shared, chunks: Some(Box::pin(chunks.fuse())), rest: Bytes::new() }))
+        let (shared, retry, path) = (&*self.shared, self.retry, self.path(name)?);
+        let mut download =
+            Download { shared, retry, path, chunks: None, offset: 0, length: u64::MAX, rest: Bytes::new() };
+        download.chunks = Some(retry.run(|| download.request())?);
+        Ok(Box::new(download))
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
@@ -186,18 +199,42 @@ type Chunks = Pin<Box<dyn Stream<Item = object_store::Result<Bytes>>>>;
 /// An object that is being read. Each chunk has its own timeout, so the whole may take any time.
 struct Download<'a> {
     shared: &'a Shared,
-    /// `None` after an error, which must not look like the end at the next read.
+    retry: Retry,
+    path: Path,
+    /// `None` after an error. The next attempt asks for the rest.
     chunks: Option<Chunks>,
+    /// The bytes that have arrived, and those of the whole object.
+    offset: u64,
+    length: u64,
     rest: Bytes,
+}
+
+impl Download<'_> {
+    fn request(&mut self) -> Result<Chunks, Failure> {
+        let range = (self.offset > 0).then_some(GetRange::Offset(self.offset));
+        let (client, options) = (self.shared.client()?, GetOptions { range, ..GetOptions::default() });
+        let answer = self.shared.try_once(self.shared.timeout, client.get_opts(&self.path, options))?;
+        self.length = answer.meta.size;
+        Ok(Box::pin(answer.into_stream().fuse()))
+    }
+
+    fn next_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+        let mut chunks = match self.chunks.take() {
+            Some(chunks) => chunks,
+            None if self.offset == self.length => return Ok(None),
+            None => self.request()?,
+        };
+        let chunk = self.shared.try_once(self.shared.timeout, async { chunks.next().await.transpose() })?;
+        self.offset += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
+        self.chunks = Some(chunks);
+        Ok(chunk)
+    }
 }
 
 impl Read for Download<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            let mut chunks = self.chunks.take().ok_or_else(|| io::Error::other("S3: the download has failed"))?;
-            let chunk = self.shared.wait(self.shared.timeout, async { chunks.next().await.transpose() })?;
-            self.chunks = Some(chunks);
-            let Some(chunk) = chunk else { return Ok(0) };
+            let Some(chunk) = self.retry.run(|| self.next_chunk())? else { return Ok(0) };
             self.rest = chunk;
         }
         let count = buffer.len().min(self.rest.len());

@@ -1,6 +1,7 @@
 //! Requests, uploads in parts, and servers that fail.
 
 use std::io::ErrorKind;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -156,6 +157,37 @@ fn a_broken_download_is_resumed_or_fails_and_never_ends_early() {
     assert_eq!(get(&mut *store, "resumed").unwrap(), b"halfrest");
     let mut download = store.open("lost").unwrap();
     assert!(download.read_to_end(&mut Vec::new()).is_err() && download.read(&mut [0]).is_err());
+}
+
+#[test]
+fn a_restore_outlasts_throttling_broken_connections_and_a_download_that_hangs() {
+    const REST: &str = "HTTP/1.1 206 X\r\nETag: \"1\"\r\nContent-Length: 4\r\nContent-Range: bytes 4-7/8\r\n\r\nrest";
+    let count = AtomicUsize::new(0);
+    // Each fault lasts longer than the quick retries of the client.
+    let server = StandIn::start(move |request| match count.fetch_add(1, Ordering::Relaxed) {
+        0..5 => Answer::Whole(503, "<Error><Code>SlowDown</Code></Error>".into()),
+        _ if !request.headers.contains("range: bytes=4-") => Answer::Hang(HALF),
+        5..11 => Answer::Raw(String::new()),
+        _ => Answer::Raw(REST.into()),
+    });
+    let client = server.client_with(server.options("environment"), &[], Duration::from_secs(2));
+    assert_eq!(get(&mut *client.store_for_restore(""), "name").unwrap(), b"halfrest");
+}
+
+#[test]
+fn a_restore_reads_a_cut_page_of_a_listing_again_and_does_not_wait_for_a_refusal_to_pass() {
+    const PAGE: &str = "<ListBucketResult><Contents><Key>prefix/name</Key><Size>1</Size>\
+                        <LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>";
+    let count = AtomicUsize::new(0);
+    let server = StandIn::start(move |_| match count.fetch_add(1, Ordering::Relaxed) {
+        1 => ok(&PAGE[..40]),
+        0 | 2 => ok(PAGE),
+        _ => Answer::Whole(403, String::new()),
+    });
+    let mut store = server.client("environment", &[]).store_for_restore("");
+    assert_eq!([store.list().unwrap(), store.list().unwrap()], [["name"], ["name"]]);
+    assert_eq!(store.list().unwrap_err().to_string(), "S3: HTTP 403 Forbidden");
+    assert_eq!(server.requests().len(), 4);
 }
 
 #[test]

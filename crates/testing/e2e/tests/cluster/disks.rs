@@ -13,7 +13,7 @@ use test_kit::wait_until;
 use crate::storage::{diary, flip, wait_for_same_state, wait_for_words};
 
 /// The smallest segments, so that a log has several of them soon.
-const SMALL_SEGMENTS: [&str; 5] = [
+pub(crate) const SMALL_SEGMENTS: [&str; 5] = [
     "limits.segment_bytes=1MiB",
     "limits.entry_bytes=64KiB",
     "limits.change_bytes=64KiB",
@@ -22,7 +22,7 @@ const SMALL_SEGMENTS: [&str; 5] = [
 ];
 
 /// Puts so many values of so many bytes, several to a request.
-async fn fill(address: &str, count: usize, bytes: usize) {
+pub(crate) async fn fill(address: &str, count: usize, bytes: usize) {
     const TOGETHER: usize = 4;
     let mut client = Client::connect([address], None).await.unwrap();
     for first in (0..count).step_by(TOGETHER) {
@@ -35,7 +35,7 @@ async fn fill(address: &str, count: usize, bytes: usize) {
 }
 
 /// Files in a folder of the member's whose names contain this, the oldest first.
-fn files(member: &Member, folder: &str, part: &str) -> Vec<PathBuf> {
+pub(crate) fn files(member: &Member, folder: &str, part: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(member.data.join(folder)).unwrap().map(|entry| entry.unwrap().path());
     let named = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_str().unwrap();

@@ -77,16 +77,67 @@ impl Pods {
     }
 }
 
+fn with_tls(authority: &Authority) -> String {
+    let ([certificate, key], authorities) =
+        (authority.sign("member", "127.0.0.1", None), authority.file("authority.pem"));
+    format!("[peers]\ntls_certificate = {certificate:?}\ntls_key = {key:?}\ntls_authorities = {authorities:?}\n")
+}
+
+/// Three voters, of which the first has founded the cluster.
+fn three_voters(pods: &Pods) -> [MemberProcess; 3] {
+    let members = [pods.found(), pods.start(2, 3), pods.start(3, 3)];
+    [2, 3].into_iter().for_each(|id| pods.wait_for_voter(id));
+    members
+}
+
+#[test]
+fn a_member_that_has_lost_its_disk_joins_no_drill() {
+    let pods = Pods::new(with_tls);
+    let [first, _second, third] = three_voters(&pods);
+    drop(third);
+    well(&["member", "recover-majority", "--yes", "--config", text(&pods.config(3))]);
+    let _drill = pods.start(3, 3);
+    pods.wait_for_voter(3);
+    pods.lose_volume(1, first);
+    let _emptied = pods.start(1, 3);
+    pods.wait_for_page(1, "/health", &["code 503", "the listed members belong to different clusters"]);
+    assert!(!admin::get(&pods.addresses[2][2], "/members").unwrap().1.contains("\"m1\""));
+}
+
+#[test]
+fn a_member_that_moves_is_dialled_at_its_new_address() {
+    let mut pods = Pods::new(|_| String::new());
+    let [_first, _second, third] = three_voters(&pods);
+    drop(third);
+    [pods.addresses[2][0]] = free_addresses();
+    let _moved = pods.start(3, 3);
+    pods.wait_for_voter(3);
+    pods.wait_for_page(1, "/members", &[&pods.addresses[2][0]]);
+}
+
+#[test]
+fn an_old_folder_stops_as_removed_although_all_members_that_it_knows_are_replaced() {
+    let pods = Pods::new(|_| String::new());
+    let mut members = three_voters(&pods).map(Some);
+    let [folder, old] = ["m1", "old"].map(|name| pods.authority.folder().join(name));
+    for id in 1..=3 {
+        members[id - 1] = None;
+        let volume = pods.authority.folder().join(format!("m{id}"));
+        std::fs::rename(&volume, if id == 1 { old.clone() } else { volume.with_extension("lost") }).unwrap();
+        members[id - 1] = Some(pods.start(id, 3));
+        pods.wait_for_voter(id);
+    }
+    pods.lose_volume(1, members[0].take().unwrap());
+    std::fs::rename(old, folder).unwrap();
+    assert_eq!(pods.start(1, 3).wait_for_exit("its removal").code(), Some(4));
+    let warnings = members.iter().flatten().map(|member| member.log().matches("wrong member").count());
+    assert_eq!(warnings.sum::<usize>(), 0, "a join is no reason for a warning");
+}
+
 #[test]
 fn a_cluster_grows_heals_and_shrinks_without_an_operator() {
-    let pods = Pods::new(|authority| {
-        let ([certificate, key], authorities) =
-            (authority.sign("member", "127.0.0.1", None), authority.file("authority.pem"));
-        format!("[peers]\ntls_certificate = {certificate:?}\ntls_key = {key:?}\ntls_authorities = {authorities:?}\n")
-    });
-    let first = pods.found();
-    let (second, third) = (pods.start(2, 3), pods.start(3, 3));
-    [2, 3].into_iter().for_each(|id| pods.wait_for_voter(id));
+    let pods = Pods::new(with_tls);
+    let [first, second, third] = three_voters(&pods);
 
     pods.lose_volume(1, first);
     let first = pods.start(1, 3);

@@ -50,6 +50,7 @@ mod quotas;
 mod recipes;
 mod recovery;
 mod redis;
+mod repair;
 mod restarts;
 mod rocketmq;
 mod s3_backups;

@@ -294,7 +294,10 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     assert!(told.contains("warning: the old cluster still has a quorum: m1 "), "{told}");
     sites.serve(&[4]);
     // The file of m4 lists m1, whose cluster has the same name and the longer log.
-    let status = sites.wait_for_status(4, &["m4 leads", "members of a replaced cluster that have a quorum: 1 (m1)"]);
+    let status = sites.wait_for_status(4, &["m4 leads", "second successor that have a quorum: 1 (m1)"]);
+    let request = json!({"ensemble": ENSEMBLE, "number": 2, "name": "m2", "peer": "m2:7271", "client": {}, "priority": 0, "is_refused": false});
+    let join = |sites: &Sites| admin::post(sites.admin(4), "/members/join", &request.to_string()).unwrap().1;
+    wait_for_words("the refusal", || join(&sites), &["this cluster is a drill", "has a quorum on m1"]);
     assert!(!status.contains("m1 a leader"), "{status}");
     (2..20).for_each(|key| sites.write(1, key));
     let saved = sites.run("conclave snapshot save --config m4.toml drill.backup");
@@ -306,6 +309,7 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     sites.kill(&[1]);
     let is_over = |report: &Value| report["host"]["take_over"]["split_brain"] == json!([]);
     admin::ask_until(sites.admin(4), "the end of the split brain", is_over).unwrap();
+    assert!(join(&sites).contains("had a quorum at the recovery"));
 }
 
 #[test]

@@ -160,7 +160,8 @@ async fn a_byte_flipped_in_the_log_is_named_and_healed_by_the_peers() {
     let place = offset.to_string();
     assert!(!found.success && found.errors.contains(file) && found.errors.contains(&place), "{}", found.errors);
     let (damaged, whole) = dump(&member.data);
-    assert!(!whole && damaged.len() < lines.len(), "what stands before the damage is shown, and no more");
+    assert!(!whole && damaged.len() < lines.len(), "the damaged record is not shown");
+    assert!(damaged.contains(records[records.len() - 1]), "{damaged:?}");
     assert!(damaged.contains(records[records.len() / 2 - 1]), "{damaged:?}");
 
     ensemble.restart(&member.name).unwrap();

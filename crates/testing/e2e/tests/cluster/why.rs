@@ -103,6 +103,28 @@ fn a_leader_whose_disk_hangs_hands_over_and_says_so() {
     wait_for_words("why", || story(&ensemble.data()).0, &expected);
 }
 
+#[test]
+fn a_leader_whose_disk_hangs_answers_at_its_admin_address_while_it_meets_a_new_peer() {
+    let mut ensemble = Ensemble::start(3).unwrap();
+    let leader = ensemble.member(&ensemble.leader_known_by("m1").unwrap()).clone();
+    let peer = ensemble.members().iter().find(|member| member.name != leader.name).unwrap().name.clone();
+    // Without this file, each peer is new to it.
+    [&leader.name, &peer].into_iter().for_each(|name| ensemble.kill(name).unwrap());
+    std::fs::remove_file(leader.data.join("peers/known")).unwrap();
+    ensemble.restart(&leader.name).unwrap();
+    ensemble.leader_known_by(&leader.name).unwrap();
+    let (pid, calls) = (ensemble.member(&leader.name).pid.to_string(), leader.data.with_extension("trace"));
+    let mut tracer = Command::new("strace");
+    tracer.args(["-f", "-y", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=600000000"]);
+    let _tracer = Process::start("strace", tracer.args(["-p", &pid, "-o"]).arg(&calls)).unwrap();
+    let tracer_of = || std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    wait_until("the tracer", || !tracer_of().contains("TracerPid:\t0"));
+    ensemble.restart(&peer).unwrap();
+    wait_for_words("the hanging sync", || std::fs::read_to_string(&calls).unwrap_or_default(), &["known.replacing"]);
+    wait_for_words("the refusal", || ensemble.member(&peer).log(), &["handshake timed out"]);
+    assert_eq!(status(&leader.admin).unwrap()["name"], leader.name.as_str());
+}
+
 /// The entry that tells of this member's election.
 fn election_of(entries: &[Value], member: &str) -> Value {
     let found = entries.iter().rev().find(|entry| entry["kind"] == "leader" && entry["member"] == member);

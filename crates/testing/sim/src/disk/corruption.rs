@@ -190,9 +190,8 @@ impl Disk {
 
     /// Whether this file is one that only a restart reads.
     #[must_use]
-    pub fn is_read_by_restarts_only(&self, name: &str) -> bool {
-        let newest = self.log_folder.names().into_iter().rfind(|name| name.ends_with(SEGMENT));
-        name == IDENTITY || newest.as_deref() == Some(name)
+    pub fn is_read_by_restarts_only(name: &str) -> bool {
+        name == IDENTITY
     }
 
     /// Handles of their own on both folders, the log's first, for whoever reads beside the member.

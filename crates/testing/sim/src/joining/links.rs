@@ -1,12 +1,13 @@
-//! Connections between pods. The admission follows that of `node`'s transport, which needs sockets.
+//! Connections between pods.
 
 use std::collections::VecDeque;
 
 use member::release::{NEWEST_VERSION, Release};
-use node::{Event, NodeId, PeerKind, PeerMessage, id_of};
+use node::{Event, NodeId, PeerMessage, id_of};
 
 use super::World;
-use super::pods::{Process, protocols};
+use super::pods::{Pod, Process, protocols};
+use crate::handshake::{Greeting, Receiver, Refusal};
 
 /// One direction. Two pods are connected while both directions stand.
 #[derive(Default)]
@@ -20,13 +21,6 @@ impl Link {
     pub(super) fn is_intact(&self) -> bool {
         self.ends_at.is_none()
     }
-}
-
-enum Refusal {
-    Removed,
-    OtherFolder,
-    OtherEnsemble,
-    Other,
 }
 
 impl Process {
@@ -101,12 +95,10 @@ impl World {
         if is_cut || !is_there {
             return self.post(pod, Event::DialFailed { peer, refusal: None });
         }
-        match self.admit(pod, other, peer) {
-            Ok(()) => self.link(pod, other),
-            Err(Refusal::Removed) => self.post(pod, Event::Removed { by: peer }),
-            Err(Refusal::OtherFolder) => {
-                self.post(pod, Event::PeerHasData { peer, has_data: true });
-                self.post(pod, Event::FolderRefused);
+        let Err(refusal) = self.admit(pod, other, peer) else { return self.link(pod, other) };
+        refusal.events(peer).into_iter().for_each(|event| self.post(pod, event));
+        match refusal {
+            Refusal::OtherFolder => {
                 let has_data =
                     self.pods[pod].process.as_ref().is_some_and(|process| process.member.join_request().is_none());
                 if has_data && self.pods[pod].is_wanted {
@@ -115,7 +107,7 @@ impl World {
                     self.lose_volume(self.pods[pod].id);
                 }
             }
-            Err(Refusal::OtherEnsemble) => {
+            Refusal::OtherEnsemble => {
                 // A first leader crashed before its founding entry left. It has applied no founding, and needs a person too.
                 let is_lost = |process: &Process| ![0, process.peers.ensemble_id].contains(&self.members.ensemble_id);
                 if self.pods[pod].process.as_ref().is_some_and(is_lost) {
@@ -123,35 +115,19 @@ impl World {
                     self.lose_volume(self.pods[pod].id);
                 }
             }
-            Err(Refusal::Other) => {}
+            Refusal::Removed | Refusal::Other => {}
         }
     }
 
     /// The answer of `other` to a greeting of `pod`, which looks for the number `to`.
     fn admit(&mut self, pod: usize, other: usize, to: NodeId) -> Result<(), Refusal> {
-        let (from, folder, own) =
-            (self.pods[pod].volume.number, self.pods[pod].volume.folder, self.pods[other].volume.number);
-        let ensemble_id = self.pods[pod].process.as_ref().map_or(0, |process| process.peers.ensemble_id);
-        if to > own && ensemble_id != 0 {
-            self.post(other, Event::Numbered { number: to });
-        }
-        if to != own || from == own {
+        let Pod { volume, process, .. } = &self.pods[pod];
+        let ensemble_id = process.as_ref().map_or(0, |process| process.peers.ensemble_id);
+        let greeting = Greeting { from: volume.number, folder: volume.folder, ensemble_id, to };
+        let Pod { volume, process: Some(Process { peers, guests, inbox, .. }), .. } = &mut self.pods[other] else {
             return Err(Refusal::Other);
-        }
-        self.post(other, Event::PeerHasData { peer: from, has_data: ensemble_id != 0 });
-        let other = &mut self.pods[other];
-        let process = other.process.as_mut().ok_or(Refusal::Other)?;
-        if ensemble_id != 0 && ![0, ensemble_id].contains(&process.peers.ensemble_id) {
-            return Err(Refusal::OtherEnsemble);
-        }
-        match process.peers.classify(from, ensemble_id) {
-            PeerKind::Known => {}
-            PeerKind::Newer => drop(process.guests.insert(from)),
-            PeerKind::Removed => return Err(Refusal::Removed),
-            PeerKind::Unknown if process.guests.contains(&from) => {}
-            PeerKind::Unknown => return Err(Refusal::Other),
-        }
-        if *other.volume.known.entry(from).or_insert(folder) == folder { Ok(()) } else { Err(Refusal::OtherFolder) }
+        };
+        Receiver { number: volume.number, peers, guests, known: &mut volume.known, inbox }.admit(greeting)
     }
 
     fn link(&mut self, pod: usize, other: usize) {

@@ -48,7 +48,7 @@ pub(super) struct Process {
     pub(super) guests: BTreeSet<NodeId>,
     /// The pod at the other end of each connection.
     pub(super) connected: BTreeMap<NodeId, usize>,
-    inbox: Vec<Event>,
+    pub(super) inbox: Vec<Event>,
     listed: u64,
     asks_at: u64,
 }

@@ -13,8 +13,8 @@ use super::clients::Waiter;
 use super::faults::FaultUndo;
 use super::{Action, World};
 use crate::clock::{MILLISECOND, SECOND};
-use crate::disk::Death;
 use crate::disk::corruption::Place;
+use crate::disk::{Death, Disk};
 use crate::fault::Fault;
 use crate::invariants::{Invariant, Verdict, corruption, ensure, must};
 
@@ -193,8 +193,10 @@ impl World {
         let mut heard = Vec::new();
         let wait = match &mut process.scrub {
             Scrub::Resting => {
+                // A defragmentation may come at any time, and must change nothing.
+                process.inbox.push(Event::MemoryShort);
                 let [log, snapshots] = host.disk.handles();
-                process.scrub = Scrub::Reading(Box::new(ScrubRound::begin(log, snapshots)));
+                process.scrub = Scrub::Reading(Box::new(ScrubRound::begin(log, host.disk.log_index(), snapshots)));
                 0
             }
             Scrub::Reading(round) => match round.step() {
@@ -259,7 +261,7 @@ impl World {
             for id in self.ids() {
                 self.look_whether_whole(id);
                 let disk = &self.hosts[&id].disk;
-                let hidden = disk.corrupted_files().iter().any(|name| disk.is_read_by_restarts_only(name));
+                let hidden = disk.corrupted_files().iter().any(|name| Disk::is_read_by_restarts_only(name));
                 if hidden && self.hosts[&id].process.is_some() {
                     // A system that lives on would show what it still has in its cache.
                     self.die(id, Death::PowerLost, SECOND);

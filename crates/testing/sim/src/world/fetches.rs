@@ -51,7 +51,7 @@ impl World {
         self.coverage.count(match fetch.reader {
             Reader::Apply => "reads of the log to apply",
             Reader::Peer(_) => "reads of the log for peers",
-            Reader::Driver => "reads of the log for repairs",
+            Reader::Driver | Reader::Repair(_) | Reader::SetAside(_) => "reads of the log for repairs",
         });
         self.coverage.count_if(is_current && entries.is_err(), "reads of the log that met damage");
         self.coverage.count_if(!is_current, "reads of the log behind a cut or a purge");

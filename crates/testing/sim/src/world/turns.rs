@@ -54,6 +54,7 @@ impl World {
         }
         let (refused, replayed) = (process.member.refused_for_space(), process.member.replayed());
         let effects = process.member.drain(now);
+        effects.committed.into_iter().for_each(|committed| host.disk.set_committed(committed));
         process.busy_until = at + (process.member.replayed() - replayed) * self.plan.replay;
         if process.member.refused_for_space() > refused {
             self.history.refusals.insert(at);
@@ -183,7 +184,7 @@ impl World {
             PeerMessage::Touch { .. } => 3,
             PeerMessage::Progress(_) | PeerMessage::BulkPing | PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
             PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,
-            PeerMessage::WantState { .. } => 6,
+            PeerMessage::WantState { .. } | PeerMessage::Repair(_) => 6,
             PeerMessage::Space { .. } | PeerMessage::HistoryRoom { .. } => 7,
             PeerMessage::Held { .. } => 8,
             PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,

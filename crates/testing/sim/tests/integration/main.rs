@@ -6,4 +6,5 @@ mod drill;
 mod joining;
 mod neighbours;
 mod placement;
+mod recovery;
 mod worlds;

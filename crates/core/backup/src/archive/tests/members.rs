@@ -225,8 +225,8 @@ fn a_cluster_that_began_empty_deletes_no_other_one() {
 fn a_clock_that_jumps_ahead_does_not_expire_the_history_at_once() {
     const DAY: u64 = 86_400_000;
     let trusted = |days: [u64; 2]| {
-        let names = days.map(|day| copy(1, day, day * DAY).name());
-        expiry::trusted_time(&names, 1, days[1] * DAY, Duration::from_millis(DAY)) / DAY
+        let copies = days.map(|day| copy(1, day, day * DAY));
+        expiry::trusted_time(&copies, 1, days[1] * DAY, Duration::from_millis(DAY)) / DAY
     };
     assert_eq!([trusted([9, 10]), trusted([9, 400]), trusted([400, 401])], [10, 11, 401]);
 }

@@ -97,7 +97,7 @@ impl Member {
     }
 
     /// Elections may wait longer for a paused leader. Clients cannot: if it runs, it counts the time of their leases.
-    fn is_leader_silent(&self) -> bool {
+    pub(in crate::member) fn is_leader_silent(&self) -> bool {
         let timeout = self.contact_timeout();
         self.clock.awake() - self.progress.contact.heard_at > timeout + self.allowance().min(timeout)
     }

@@ -230,8 +230,8 @@ fn measured(log: u64, free: u64) -> Event {
     Event::DiskMeasured(DiskUsage {
         log_bytes: log * SEGMENT,
         reserve_bytes: SEGMENT,
-        snapshot_bytes: 0,
         free_bytes: free * SEGMENT,
+        ..DiskUsage::default()
     })
 }
 

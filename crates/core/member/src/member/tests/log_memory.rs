@@ -207,7 +207,7 @@ fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
     ensemble.cut(victim, false);
     ensemble.pass(Duration::from_secs(5));
     assert_eq!(ensemble.seat(leader).ordered.len(), 1);
-    assert_eq!(ensemble.seat(leader).member.storage.scrub.status().found, 1);
+    assert_eq!(ensemble.seat(leader).member.status().scrub.found, 1);
     assert!(ensemble.seat(leader).diary.iter().any(|entry| entry.is_warning() && entry.text.contains("bad sector")));
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
     write(&mut ensemble);

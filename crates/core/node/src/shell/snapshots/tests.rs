@@ -463,3 +463,15 @@ fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
     snapshots.finish_receiving(receiving, file.len() as u64).expect("it is whole");
     assert_eq!(storage.names(), [name_of(Index(40))]);
 }
+
+#[test]
+fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.keep_diverged(&order(15, 7)).expect("saves");
+    snapshots.keep_diverged(&order(16, 8)).expect_err("there is one");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(10, 3) }).expect("saves");
+    let mut snapshots = Snapshots::open(storage.crash(1), specs()).expect("opens");
+    assert_eq!(snapshots.newest().expect("reads").0.map(|(meta, _)| meta), Some(meta(10)));
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(7).hash());
+}

@@ -1,0 +1,90 @@
+//! Outline of an archive: its listing, with each run of `entries` objects as one. It takes memory for each full copy and each gap,
+//! not for each object. It may not know what objects hold.
+
+use std::io;
+
+use super::newest::NEWEST;
+use super::{Object, ObjectStore};
+
+/// The empty object `keys-CHECKSUM` tells a member, which cannot decrypt, for which keys the newest full copy is encrypted.
+pub(super) const KEYS: &str = "keys-";
+
+#[derive(Default)]
+pub(super) struct Outline {
+    /// The full copies and the runs of entries, sorted. A run is no real object.
+    pub(super) objects: Vec<Object>,
+    /// The last real object of each run.
+    pub(super) run_ends: Vec<Object>,
+    /// The names that begin with [`KEYS`].
+    pub(super) keys: Vec<String>,
+    pub(super) has_newest: bool,
+}
+
+impl Outline {
+    pub(super) fn read(store: &mut dyn ObjectStore) -> io::Result<Outline> {
+        let (mut outline, mut runs) = (Outline::default(), Vec::<(Object, Object)>::new());
+        store.visit(&mut |name| match (Object::parse(name), runs.last_mut()) {
+            (
+                Some(object @ Object::Entries { ensemble, first, last }),
+                Some((Object::Entries { ensemble: of, last: end, .. }, run_end)),
+            ) if ensemble == *of && end.checked_add(1) == Some(first) => (*end, *run_end) = (last, object),
+            (Some(object @ Object::Entries { .. }), _) => runs.push((object, object)),
+            (Some(object), _) => outline.objects.push(object),
+            (None, _) if name.starts_with(KEYS) => outline.keys.push(name.to_owned()),
+            (None, _) => outline.has_newest |= name == NEWEST,
+        })?;
+        outline.objects.extend(runs.iter().map(|(run, _)| run));
+        outline.objects.sort_unstable();
+        outline.run_ends.extend(runs.iter().map(|(_, end)| end));
+        outline.run_ends.sort_unstable();
+        Ok(outline)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    /// A full copy and 100,000 objects of ten entries, of which one is lost. It can only be listed.
+    struct Week;
+
+    fn entries(number: u64) -> Object {
+        Object::Entries { ensemble: 1, first: number * 10 + 1, last: number * 10 + 10 }
+    }
+
+    const COPY: Object = Object::Snapshot { ensemble: 1, index: 0, revision: 0, time_milliseconds: 0 };
+
+    impl ObjectStore for Week {
+        fn list(&mut self) -> io::Result<Vec<String>> {
+            Err(io::Error::other("the whole listing takes too much memory"))
+        }
+
+        fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
+            let objects = (0..100_000).filter(|number| *number != 500).map(entries);
+            objects.chain([COPY]).for_each(|object| show(&object.name()));
+            Ok(())
+        }
+
+        fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn open(&mut self, _: &str) -> io::Result<Box<dyn io::Read + '_>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn remove(&mut self, _: &str) -> io::Result<()> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+    }
+
+    #[test]
+    fn an_outline_grows_with_the_gaps_and_not_with_the_objects() {
+        let outline = Outline::read(&mut Week).unwrap();
+        let run = |first, last| Object::Entries { ensemble: 1, first, last };
+        assert_eq!(outline.objects, [COPY, run(1, 5000), run(5011, 1_000_000)]);
+        assert_eq!(outline.run_ends, [entries(499), entries(99_999)]);
+    }
+}

@@ -1,0 +1,173 @@
+//! The first snapshot and the first record of an ensemble that begins with data. It may not know where the data come from.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use log::identity::Identity;
+use log::{Append, Folder, Storage, crash_site};
+use member::initial_revision::mark;
+use member::release::{FeatureLevel, NEWEST_VERSION};
+use member::roster::Roster;
+use member::wire::GROUP;
+use member::{DurableMark, SnapshotRequest, encode_records, restored};
+use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, random};
+use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket, Write};
+use state::{State, TableId};
+
+use crate::backup_file::{check_empty, specs};
+
+/// The entry that such an ensemble's log begins behind.
+pub(crate) const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
+
+/// What the founders of an ensemble begin with.
+pub struct Beginning {
+    pub(crate) membership: Membership,
+    pub(crate) state: State,
+    /// The distance from the revision of the state to the first one of the new ensemble.
+    pub(crate) revisions_ahead: u64,
+    /// The term before the first election. It may differ between founders.
+    pub(crate) term: Term,
+}
+
+impl Beginning {
+    /// The beginning of all members of `options` with the state of a backup.
+    #[must_use]
+    pub fn restored(options: &Options, state: State, revisions_ahead: u64, unix_milliseconds: u64) -> Beginning {
+        // By the mark, members refuse those with another backup, with none, and of the old ensemble.
+        let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
+        let number = state.revision().saturating_add(revisions_ahead) ^ content;
+        let membership = restored::mark(marked(Roster::founding(&options.members), number));
+        Beginning { membership, state, revisions_ahead, term: restored::first_term(unix_milliseconds) }
+    }
+
+    /// Writes it into the empty data folder of `options`.
+    pub(crate) fn create(self, options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
+        check_empty(&options.data)?;
+        let salt = u32::try_from(random() >> 32).expect("32 bits are left");
+        self.write(options, protocols, salt, |folder| {
+            Folder::open(&options.data.join(folder)).map_err(io::Error::other)
+        })
+    }
+
+    /// Writes it for the member of `options`. `open` gives the empty folders of the snapshots and of the log, by their names.
+    ///
+    /// # Errors
+    /// The storage fails, or the options do not list their own member.
+    pub fn write<S: Storage>(
+        self,
+        options: &Options,
+        protocols: &[Arc<dyn Protocol>],
+        salt: u32,
+        open: impl Fn(&str) -> io::Result<S>,
+    ) -> io::Result<()> {
+        let Beginning { membership, mut state, revisions_ahead, term } = self;
+        let name = options.own().ok_or_else(|| io::Error::other("the member is not in [[members]]"))?.name.clone();
+        let meta = SnapshotMeta { last: FIRST, membership: using_tables_of(&state, protocols, membership) };
+        state.begin_new_history(revisions_ahead);
+        let order = SnapshotRequest { meta: meta.clone(), state, alone: true };
+        Snapshots::open(open(SNAPSHOT_FOLDER)?, specs(protocols))?.save(&order)?;
+        crash_site("found.after-snapshot");
+        let identity = Identity { ensemble: options.ensemble.clone(), member: options.id.0, name };
+        let log_options =
+            log::LogOptions { segment_size: options.limits.segment_bytes, salt, ..log::LogOptions::default() };
+        let opened = log::identity::open_log(open(LOG_FOLDER)?, &identity, log_options);
+        let (mut log, ..) = opened.map_err(|refused| io::Error::other(refused.error))?;
+        crash_site("found.after-claim");
+        let ballot = Ballot::unvoted(term);
+        let write = Write {
+            ticket: Ticket::NONE,
+            ballot: Some(ballot),
+            cut: None,
+            base: Some(meta),
+            previous: FIRST,
+            append: Entries::none(),
+        };
+        let record: Vec<u8> =
+            encode_records(write, usize::MAX).into_iter().flat_map(|(_, parts)| parts).flatten().collect();
+        let note = DurableMark { ballot, last: FIRST, ..DurableMark::default() }.encode();
+        log.append_noted(&[Append { group: GROUP, parts: &[&record] }], &note).map_err(io::Error::other)?;
+        log.close().map_err(io::Error::other)?;
+        Ok(())
+    }
+}
+
+/// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].
+pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
+    let roster = Roster { identity: mark(beginning), ..Roster::of(&membership) };
+    Membership { notes: roster.encode(), ..membership }
+}
+
+/// The membership of an ensemble that uses the optional tables of each protocol with rows: releases without them are not let in.
+/// Its empty tables count too, or the protocol would wait for all members before it is served. Recorded decisions need the
+/// newest version as well.
+fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
+    let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
+        protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
+    };
+    let used = protocols.iter().map(optional).filter(|tables| tables.iter().any(|table| !state.is_empty(*table)));
+    let tables: BTreeSet<TableId> = used.flatten().collect();
+    if tables.is_empty() && state.decision_bytes() == 0 {
+        return membership;
+    }
+    let level = FeatureLevel { version: NEWEST_VERSION, tables };
+    let roster = Roster { level, ..Roster::of(&membership) };
+    Membership { notes: roster.encode(), ..membership }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use node::{Context, ProtocolId};
+    use state::{DecisionQueue, Formats, History, LeaseId, TableSpec, Transaction};
+
+    use super::*;
+
+    struct Tables(&'static [TableSpec]);
+
+    impl Protocol for Tables {
+        fn id(&self) -> ProtocolId {
+            ProtocolId(self.0[0].id.0)
+        }
+
+        fn tables(&self) -> &'static [TableSpec] {
+            self.0
+        }
+
+        fn prepare(&self, _: &Context, _: &mut Transaction<'_>, _: &[u8]) -> Bytes {
+            Bytes::new()
+        }
+
+        fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
+    }
+
+    #[test]
+    fn a_restored_protocol_has_all_its_tables_in_use() {
+        const fn spec(id: u8, name: &'static str) -> TableSpec {
+            TableSpec { id: TableId(id), name, history: History::Kept }
+        }
+        static SPECS: [TableSpec; 3] = [spec(0x80, "full"), spec(0x81, "empty"), spec(0x90, "other")];
+        let protocols: [Arc<dyn Protocol>; 2] = [Arc::new(Tables(&SPECS[..2])), Arc::new(Tables(&SPECS[2..]))];
+        let mut state = State::new(&SPECS);
+        let mut transaction = state.begin(0);
+        transaction.put(TableId(0x80), b"key", b"", LeaseId::NONE);
+        transaction.finish();
+        let membership = using_tables_of(&state, &protocols, Roster::founding(&[]));
+        assert_eq!(Roster::of(&membership).level.tables, [TableId(0x80), TableId(0x81)].into());
+    }
+
+    #[test]
+    fn a_restored_state_with_decisions_needs_the_newest_version() {
+        static SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x70), name: "notes", history: History::Kept }];
+        let protocols: [Arc<dyn Protocol>; 1] = [Arc::new(Tables(&SPECS))];
+        let version =
+            |state: &State| Roster::of(&using_tables_of(state, &protocols, Roster::founding(&[]))).level.version;
+        let mut state = State::new(&SPECS);
+        assert!(version(&state) < NEWEST_VERSION);
+        state.write_as(Formats::Fifth);
+        let mut transaction = state.begin(0);
+        transaction.append_decision(SPECS[0].id, DecisionQueue::Notable, b"expired");
+        transaction.finish();
+        assert_eq!(version(&state), NEWEST_VERSION);
+    }
+}

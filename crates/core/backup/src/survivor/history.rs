@@ -1,0 +1,176 @@
+//! The longest history that several data folders hold together. It may not know what becomes of it.
+//!
+//! It begins with the newest intact snapshot of any folder, and takes each later entry from any folder that has it. Among several
+//! logs it follows the one that an election would choose. So it has every committed entry up to the first that no folder holds,
+//! and also the newest entries, which may never have been committed. Memory holds one state and one read.
+
+use std::io;
+use std::sync::Arc;
+
+use log::Storage;
+use member::release::{NEWEST_VERSION, Release};
+use member::roster::Roster;
+use member::{apply_batch, restored};
+use node::{Batch, MemberAddress, Members, Options, Protocol};
+use raft::{Body, Entries, Fetch, Index, LogId, Reader, SnapshotMeta, Span, Spans, Term};
+use state::State;
+
+use super::Survivor;
+use crate::backup_file::specs;
+use crate::{Beginning, REVISIONS_AHEAD};
+
+/// Bytes of entries that are read at a time.
+const READ_BYTES: usize = 1 << 20;
+
+/// The state at the end of that history.
+pub struct History {
+    /// The state.
+    pub state: State,
+    /// The term and the index of its last entry.
+    pub last: (u64, u64),
+    /// Who belongs to the ensemble there.
+    pub members: Members,
+    /// Later entries that a member has acknowledged.
+    pub lost: Option<LostEntries>,
+    /// The members that have committed other entries than these, each with the last of those.
+    pub conflicts: Vec<(String, u64)>,
+    last_id: u64,
+    term: Term,
+}
+
+/// Entries that a history lacks, because no folder holds the first of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostEntries {
+    /// The first one.
+    pub first: u64,
+    /// The last one.
+    pub last: u64,
+    /// The number of those that are intact. They depend on the lost ones, so they stay unused in their folders.
+    pub intact: u64,
+}
+
+impl History {
+    /// Reads it. `options` are those of any member of the ensemble.
+    ///
+    /// # Errors
+    /// The folders are of different ensembles or of a newer version, or a storage fails.
+    pub fn of<S: Storage>(
+        survivors: &mut [Survivor<S>],
+        options: &Options,
+        protocols: &[Arc<dyn Protocol>],
+    ) -> io::Result<History> {
+        check_one_ensemble(survivors)?;
+        let newest = survivors.iter_mut().max_by_key(|survivor| survivor.snapshot.as_ref().map(|meta| meta.last.index));
+        let (start, mut state) = match newest.map(|survivor| survivor.snapshots.find_newest()).transpose()? {
+            Some((Some(found), _)) => found,
+            _ => {
+                let start = SnapshotMeta { last: LogId::default(), membership: options.initial_membership() };
+                (start, State::new(&specs(protocols)))
+            }
+        };
+        let known: Spans = survivors.iter().flat_map(|survivor| survivor.entries.spans.as_slice()).copied().collect();
+        let mut ends = known.as_slice().iter().rev().map(|span| span.last);
+        let target = ends.find(|end| known.next_toward(start.last, *end).is_some()).unwrap_or(start.last);
+        let (mut last, mut membership, mut taken) = (start.last, start.membership, Spans::default());
+        while let Some(span) = known.next_held(last, target) {
+            for entry in &read(survivors, span)? {
+                match &entry.body {
+                    Body::Command(batch) => apply_batch(&mut state, batch).map_err(io::Error::other)?,
+                    Body::Membership(changed) => membership = (**changed).clone(),
+                    Body::Noop => {}
+                }
+                last = LogId::new(entry.term, last.index.next());
+            }
+            state.reclaim(usize::MAX);
+            taken.add(Span { last, ..span });
+        }
+        Roster::check(&membership, &Release::own(protocols, NEWEST_VERSION))
+            .map_err(|why| io::Error::other(format!("this version {why}. Start a newer version")))?;
+        let is_replaced = |committed: LogId| {
+            let is_covered = committed.index <= start.last.index && committed.term <= start.last.term;
+            committed < last && !is_covered && taken.holding(committed).is_none()
+        };
+        let conflicts = survivors.iter().filter(|survivor| is_replaced(survivor.mark.committed));
+        Ok(History {
+            state,
+            last: (last.term.0, last.index.0),
+            members: Members::of(&membership),
+            lost: lost_behind(last, survivors, &known),
+            conflicts: conflicts.map(|other| (other.identity.name.clone(), other.mark.committed.index.0)).collect(),
+            last_id: Roster::of(&membership).last_id,
+            term: Term(survivors.iter().map(|survivor| survivor.term).max().unwrap_or(0)),
+        })
+    }
+
+    /// The lowest revision that a new ensemble can begin with.
+    #[must_use]
+    pub fn new_revision(&self) -> u64 {
+        self.state.revision().saturating_add(REVISIONS_AHEAD)
+    }
+
+    /// The beginning of an ensemble whose only member is that of `options`.
+    ///
+    /// # Errors
+    /// Neither the history nor the options list that member.
+    pub fn into_beginning(self, options: &Options, unix_milliseconds: u64) -> io::Result<Beginning> {
+        let membership = restored::mark(Roster::founding_behind(&[self.own_address(options)?], self.last_id));
+        let term = restored::first_term(unix_milliseconds).max(self.term);
+        Ok(Beginning { membership, state: self.state, revisions_ahead: REVISIONS_AHEAD, term })
+    }
+
+    pub(super) fn own_address(&self, options: &Options) -> io::Result<MemberAddress> {
+        let own = self.members.get(options.id).map(|entry| &entry.address).or_else(|| options.own());
+        own.cloned().ok_or_else(|| io::Error::other("the member is not in [[members]]"))
+    }
+}
+
+/// The ids of entries mean the same only within one ensemble. A folder without data adds nothing, so it needs no number.
+fn check_one_ensemble<S: Storage>(survivors: &[Survivor<S>]) -> io::Result<()> {
+    let has_data = |survivor: &&Survivor<S>| survivor.snapshot.is_some() || survivor.entries.spans.last().is_some();
+    let mut with_data = survivors.iter().filter(has_data);
+    let Some(one) = with_data.next() else { return Ok(()) };
+    let differs = |other: &&Survivor<S>| {
+        (&other.identity.ensemble, other.ensemble_id) != (&one.identity.ensemble, one.ensemble_id)
+    };
+    let Some(other) = with_data.find(differs) else { return Ok(()) };
+    Err(io::Error::other(match [one, other].into_iter().find(|survivor| survivor.ensemble_id == 0) {
+        Some(unknown) => {
+            format!("{} has no cluster ID, so it may belong to another cluster. Leave it out", unknown.identity)
+        }
+        None => format!(
+            "{} and {} belong to different clusters (IDs {:016x} and {:016x})",
+            other.identity, one.identity, other.ensemble_id, one.ensemble_id
+        ),
+    }))
+}
+
+/// The first entries of a span. All folders that give them must agree: an old copy of a folder may have let one term be used twice.
+fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Entries<Batch>> {
+    let (first, mut problem) = (span.first(), String::new());
+    let mut agreed: Option<(&str, Entries<Batch>)> = None;
+    for Survivor { identity, entries, log, .. } in survivors {
+        let Some(held) = entries.spans.holding(first) else { continue };
+        let fetch = Fetch { reader: Reader::Driver, first, last: span.last.min(held.last).index, weight: READ_BYTES };
+        let Ok(read) = entries.read(log, &fetch).inspect_err(|why| problem.clone_from(why)) else { continue };
+        let (name, known) = agreed.get_or_insert_with(|| (&identity.name, read.clone()));
+        if let Some(position) = known.iter().zip(read.iter()).position(|(one, other)| one != other) {
+            return Err(io::Error::other(format!(
+                "{name} and {} have different histories from log entry {} on: a member was started from an old copy of its data \
+                 folder. Leave one of them out, and keep its folder: `conclave log dump` prints its writes",
+                identity.name,
+                first.index.0 + position as u64
+            )));
+        }
+        *known = known.part(..known.len().min(read.len()));
+    }
+    let unread = || io::Error::other(format!("cannot read log entry {} again: {problem}", first.index));
+    agreed.map(|(_, entries)| entries).ok_or_else(unread)
+}
+
+fn lost_behind<S: Storage>(end: LogId, survivors: &[Survivor<S>], known: &Spans) -> Option<LostEntries> {
+    let (term, last) = survivors.iter().map(|survivor| survivor.last).max()?;
+    let behind = known.as_slice().iter().filter(|span| span.last > end);
+    let intact = behind.map(|span| span.last.index.ahead_of(span.previous.index.max(end.index))).sum();
+    let first = end.index.next().0.min(last);
+    (LogId::new(Term(term), Index(last)) > end).then_some(LostEntries { first, last, intact })
+}

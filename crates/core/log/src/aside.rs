@@ -1,0 +1,130 @@
+//! Segments that were set aside, and the reading of intact records around damage. It may not know what a record means.
+//!
+//! A damaged log may hold the last copy of a record. So a [salvage](mod@crate::salvage) renames its segments to `*.aside`. The log
+//! never reads, reuses or removes such a file. Its user does, once it has the records again.
+
+use std::io::ErrorKind;
+use std::ops::ControlFlow;
+
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::format::{
+    FileKind, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordKind, SegmentHeader, aside_name, segment_name,
+};
+use crate::load::{load_header_if_there, salt_of_first_record};
+use crate::log::Record;
+use crate::options::LogOptions;
+use crate::reading::{Place, record_of};
+use crate::sites::crash_site;
+use crate::storage::Storage;
+use crate::walk::{Link, intact, next_candidate, record_at};
+use crate::window::{Content, Window};
+
+/// A segment, live or set aside, which may be damaged anywhere.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SegmentFile {
+    /// Its name in the folder.
+    pub name: String,
+    /// It was set aside.
+    pub is_aside: bool,
+    generation: u64,
+    salt: u32,
+}
+
+/// All segments of a folder, the oldest first. One without a header takes the salt of its first record, or of another segment.
+///
+/// # Errors
+/// The storage's own.
+pub fn segment_files<S: Storage>(storage: &mut S) -> Result<Vec<SegmentFile>, StorageError> {
+    let mut disk = Disk { storage };
+    let mut found = Vec::new();
+    for name in disk.list()? {
+        let kind = FileKind::of(&name);
+        let (FileKind::Segment(generation) | FileKind::Aside(generation)) = kind else { continue };
+        let file = disk.open(name)?;
+        let length = disk.length(&file)?;
+        let salt = match load_header_if_there(&mut disk, &file, generation, length)? {
+            Ok(head) => Some(head.header.salt),
+            Err(_) => salt_of_first_record(&mut disk, &file, generation)?,
+        };
+        found.push((file.name, kind == FileKind::Aside(generation), generation, salt));
+    }
+    let Some(any_salt) = found.iter().rev().find_map(|(.., salt)| *salt) else { return Ok(Vec::new()) };
+    let file = |(name, is_aside, generation, salt): (_, _, _, Option<u32>)| SegmentFile {
+        name,
+        is_aside,
+        generation,
+        salt: salt.unwrap_or(any_salt),
+    };
+    Ok(found.into_iter().map(file).collect())
+}
+
+impl SegmentFile {
+    /// Shows each intact record of the user from `offset` on, until `show` breaks. It holds one record in memory.
+    ///
+    /// Returns whether the segment is sealed, and nothing is lost between the last record that was shown and the seal.
+    ///
+    /// # Errors
+    /// The storage's own.
+    pub fn scan<S: Storage>(
+        &self,
+        storage: &mut S,
+        offset: u64,
+        show: &mut dyn FnMut(Place, Record) -> ControlFlow<()>,
+    ) -> Result<bool, StorageError> {
+        let mut disk = Disk { storage };
+        let file = disk.open(self.name.clone())?;
+        let size = disk.length(&file)?.min(LogOptions::SEGMENT_SIZE_MAX);
+        let generation = self.generation;
+        let header = SegmentHeader::for_search(generation, size, self.salt);
+        let mut window = Window::new(&mut disk, &file, size);
+        let mut position = usize::try_from(offset.max(HEADER_BLOCK).min(size)).expect("at most SEGMENT_SIZE_MAX");
+        let mut has_gap = false;
+        while position + RECORD_HEADER_LENGTH <= window.length() {
+            let bytes = record_at(&mut window, &header, position)?;
+            let Some((found, _, size)) = intact(bytes, &header) else {
+                has_gap = true;
+                position += next_candidate(bytes, &header);
+                continue;
+            };
+            if found.kind == RecordKind::Seal {
+                return Ok(!has_gap);
+            }
+            let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
+            if let Some(record) = record_of(&Link { offset: position, header: found, body }) {
+                has_gap = false;
+                if show(Place { generation, offset: position as u64, sequence: record.sequence }, record).is_break() {
+                    break;
+                }
+            }
+            position += size;
+        }
+        Ok(false)
+    }
+
+    /// Removes a segment that was set aside. A crash may bring it back.
+    ///
+    /// # Errors
+    /// The storage's own. A file that is gone already is none.
+    ///
+    /// # Panics
+    /// The segment is live.
+    pub fn remove<S: Storage>(&self, storage: &mut S) -> Result<(), StorageError> {
+        assert!(self.is_aside, "only the log removes its live segments");
+        let removed = Disk { storage }.remove(&self.name);
+        crash_site("aside.after-remove");
+        removed.or_else(|failure| if failure.source.kind() == ErrorKind::NotFound { Ok(()) } else { Err(failure) })
+    }
+}
+
+/// Sets segments aside that a salvage has retired.
+pub(crate) fn move_aside<S: Storage>(
+    disk: &mut Disk<S>,
+    generations: impl Iterator<Item = u64>,
+) -> Result<(), StorageError> {
+    for generation in generations {
+        disk.rename(&segment_name(generation), &aside_name(generation))?;
+        crash_site("aside.after-rename");
+    }
+    disk.sync_folder()
+}

@@ -1,0 +1,40 @@
+//! The file of a state that state repair has replaced. It may not know why that state differed.
+//!
+//! It is a backup file, so `conclave snapshot restore` reads it. There is at most one, and only an operator removes it.
+
+use std::io::{self, IoSlice};
+
+use log::Storage;
+use member::SnapshotRequest;
+
+use super::{SYNC_EVERY_MAX, Snapshots, UNFINISHED, snapshot_pieces};
+
+/// Its name in the folder of the snapshots.
+pub(crate) const DIVERGED_FILE: &str = "diverged.aside";
+
+impl<S: Storage> Snapshots<S> {
+    /// Writes the file durably, unless it exists. After an error it takes no room.
+    pub(crate) fn keep_diverged(&mut self, order: &SnapshotRequest) -> io::Result<()> {
+        if self.storage.list()?.iter().any(|name| name == DIVERGED_FILE) {
+            return Err(io::Error::other(format!("{DIVERGED_FILE} holds an earlier one")));
+        }
+        let unfinished = format!("{DIVERGED_FILE}{UNFINISHED}");
+        // What cannot be removed is removed by the next start.
+        self.write_unchecked(&unfinished, order).inspect_err(|_| drop(self.storage.remove(&unfinished)))?;
+        self.storage.rename(&unfinished, DIVERGED_FILE)?;
+        self.storage.sync_folder()
+    }
+
+    fn write_unchecked(&mut self, name: &str, order: &SnapshotRequest) -> io::Result<()> {
+        let (file, mut written, mut synced) = (self.storage.create(name)?, 0, 0);
+        for piece in snapshot_pieces(&order.meta, &order.state) {
+            self.storage.write_at(&file, written, &[IoSlice::new(&piece)])?;
+            written += piece.len() as u64;
+            if written - synced >= SYNC_EVERY_MAX {
+                self.storage.sync(&file)?;
+                synced = written;
+            }
+        }
+        self.storage.sync(&file)
+    }
+}

@@ -1,0 +1,48 @@
+//! Defragmentation: copies old rows to new places in memory. It changes nothing that anybody can see, and may not know when it is due.
+//!
+//! The allocator has pages for each size, and one live row keeps a whole page. If the sizes of values change over time, a few old
+//! rows keep many pages. Their copies fill few pages, and the others are freed.
+
+use std::ops::Bound;
+
+use crate::{Row, State};
+
+/// A row counts for at least this many bytes of a step.
+const ROW_COST: usize = 256;
+
+/// The place that a pass over all tables has reached.
+#[derive(Clone, Debug, Default)]
+pub struct Defragmentation {
+    table: usize,
+    /// The key that was looked at last.
+    after: Option<Vec<u8>>,
+}
+
+impl State {
+    /// Copies the next rows of a pass, about `bytes` of them. False once the pass is over.
+    pub fn defragment(&mut self, pass: &mut Defragmentation, bytes: usize) -> bool {
+        let Some(table) = self.specs().get(pass.table).map(|spec| spec.id) else { return false };
+        let (position, compacted) = (self.position(table), self.compacted_of(table));
+        let (mut copies, mut cost) = (Vec::new(), 0);
+        let after = pass.after.take();
+        let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rows = self.tables[position].rows.range(from, Bound::Unbounded);
+        while let Some((key, row)) = rows.next() {
+            // The history shares a newer row, and would keep it beside its copy.
+            if row.modified() < compacted {
+                copies.extend(Row::from_encoded(row.encoded()).map(|copy| (key.to_vec(), copy)));
+            }
+            cost += row.encoded().len().max(ROW_COST);
+            if cost >= bytes {
+                pass.after = Some(key.to_vec());
+                break;
+            }
+        }
+        drop(rows);
+        for (key, copy) in copies {
+            self.tables[position].rows.insert(&key, copy);
+        }
+        pass.table += usize::from(pass.after.is_none());
+        true
+    }
+}

@@ -1,0 +1,51 @@
+//! A fixed sample of the cases of recovery. `cargo xtask recovery` runs all of them.
+
+use conclave_sim::recovery::{FAMILIES, Tally};
+
+fn run(name: &str, cases: impl IntoIterator<Item = u64>) -> Tally {
+    let family = FAMILIES.iter().find(|family| family.name == name).unwrap();
+    family.run(cases).unwrap_or_else(|broken| panic!("{broken}"))
+}
+
+#[test]
+fn members_that_each_lack_another_entry_repair_each_other() {
+    assert_eq!(run("entries", [0x421, 0x3c5, 0x7e9]), Tally { served: 3, named: 0 });
+}
+
+#[test]
+fn an_entry_without_an_intact_copy_is_named_and_the_entries_behind_it_stay() {
+    assert_eq!(run("entries", [0x111, 0x222, 0x888]), Tally { served: 0, named: 3 });
+}
+
+#[test]
+fn damage_that_a_snapshot_covers_costs_nothing() {
+    assert_eq!(run("files", [111, 222, 333]), Tally { served: 3, named: 0 });
+}
+
+#[test]
+fn snapshots_are_repaired_from_a_peer_without_a_leader() {
+    assert_eq!(run("files", [884, 947]), Tally { served: 2, named: 0 });
+}
+
+#[test]
+fn a_member_keeps_committed_writes_that_the_leader_lacks() {
+    // An old copy is put back while the leader is cut off, which runs on or restarts. Twice, another copy is put back then.
+    assert_eq!(run("sequences", [4 * 144 + 39, 5 * 144 + 39]), Tally { served: 0, named: 2 });
+}
+
+#[test]
+fn a_member_without_its_disk_joins_no_drill() {
+    // A fourth member joins and becomes a drill. Then the first one loses its disk.
+    assert_eq!(run("sequences", [6 * 144 + 8 * 12]), Tally { served: 1, named: 0 });
+    // A member waits to join beside a drill, and production is silent for a while.
+    run("sequences", [1084]);
+}
+
+#[test]
+fn a_sample_of_each_family_loses_no_write_that_a_disk_held() {
+    for family in &FAMILIES {
+        // In the last case, everything is damaged.
+        let tally = run(family.name, (0..family.cases).step_by(67).chain([family.cases - 1]));
+        assert!(tally.served > 0 && tally.named > 0, "{}: {tally:?}", family.name);
+    }
+}
