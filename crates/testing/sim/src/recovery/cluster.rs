@@ -306,11 +306,13 @@ impl Cluster {
         let cluster_of = |other: usize| Some((other, self.member(other)?.published().members.ensemble_id));
         let listed: Vec<(usize, u64)> = others.filter_map(cluster_of).filter(|(_, id)| *id != 0).collect();
         let named: Vec<_> = listed.iter().map(|(other, id)| (format!("m{}", other + 1), id.to_string())).collect();
-        if cluster_mismatch(&named).is_none() {
-            for (other, _) in listed {
-                if drill_refusal(self.machines[other].is_drill, &[]).is_none() {
-                    self.post(other, Event::Join { tag: RequestTag(0), request: Box::new(request.clone()) });
-                }
+        if let Some(reason) = cluster_mismatch(&named) {
+            return self.post(machine, Event::JoinAnswered { reason });
+        }
+        for (other, _) in listed {
+            match drill_refusal(self.machines[other].is_drill, &[]) {
+                Some(reason) => self.post(machine, Event::JoinAnswered { reason }),
+                None => self.post(other, Event::Join { tag: RequestTag(0), request: Box::new(request.clone()) }),
             }
         }
     }

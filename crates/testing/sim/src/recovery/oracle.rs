@@ -64,8 +64,10 @@ impl Cluster {
         let is_served =
             |register: &Register| !serving.is_empty() && serving.iter().all(|member| has(member, *register));
         let unserved: Vec<Register> = self.acknowledged.keys().copied().filter(|write| !is_served(write)).collect();
-        // Without a quorum, `status` names the members that are missing.
-        let lacks_members = serving.is_empty() && self.statuses().any(|status| lacks_quorum(&status));
+        // Without a quorum, `status` names the members that are missing, or the reason why empty members wait.
+        let names_a_cause =
+            |status: Status| lacks_quorum(&status) || (status.applied == 0 && status.obstacle.is_some());
+        let lacks_members = serving.is_empty() && self.statuses().any(names_a_cause);
         let names_a_loss = self.names_a_loss();
         for register in &unserved {
             if held.contains(register) && !still_held.contains(register) {

@@ -39,6 +39,8 @@ fn a_member_without_its_disk_joins_no_drill() {
     assert_eq!(run("sequences", [6 * 144 + 8 * 12]), Tally { served: 1, named: 0 });
     // A member waits to join beside a drill, and production is silent for a while.
     run("sequences", [1084]);
+    // Production loses its last disk beside a drill. Its members wait, and say why.
+    assert_eq!(run("sequences", [1116]), Tally { served: 0, named: 1 });
 }
 
 #[test]
