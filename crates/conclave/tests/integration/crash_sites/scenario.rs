@@ -35,12 +35,15 @@ impl Scenario {
         if site == "log.segment.after-create" {
             self.loses_spares(place);
         }
-        self.ensemble.arm(place, site);
-        self.load.go_on();
         if ["diary.before-sync", "diary.after-sync"].contains(&site) {
-            // It is synced when nothing more is to be written, and a change of the membership stands in it for sure.
+            // It is synced when nothing more is to be written, and a change of the membership stands in it for sure. An earlier
+            // sync may end the member too, and then no write could finish. So the pause comes first.
             self.load.pause();
+            self.ensemble.arm(place, site);
             self.ensemble.change_membership();
+        } else {
+            self.ensemble.arm(place, site);
+            self.load.go_on();
         }
         self.ensemble.wait_for_death(place, site);
     }
