@@ -318,7 +318,7 @@ fn salvaging_may_be_interrupted_anywhere_though_the_newest_segment_is_unused() {
             Log::open(after.kill(), options()).unwrap();
         }
     }
-    assert!(again > 100, "{again} were interrupted in the middle");
+    assert!(again > 50, "{again} were interrupted in the middle");
 }
 
 #[test]

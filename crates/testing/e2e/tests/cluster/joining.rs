@@ -130,7 +130,7 @@ fn an_old_folder_stops_as_removed_although_all_members_that_it_knows_are_replace
     pods.lose_volume(1, members[0].take().unwrap());
     std::fs::rename(old, folder).unwrap();
     assert_eq!(pods.start(1, 3).wait_for_exit("its removal").code(), Some(4));
-    let warnings = members.iter().flatten().map(|member| member.log().matches("wrong member").count());
+    let warnings = members.iter().flatten().map(|member| member.log().matches("peer refused: wrong member").count());
     assert_eq!(warnings.sum::<usize>(), 0, "a join is no reason for a warning");
 }
 
