@@ -278,10 +278,12 @@ fn recovery_refuses_two_histories_of_one_term_and_writes_into_no_other_folder() 
     assert!(!other.join("log/lock").exists());
 }
 
-#[test]
-fn a_grown_cluster_repairs_damage_before_the_entries_that_added_its_members() {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_grown_cluster_repairs_damage_before_the_entries_that_added_its_members() {
     let mut ensemble = Ensemble::start_with(1, &SMALL_SEGMENTS).unwrap();
     put(ensemble.member("m1"), "early");
+    // A new member gets many entries in one record. The two keys must not share one.
+    fill(&ensemble.member("m1").etcd, 60, 10_000).await;
     put(ensemble.member("m1"), "late");
     for name in ["m2", "m3"] {
         ensemble.add(name).unwrap();

@@ -296,7 +296,11 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     // The file of m4 lists m1, whose cluster has the same name and the longer log.
     let status = sites.wait_for_status(4, &["m4 leads", "second successor that have a quorum: 1 (m1)"]);
     let request = json!({"ensemble": ENSEMBLE, "number": 2, "name": "m2", "peer": "m2:7271", "client": {}, "priority": 0, "is_refused": false});
-    let join = |sites: &Sites| admin::post(sites.admin(4), "/members/join", &request.to_string()).unwrap().1;
+    let join = |sites: &Sites| {
+        let post = admin::agent(test_kit::WAIT_TIMEOUT).post(format!("http://{}/members/join", sites.admin(4)));
+        let mut answer = post.content_type("application/json").send(request.to_string()).unwrap();
+        answer.body_mut().read_to_string().unwrap()
+    };
     wait_for_words("the refusal", || join(&sites), &["this cluster is a drill", "has a quorum on m1"]);
     assert!(!status.contains("m1 a leader"), "{status}");
     (2..20).for_each(|key| sites.write(1, key));
