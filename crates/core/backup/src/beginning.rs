@@ -20,7 +20,7 @@ use crate::backup_file::{check_empty, specs};
 /// The entry that such an ensemble's log begins behind.
 pub(crate) const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
 
-/// What the founders of an ensemble begin with.
+/// The first data of the founders of an ensemble.
 pub struct Beginning {
     pub(crate) membership: Membership,
     pub(crate) state: State,

@@ -25,7 +25,7 @@ pub use self::folder_swap::check_former_folders;
 pub use self::history::{History, LostEntries};
 use crate::backup_file::specs;
 
-/// What a stopped member holds. Its entries and its state stay on the disk.
+/// The data folder of a stopped member. Its entries and its state stay on the disk.
 pub struct Survivor<S: Storage = Folder> {
     /// Whose folder it is.
     pub identity: Identity,

@@ -19,7 +19,7 @@ impl<S: Storage> Snapshots<S> {
             return Err(io::Error::other(format!("{DIVERGED_FILE} holds an earlier one")));
         }
         let unfinished = format!("{DIVERGED_FILE}{UNFINISHED}");
-        // What cannot be removed is removed by the next start.
+        // If the removal fails, the next start removes the file.
         self.write_unchecked(&unfinished, order).inspect_err(|_| drop(self.storage.remove(&unfinished)))?;
         self.storage.rename(&unfinished, DIVERGED_FILE)?;
         self.storage.sync_folder()

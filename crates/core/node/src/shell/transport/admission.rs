@@ -17,7 +17,7 @@ use crate::shell::peer_identity::PeerIdentityError;
 use crate::shell::peer_set::Peer;
 
 impl Transport {
-    /// Whether whoever greets is a peer of this member, or becomes one.
+    /// Whether the dialler is a peer of this member, or becomes one.
     pub(super) async fn admit(self: &Arc<Self>, handshake: Handshake) -> Result<(Arc<Peer>, Purpose), HandshakeError> {
         let handshake = self.check_receiver(handshake).and_then(|handshake| self.check_ensemble(handshake))?;
         let peer = match self.peer(handshake.from) {
@@ -116,7 +116,7 @@ impl Transport {
         Ok(self.peer(handshake.from).expect("it was just put there"))
     }
 
-    /// Tells whoever greeted, and people here, why it is not let in.
+    /// Logs the refusal, and sends it to the dialler.
     pub(super) async fn refuse(
         &self,
         stream: &mut MaybeTls,
