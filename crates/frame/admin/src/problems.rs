@@ -78,7 +78,7 @@ fn replaced_state() -> Problem {
         "state_replaced",
         "members that have replaced a diverged state",
         "If a member was started from an old copy of its data folder, `snapshots/diverged.aside` may hold lost writes: it is a backup \
-         file. Otherwise test the machine's memory. Then remove that file.",
+         file, or empty if the disk had no room. Otherwise test the machine's memory. Then remove that file.",
     )
 }
 

@@ -126,9 +126,9 @@ impl Member {
             ),
         );
         // Nothing proves that the memory is at fault. This state may hold writes that an old copy has made the others forget.
-        let meta = self.raft.meta_at(self.applied).filter(|_| !self.storage.space.disks.budget.is_tight);
-        self.effects.keep_diverged =
-            meta.map(|meta| SnapshotRequest { meta, state: self.committed.clone(), alone: false });
+        let alone = self.storage.space.disks.budget.is_tight;
+        let meta = self.raft.meta_at(self.applied);
+        self.effects.keep_diverged = meta.map(|meta| SnapshotRequest { meta, state: self.committed.clone(), alone });
         self.give_up_state(now, now.nanoseconds);
     }
 

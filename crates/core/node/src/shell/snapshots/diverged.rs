@@ -1,6 +1,7 @@
 //! The file of a state that state repair has replaced. It may not know why that state differed.
 //!
 //! It is a backup file, so `conclave snapshot restore` reads it. There is at most one, and only an operator removes it.
+//! If the disk has no room for the state, an empty file stands for it, so the status still reports the repair.
 
 use std::io::{self, IoSlice};
 
@@ -13,10 +14,16 @@ use super::{SYNC_EVERY_MAX, Snapshots, UNFINISHED, snapshot_pieces};
 pub(crate) const DIVERGED_FILE: &str = "diverged.aside";
 
 impl<S: Storage> Snapshots<S> {
-    /// Writes the file durably, unless it exists. After an error it takes no room.
+    /// Writes the file durably, unless it holds an earlier state. After an error it takes no room.
     pub(crate) fn keep_diverged(&mut self, order: &SnapshotRequest) -> io::Result<()> {
-        if self.storage.list()?.iter().any(|name| name == DIVERGED_FILE) {
+        let exists = self.storage.list()?.iter().any(|name| name == DIVERGED_FILE);
+        let file = if exists { self.storage.open(DIVERGED_FILE)? } else { self.storage.create(DIVERGED_FILE)? };
+        self.storage.sync_folder()?;
+        if self.storage.length(&file)? > 0 {
             return Err(io::Error::other(format!("{DIVERGED_FILE} holds an earlier one")));
+        }
+        if order.alone {
+            return Err(io::Error::other("the disk is too small for a further copy of the state"));
         }
         let unfinished = format!("{DIVERGED_FILE}{UNFINISHED}");
         // If the removal fails, the next start removes the file.
