@@ -14,6 +14,9 @@ const REFUSED_FOLDERS: &str = "refused_folders";
 const CLOCK_SKEW: &str = "clock_skew";
 const FREQUENT_ELECTIONS: &str = "frequent_elections";
 
+/// The kinds that point to the network.
+pub(crate) const STALLS_OF_LINKS: [&str; 2] = [STALLED_LINKS, LAGGING_MEMBERS];
+
 /// A fault of a member that still answers heartbeats.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FindingReport {

@@ -11,6 +11,7 @@ use frontend::view::{Fields, Problem, Severity};
 use node::DiskUsage;
 use serde::Serialize;
 
+use crate::findings::{FindingReport, STALLS_OF_LINKS};
 use crate::source::{Source, of_report};
 use crate::{
     ADMIN, MIXED_VERSIONS, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport,
@@ -285,7 +286,13 @@ fn problems(
         open.add(None, &current.name, &[silent], true);
     }
     // The findings of all members replace those of the most current one.
-    let mut found = crate::findings::problems(ranked.iter().flat_map(|(report, _)| &report.findings));
+    // A member that knows of lost writes takes no entries. Its peers take that for a fault of the network.
+    let knows_of_loss = |name: &str| ranked.iter().any(|(report, _)| report.name == name && report.data_loss.is_some());
+    let findings = ranked.iter().flat_map(|(report, _)| &report.findings);
+    let is_explained =
+        |finding: &&FindingReport| STALLS_OF_LINKS.contains(&&*finding.kind) && knows_of_loss(&finding.member);
+    open.0.retain(|open| open.protocol.is_some() || !STALLS_OF_LINKS.contains(&&*open.problem.kind));
+    let mut found = crate::findings::problems(findings.filter(|finding| !is_explained(finding)));
     found.extend(broken_links(ranked));
     let zones = members.iter().zip(&current.members).map(|(row, member)| (row.zone.as_deref(), member.voter));
     found.extend(crate::zones::quorum_in_one_zone(&zones.collect::<Vec<_>>()));

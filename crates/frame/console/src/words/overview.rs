@@ -68,6 +68,15 @@ super::words! {
         "{members} started with an old or damaged disk.",
         "{members} 启动时使用了过旧或已损坏的磁盘。";
     LOST_ENTRIES_ADVICE: "Never start a member from a copy of its data folder.", "切勿使用数据目录的副本启动节点。";
+    data_loss(members): "Acknowledged writes may be lost, as reported by {members}.", "{members} 报告已确认的写入可能丢失。";
+    state_replaced(members): "A diverged state was replaced on {members}.", "{members} 上不一致的数据已被替换。";
+    STATE_REPLACED_ADVICE: "Check snapshots/diverged.aside for lost writes, and test the machine's memory. Then remove that file.",
+        "请检查 snapshots/diverged.aside 中是否有丢失的写入，并检测该机器的内存，然后删除该文件。";
+    refused_folders(members):
+        "Peers know these members with another data folder, and refuse them: {members}.",
+        "以下节点的数据目录与其他节点的记录不符，已被拒绝：{members}。";
+    REFUSED_FOLDERS_ADVICE: "Remove each of these members, and add it again with an empty data folder.",
+        "请移除这些节点，然后使用空的数据目录重新添加。";
     clock_skew(clocks):
         "Clocks differ: {clocks}.",
         "时钟不一致：{clocks}。";

@@ -95,6 +95,9 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("stalled_disks", None) => task(words::stalled_disks(language, subjects), words::STALLED_DISKS_ADVICE),
         ("lagging_members", None) => task(words::lagging_members(language, subjects), words::LAGGING_MEMBERS_ADVICE),
         ("lost_entries", None) => task(words::lost_entries(language, subjects), words::LOST_ENTRIES_ADVICE),
+        ("data_loss", None) => Task::new(Tone::Failure, words::data_loss(language, members), problem.advice.as_str()),
+        ("state_replaced", None) => task(words::state_replaced(language, members), words::STATE_REPLACED_ADVICE),
+        ("refused_folders", None) => task(words::refused_folders(language, subjects), words::REFUSED_FOLDERS_ADVICE),
         ("clock_skew", None) => task(words::clock_skew(language, subjects), words::CLOCK_SKEW_ADVICE),
         ("frequent_elections", None) => {
             task(words::frequent_elections(language, subjects), words::FREQUENT_ELECTIONS_ADVICE).at("why")
