@@ -41,11 +41,15 @@ fn has(member: &Member, key: &str) -> bool {
 
 /// The places of a key's value in the files of a log with this ending.
 fn places(member: &Member, key: &str, ending: &str) -> Vec<(PathBuf, u64)> {
-    let (value, mut found) = (value_of(key), Vec::new());
+    places_of(member, &value_of(key), ending)
+}
+
+fn places_of(member: &Member, value: &str, ending: &str) -> Vec<(PathBuf, u64)> {
+    let value = value.as_bytes();
+    let mut found = Vec::new();
     for file in files(member, "log", ending) {
         let content = fs::read(&file).unwrap_or_default();
-        let starts =
-            (0..content.len()).filter(|at| content[*at] == b't' && content[*at..].starts_with(value.as_bytes()));
+        let starts = (0..content.len()).filter(|at| content[*at] == value[0] && content[*at..].starts_with(value));
         found.extend(starts.map(|offset| (file.clone(), offset as u64)));
     }
     found
@@ -110,6 +114,29 @@ fn an_entry_without_an_intact_copy_is_named_and_all_folders_give_the_entries_bef
     assert_eq!(places(&second, &keys[3], ".aside").len(), 1, "the other folders stay as they are");
     ensemble.restart("m1").unwrap();
     assert_eq!(keys.iter().map(|key| has(&first, key)).collect::<Vec<_>>(), [true, true, false, false, false]);
+}
+
+#[test]
+fn recovery_takes_a_folder_whose_log_has_lost_the_cluster_id() {
+    let mut ensemble = Ensemble::start_with(3, &SMALL_SEGMENTS).unwrap();
+    let first = ensemble.member("m1").clone();
+    let second = ensemble.member("m2").clone();
+    let noted = second.data.join("peers/cluster");
+    wait_until("the file with the cluster ID", || noted.exists());
+    // Only m2 keeps the first entry.
+    let keys = write_and_damage(&mut ensemble, 0x001);
+    // The list of members has the cluster ID.
+    places_of(&second, &second.etcd, ".segment").iter().for_each(|(file, at)| flip(file, *at));
+    let recover = ["member", "recover-majority", "--yes", "--config", text(&first.config), "--survivor"];
+    let recover = [&recover[..], &[text(&second.data)]].concat();
+    let content = fs::read(&noted).unwrap();
+    fs::remove_file(&noted).unwrap();
+    let refused = conclave(&recover);
+    assert!(!refused.success && refused.errors.contains("has no cluster ID"), "{refused:?}");
+    fs::write(&noted, content).unwrap();
+    well(&recover);
+    ensemble.restart("m1").unwrap();
+    assert!(keys.iter().all(|key| has(&first, key)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
