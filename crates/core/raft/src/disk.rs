@@ -40,6 +40,8 @@ pub struct Recovered<P> {
     pub set_aside_membership: Option<Membership>,
     /// An entry that was committed in its own term, or the place before the first one. Recovery sets it, for the driver.
     pub committed: LogId,
+    /// The first committed entry of each of the last terms, as far as they were saved. Recovery sets it, for the driver.
+    pub term_starts: Vec<LogId>,
 }
 
 /// A record that does not fit behind the ones before it: records are missing or in the wrong order.
@@ -92,6 +94,7 @@ impl<P> Recovered<P> {
             set_aside: Spans::default(),
             set_aside_membership: None,
             committed: LogId::default(),
+            term_starts: Vec::new(),
         }
     }
 }

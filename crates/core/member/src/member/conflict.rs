@@ -6,7 +6,7 @@
 //! Invariant: **a member never replaces an entry that it knows to be committed.** It leaves consensus, serves no client, keeps its
 //! data, and names the entries in its status.
 
-use raft::{Envelope, Index, Input, LogId, Message, NodeId, Term};
+use raft::{Envelope, Index, Input, LogId, Message, NodeId, Recovered, Term};
 
 use super::Member;
 use crate::release::REPAIR_VERSION;
@@ -21,13 +21,27 @@ pub(super) struct CommitGuard {
     /// An entry that was committed in its own term. Other entries may be missing from a leader that is only out of date.
     committed: LogId,
     conflict: Option<DataLoss>,
-    /// The first entry that was applied in each term since the start. The log forgets them with a purge.
+    /// The first committed entry of each term, the oldest first. The log forgets them with a purge.
     term_starts: Vec<LogId>,
+    has_unsaved_starts: bool,
 }
 
 impl CommitGuard {
-    pub(super) fn new(committed: LogId) -> CommitGuard {
-        CommitGuard { committed, ..CommitGuard::default() }
+    pub(super) fn new(recovered: &Recovered<Batch>) -> CommitGuard {
+        let term_starts = recovered.term_starts.clone();
+        CommitGuard { committed: recovered.committed, term_starts, ..CommitGuard::default() }
+    }
+
+    /// Keeps a committed entry if it is the first known one of its term.
+    fn note_term_start(&mut self, id: LogId) {
+        let starts = &mut self.term_starts;
+        match starts.binary_search_by_key(&id.term, |start| start.term) {
+            Ok(position) if starts[position].index <= id.index => return,
+            Ok(position) => starts[position] = id,
+            Err(position) => starts.insert(position, id),
+        }
+        starts.drain(..starts.len().saturating_sub(TERM_STARTS_MAX));
+        self.has_unsaved_starts = true;
     }
 
     /// The committed entries that the leader lacks.
@@ -39,11 +53,7 @@ impl CommitGuard {
 impl Member {
     /// An entry of the log is applied.
     pub(super) fn note_commit(&mut self, id: LogId) {
-        let starts = &mut self.integrity.guard.term_starts;
-        if starts.last().is_none_or(|start| start.term < id.term) {
-            starts.push(id);
-            starts.drain(..starts.len().saturating_sub(TERM_STARTS_MAX));
-        }
+        self.integrity.guard.note_term_start(id);
         if id.term == self.soft_state.term && id > self.integrity.guard.committed {
             self.integrity.guard.committed = id;
             self.effects.committed = Some(id).filter(|_| self.membership.level().version >= REPAIR_VERSION);
@@ -67,6 +77,20 @@ impl Member {
             _ => None,
         };
         found.map(|(term, other)| self.enter_conflict(from, term, other)).is_some()
+    }
+
+    /// Takes the starts of the terms that a peer's snapshot covers. This member may send that snapshot on.
+    pub(super) fn adopt_term_starts(&mut self, starts: &[LogId]) {
+        starts.iter().for_each(|start| self.integrity.guard.note_term_start(*start));
+        self.save_term_starts();
+    }
+
+    /// Is called before a snapshot takes the place of entries.
+    pub(super) fn save_term_starts(&mut self) {
+        let guard = &mut self.integrity.guard;
+        if std::mem::take(&mut guard.has_unsaved_starts) {
+            self.effects.save_term_starts = Some(guard.term_starts.clone());
+        }
     }
 
     /// Lets a peer check its commits before it takes this member's snapshot.

@@ -310,7 +310,9 @@ pub struct MemberEffects {
     pub fetch: Vec<Fetch>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
     pub save_snapshot: Option<SnapshotRequest>,
-    /// Write this diverged state into a file that is set aside. Nothing waits for it.
+    /// Save the first entry of each term, for [`Recovered::term_starts`](raft::Recovered::term_starts). Nothing waits for it.
+    pub save_term_starts: Option<Vec<LogId>>,
+    /// Write this diverged state into a file that is set aside. With `alone`, the disk has no room for it. Nothing waits for it.
     pub keep_diverged: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.
     pub jobs: Vec<Job>,

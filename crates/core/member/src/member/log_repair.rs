@@ -215,7 +215,8 @@ impl Member {
                 self.storage.log_repair.inventories.insert(from, inventory);
                 self.storage.log_repair.merge();
             }
-            RepairMessage::Inventory(_) | RepairMessage::TermStarts(_) => {}
+            RepairMessage::TermStarts(starts) => self.adopt_term_starts(&starts),
+            RepairMessage::Inventory(_) => {}
             RepairMessage::WantEntries { first, last } => self.read_for_peer(from, first, last),
             RepairMessage::Entries { first, entries } => self.take_entries(from, first, entries),
         }

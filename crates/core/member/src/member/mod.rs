@@ -165,7 +165,7 @@ impl Member {
         let timers = Timers::new(options.pacing(), random.next(), now.nanoseconds);
         let snapshots = SnapshotPlan::restore(&recovered, &state, &options.limits);
         let storage = Storage::new(snapshots, LogRepair::new(&recovered));
-        let integrity = Integrity { guard: CommitGuard::new(recovered.committed), ..Integrity::default() };
+        let integrity = Integrity { guard: CommitGuard::new(&recovered), ..Integrity::default() };
         let raft = Raft::restore(config, recovered);
         let applied = raft.applied();
         let log_end = raft.last();

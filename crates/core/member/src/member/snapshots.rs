@@ -121,7 +121,9 @@ impl Member {
             let line = format!("writes a snapshot of {}", place(order.meta.last));
             self.diary.note(DiaryKind::Snapshot, line);
             self.effects.save_snapshot = Some(order);
+            self.save_term_starts();
         }
+        let plan = &mut self.storage.snapshots;
         let limits = &self.options.limits;
         let (is_short, budget) = (self.storage.space.is_short(), self.storage.space.disks.budget);
         // On a full disk the log goes on in few segments, and is to be let go before they are full.

@@ -235,6 +235,9 @@ impl Core {
         if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }
+        if let Some(starts) = effects.save_term_starts {
+            self.runtime.spawn(self.store.clone().save_term_starts(starts));
+        }
         if let Some(order) = effects.save_snapshot {
             self.store.clone().save(order);
         }

@@ -194,7 +194,7 @@ pub fn recover_from<S: Storage>(
     if let Err(LogRefused { error, storage: None }) = opened {
         return Err(start.refused(error));
     }
-    let (snapshots, newest, mut findings) = open_snapshots(snapshots, &options.data.join(SNAPSHOT_FOLDER), &specs)?;
+    let (mut snapshots, newest, mut findings) = open_snapshots(snapshots, &options.data.join(SNAPSHOT_FOLDER), &specs)?;
     let mut damage = None;
     let opened = match opened {
         Ok(opened) => opened,
@@ -204,6 +204,7 @@ pub fn recover_from<S: Storage>(
     let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
     let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
     findings.extend(damage.map(|what| log_repair::report(&what, &consensus)));
+    consensus.term_starts = snapshots.term_starts();
     let base = consensus.base.last.index;
     let state = match newest {
         Some((meta, state)) if meta.last.index >= base => {

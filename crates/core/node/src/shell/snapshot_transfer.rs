@@ -95,6 +95,12 @@ impl Store {
         }
     }
 
+    pub(super) async fn save_term_starts(self, starts: Vec<LogId>) {
+        if let Err(problem) = self.with(move |snapshots| snapshots.save_term_starts(&starts)).await {
+            warn!("cannot save the first entries of the terms: {problem}");
+        }
+    }
+
     /// Sets a diverged state aside. The snapshot that replaces it waits for the folder meanwhile.
     pub(super) async fn keep_diverged(self, order: SnapshotRequest) {
         if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&order)).await {

@@ -29,6 +29,7 @@ use member::SnapshotRequest;
 
 mod diverged;
 mod receiving;
+mod term_starts;
 #[cfg(test)]
 mod tests;
 

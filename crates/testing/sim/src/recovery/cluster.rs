@@ -31,7 +31,7 @@ pub(super) struct Cluster {
     /// Data folders that a command or a person has moved aside.
     pub(super) moved_aside: Vec<DataFolder>,
     /// Machines that reach no other.
-    isolated: BTreeSet<usize>,
+    pub(super) isolated: BTreeSet<usize>,
     /// The last write that was sent.
     pub(super) written: Register,
     /// The acknowledged writes, and whether their loss was named.

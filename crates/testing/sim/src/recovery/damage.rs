@@ -195,8 +195,8 @@ const FILE_FAULTS: [FileFault; 10] = [
     FileFault::SnapshotsLostAndEntryDamaged,
 ];
 pub(super) const FILE_CASES: u64 = 1000;
-/// So many writes give two snapshots, and a log of several segments whose first one is purged.
-const LONG_LOG: usize = 190;
+/// This number of writes gives two snapshots, and a log of several segments whose first one is purged.
+pub(super) const LONG_LOG: usize = 190;
 
 impl FileFault {
     fn strike(self, machine: &Machine, last: Register) {

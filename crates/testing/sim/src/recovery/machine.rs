@@ -154,6 +154,10 @@ impl Machine {
                 Written::Waits => unreachable!("these disks have no limit"),
             }
         }
+        if let Some(starts) = effects.save_term_starts.take() {
+            let saved = disk.snapshots().and_then(|snapshots| snapshots.save_term_starts(&starts));
+            saved.map_err(|why| why.to_string())?;
+        }
         if let Some(order) = effects.save_snapshot.take() {
             disk.begin_snapshot(order);
             process.inbox.push(Event::SnapshotWritten { meta: disk.finish_snapshot()? });

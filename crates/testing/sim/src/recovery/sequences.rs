@@ -4,6 +4,7 @@ use backup::{Beginning, History, REVISIONS_AHEAD, Survivor};
 use node::{Event, MembershipChange, NodeId, RequestTag};
 
 use super::cluster::Cluster;
+use super::damage::LONG_LOG;
 use super::machine::{DataFolder, Machine, protocols};
 use super::{Outcome, Verdict};
 use crate::disk::Death;
@@ -18,6 +19,8 @@ enum Step {
     OldCopyWithoutLeader {
         restarts: bool,
     },
+    /// The same, and the others purge the beginning of their new history and restart before the leader returns.
+    OldCopyAndPurge,
     Join,
     /// A member is removed and becomes a cluster of its own, while the files still list it.
     Drill(usize),
@@ -26,7 +29,7 @@ enum Step {
     Restore,
 }
 
-const STEPS: [Step; 12] = [
+const STEPS: [Step; 13] = [
     Step::LostDisk(0),
     Step::LostDisk(1),
     Step::LostDisk(2),
@@ -39,13 +42,14 @@ const STEPS: [Step; 12] = [
     Step::RecoverMajority(0),
     Step::RecoverMajority(2),
     Step::Restore,
+    Step::OldCopyAndPurge,
 ];
 
 /// Each case is judged after each step, so the shorter sequences are among these.
-pub(super) const CASES: u64 = 12 * 12 * 12;
+pub(super) const CASES: u64 = 13 * 13 * 13;
 
 pub(super) fn run(number: u64) -> Verdict<Outcome> {
-    let steps = [number / 144, number / 12, number].map(|digit| STEPS[usize::try_from(digit % 12).expect("small")]);
+    let steps = [number / 169, number / 13, number].map(|digit| STEPS[usize::try_from(digit % 13).expect("small")]);
     let (mut cluster, mut outcome) = (Cluster::new()?, Outcome::Served);
     for (done, step) in steps.iter().enumerate() {
         let taken = cluster.write_everywhere().and_then(|()| cluster.take(*step)).and_then(|()| cluster.settle());
@@ -79,6 +83,10 @@ impl Cluster {
             Step::LostDisk(place) => drop(self.empty(at(place))),
             Step::OldCopy => self.put_back_old_copy(false, false)?,
             Step::OldCopyWithoutLeader { restarts } => self.put_back_old_copy(true, restarts)?,
+            Step::OldCopyAndPurge => {
+                self.put_back_old_copy(true, false)?;
+                self.purge_and_restart()?;
+            }
             Step::Join => {
                 let id = self.machines.len() as u64 + 1;
                 self.machines.push(Machine::new(id, DataFolder::empty(NodeId(id), &mut self.rng)));
@@ -120,6 +128,17 @@ impl Cluster {
         self.start_all();
         self.pass(3000)?;
         followers.into_iter().filter(|_| cuts_leader).try_for_each(|machine| self.write(machine, 0).map(drop))
+    }
+
+    /// Lets the members that are not cut off purge their logs, and restarts them.
+    fn purge_and_restart(&mut self) -> Verdict {
+        let Some(leader) = self.leader() else { return Ok(()) };
+        (0..LONG_LOG).try_for_each(|_| self.write(leader, 2000).map(drop))?;
+        let mut reachable = self.production();
+        reachable.retain(|machine| !self.isolated.contains(machine));
+        reachable.into_iter().for_each(|machine| self.stop(machine, Death::Stopped));
+        self.start_all();
+        self.pass(3000)
     }
 
     fn drill(&mut self, machine: usize) -> Verdict {

@@ -7,6 +7,11 @@ fn run(name: &str, cases: impl IntoIterator<Item = u64>) -> Tally {
     family.run(cases).unwrap_or_else(|broken| panic!("{broken}"))
 }
 
+/// The case of `sequences` with the steps of these numbers.
+fn sequence(first: u64, second: u64, third: u64) -> u64 {
+    first * 169 + second * 13 + third
+}
+
 #[test]
 fn members_that_each_lack_another_entry_repair_each_other() {
     assert_eq!(run("entries", [0x421, 0x3c5, 0x7e9]), Tally { served: 3, named: 0 });
@@ -30,17 +35,22 @@ fn snapshots_are_repaired_from_a_peer_without_a_leader() {
 #[test]
 fn a_member_keeps_committed_writes_that_the_leader_lacks() {
     // An old copy is put back while the leader is cut off, which runs on or restarts. Twice, another copy is put back then.
-    assert_eq!(run("sequences", [4 * 144 + 39, 5 * 144 + 39]), Tally { served: 0, named: 2 });
+    assert_eq!(run("sequences", [sequence(4, 3, 3), sequence(5, 3, 3)]), Tally { served: 0, named: 2 });
+}
+
+#[test]
+fn a_member_keeps_committed_writes_after_the_others_have_purged_their_logs_and_restarted() {
+    assert_eq!(run("sequences", [sequence(12, 3, 3)]), Tally { served: 0, named: 1 });
 }
 
 #[test]
 fn a_member_without_its_disk_joins_no_drill() {
     // A fourth member joins and becomes a drill. Then the first one loses its disk.
-    assert_eq!(run("sequences", [6 * 144 + 8 * 12]), Tally { served: 1, named: 0 });
+    assert_eq!(run("sequences", [sequence(6, 8, 0)]), Tally { served: 1, named: 0 });
     // A member waits to join beside a drill, and production is silent for a while.
-    run("sequences", [1084]);
+    run("sequences", [sequence(7, 6, 4)]);
     // Production loses its last disk beside a drill. Its members wait, and say why.
-    assert_eq!(run("sequences", [1116]), Tally { served: 0, named: 1 });
+    assert_eq!(run("sequences", [sequence(7, 9, 0)]), Tally { served: 0, named: 1 });
 }
 
 #[test]

@@ -475,3 +475,30 @@ fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
     assert_eq!(snapshots.newest().expect("reads").0.map(|(meta, _)| meta), Some(meta(10)));
     assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(7).hash());
 }
+
+#[test]
+fn an_empty_file_stands_for_a_diverged_state_without_room_until_one_is_kept() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.keep_diverged(&SnapshotRequest { alone: true, ..order(15, 7) }).expect_err("has no room");
+    assert_eq!(storage.crash(1).content(DIVERGED_FILE), Some(Vec::new()));
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    storage.fail_next(Operation::Write, io::ErrorKind::StorageFull);
+    snapshots.keep_diverged(&order(15, 7)).expect_err("is full");
+    assert_eq!(storage.names(), [DIVERGED_FILE]);
+    snapshots.keep_diverged(&order(16, 8)).expect("saves");
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(8).hash());
+}
+
+#[test]
+fn the_starts_of_terms_outlive_a_crash_and_a_damaged_file_gives_none() {
+    let storage = MemoryStorage::default();
+    let starts = [LogId::new(Term(1), Index(1)), LogId::new(Term(4), Index(90))];
+    Snapshots::open(storage.clone(), specs()).expect("opens").save_term_starts(&starts).expect("saves");
+    let storage = storage.crash(1);
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    assert_eq!(snapshots.term_starts(), starts);
+    storage.edit("term-starts", |bytes| bytes[8] ^= 1);
+    assert_eq!(snapshots.term_starts(), []);
+}
