@@ -51,7 +51,10 @@ impl Mutant {
     }
 
     fn parse(name: String, text: &str) -> anyhow::Result<Self> {
-        let (mut what, mut world, mut recovery, mut file) = (String::new(), None, None, None);
+        let mut what = String::new();
+        let mut world = None;
+        let mut recovery = None;
+        let mut file = None;
         let mut hunks: Vec<Hunk> = Vec::new();
         for line in text.lines() {
             if let Some(path) = line.strip_prefix("+++ b/") {

@@ -105,7 +105,8 @@ fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> a
         }
         anyhow::Ok(survivor)
     };
-    let (own, data) = (read(&options.data)?, options.data.display());
+    let own = read(&options.data)?;
+    let data = options.data.display();
     if (own.identity.member, &own.identity.ensemble) != (options.id.0, &options.ensemble) {
         bail!("data folder mismatch: {data} belongs to {}, not to the member in {}", own.identity, config.display());
     }
@@ -291,7 +292,8 @@ mod tests {
     async fn nothing_is_said_to_be_whole_that_a_disk_has_lost() {
         const WHOLE: &str = "no acknowledged write is lost";
         let folder = tempfile::tempdir().expect("there is a place for it");
-        let ((chosen, options), (other, _)) = (survivor(folder.path(), 1).await, survivor(folder.path(), 2).await);
+        let (chosen, options) = survivor(folder.path(), 1).await;
+        let (other, _) = survivor(folder.path(), 2).await;
         let mut survivors = [chosen, other];
         let mut history = History::of(&mut survivors, &options, &protocols::all()).expect("nothing is damaged");
         assert!(what_may_be_lost(&history, &survivors).contains(WHOLE));

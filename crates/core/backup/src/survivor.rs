@@ -127,8 +127,10 @@ pub fn force_new_ensemble(
         history.state.revision(),
         if lost.is_empty() { "none".to_owned() } else { lost.join(", ") }
     );
-    let (beginning, unfinished) = (history.into_beginning(options, unix_milliseconds)?, folder_swap::prepare(options)?);
-    let (term, kind) = (beginning.term.0, DiaryKind::Membership);
+    let beginning = history.into_beginning(options, unix_milliseconds)?;
+    let unfinished = folder_swap::prepare(options)?;
+    let term = beginning.term.0;
+    let kind = DiaryKind::Membership;
     beginning.create(&unfinished, protocols)?;
     let told = DiaryEntry { unix_milliseconds, member: own, term, kind, text, facts: Facts::default() };
     copy_diary(&options.data, &unfinished.data, &told)?;

@@ -73,7 +73,8 @@ impl Folder {
 
     /// Opens an existing folder for reading only, and locks it without a write. A copy that lacks the lock file has no user.
     pub fn inspect_locked(path: &Path) -> Result<Folder, FolderError> {
-        let (inspected, flags) = (Folder::inspect(path)?, OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW);
+        let inspected = Folder::inspect(path)?;
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW;
         let file = match rustix::fs::openat(&inspected.folder, LOCK, flags, Mode::empty()) {
             Err(Errno::NOENT) => return Ok(inspected),
             opened => opened.map_err(refused("open", &path.join(LOCK)))?,

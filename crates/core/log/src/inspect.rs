@@ -138,7 +138,8 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
     }
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
     // Everything before the generation `purged` was given back while it was looked at.
-    let (mut surveys, mut purged) = (Vec::new(), 0);
+    let mut surveys = Vec::new();
+    let mut purged = 0;
     while surveys.is_empty() && names.iter().any(|name| generation_of(name).is_some_and(|live| live >= purged)) {
         for generation in names.iter().filter_map(|name| generation_of(name)) {
             match survey(&mut disk, generation, &mut summary, &mut tell)? {

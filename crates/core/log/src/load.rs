@@ -78,7 +78,8 @@ pub(crate) fn salt_of_first_record<S: Storage>(
     if size <= HEADER_BLOCK {
         return Ok(None);
     }
-    let (mut window, first) = (Window::new(disk, file, size), usize::try_from(HEADER_BLOCK).expect("one block"));
+    let mut window = Window::new(disk, file, size);
+    let first = usize::try_from(HEADER_BLOCK).expect("one block");
     let unsalted = SegmentHeader::for_search(generation, size, 0);
     let Some(salt) = record_at(&mut window, &unsalted, first)?.first_chunk().map(salt_of) else { return Ok(None) };
     let header = SegmentHeader { salt, ..unsalted };

@@ -147,7 +147,8 @@ impl Reading {
         self.salt = self.salt.or(salt_of_first_record(disk, file, generation)?);
         let Some(salt) = self.salt else { return Ok(()) };
         let size = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);
-        let (header, first) = (SegmentHeader::for_search(generation, size, salt), HEADER_BLOCK.min(size));
+        let header = SegmentHeader::for_search(generation, size, salt);
+        let first = HEADER_BLOCK.min(size);
         self.search(&mut Window::new(disk, file, size), &header, usize::try_from(first).expect("one block"), show)?;
         if !self.ended && !self.sealed {
             self.damage();
@@ -312,7 +313,8 @@ impl Salvage {
         };
         let at = BatchPosition { segment: &header, next: header.first, chain: header.chain() };
         let batch = Encoded::new(RecordKind::Data, records, &at, Vec::new());
-        let (block, mark) = (header.block(), mark(&header, batch.next - 1, batch.chain, note));
+        let block = header.block();
+        let mark = mark(&header, batch.next - 1, batch.chain, note);
         let content = [&[IoSlice::new(&block)], &batch.slices()[..], &[IoSlice::new(&mark)]].concat();
         let bytes: usize = content.iter().map(|part| part.len()).sum();
         assert!(bytes as u64 <= header.size, "the first records of a new log fit its segment");

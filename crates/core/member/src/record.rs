@@ -58,7 +58,8 @@ impl DurableMark {
     #[must_use]
     pub fn decode(note: Bytes) -> Option<DurableMark> {
         let mut reader = Reader::new(note);
-        let (ballot, last) = (reader.ballot()?, reader.log_id()?);
+        let ballot = reader.ballot()?;
+        let last = reader.log_id()?;
         let committed = reader.log_id().unwrap_or_default();
         reader.end(DurableMark { ballot, last, committed })
     }

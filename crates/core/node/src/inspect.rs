@@ -99,7 +99,8 @@ pub fn inspect_log(
 ) -> io::Result<LogSummary> {
     let tables: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
     let mut folder = Folder::inspect(&data.join("log")).map_err(io::Error::other)?;
-    let (mut not_understood, mut breaks) = (0, BTreeMap::new());
+    let mut not_understood = 0;
+    let mut breaks = BTreeMap::new();
     let summary = inspect(&mut folder, |finding| {
         match finding {
             Finding::End { file, end } if end.records_behind > 0 => breaks.insert(file.to_owned(), end.offset),

@@ -22,7 +22,8 @@ impl<P: Payload> Raft<P> {
     /// The entries of the log, in memory or on the disk.
     #[must_use]
     pub fn spans(&self) -> Spans {
-        let (mut spans, mut last) = (Vec::new(), self.log.last());
+        let mut spans = Vec::new();
+        let mut last = self.log.last();
         while last.index > self.log.base().index {
             let previous = self.log.last_of_term(last.index, Term(last.term.0.saturating_sub(1)));
             spans.push(Span { previous, last });

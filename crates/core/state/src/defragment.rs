@@ -22,8 +22,10 @@ impl State {
     /// Copies the next rows of a pass, about `bytes` of them. False once the pass is over.
     pub fn defragment(&mut self, pass: &mut Defragmentation, bytes: usize) -> bool {
         let Some(table) = self.specs().get(pass.table).map(|spec| spec.id) else { return false };
-        let (position, compacted) = (self.position(table), self.compacted_of(table));
-        let (mut copies, mut cost) = (Vec::new(), 0);
+        let position = self.position(table);
+        let compacted = self.compacted_of(table);
+        let mut copies = Vec::new();
+        let mut cost = 0;
         let after = pass.after.take();
         let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut rows = self.tables[position].rows.range(from, Bound::Unbounded);

@@ -35,7 +35,8 @@ pub(crate) enum Refusal {
 
 impl Receiver<'_> {
     pub(crate) fn admit(self, Greeting { from, folder, ensemble_id, to }: Greeting) -> Result<(), Refusal> {
-        let (own, is_founded) = (self.peers.ensemble_id, |id: u64| id != 0 && !is_mark(id));
+        let own = self.peers.ensemble_id;
+        let is_founded = |id: u64| id != 0 && !is_mark(id);
         let kind = self.peers.classify(from, ensemble_id);
         if to > self.number && ensemble_id != 0 {
             self.inbox.push(Event::Numbered { number: to });

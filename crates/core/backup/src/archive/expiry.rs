@@ -64,7 +64,8 @@ pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, 
 /// Deletes the objects for which `is_expired` holds. Snapshots go first, so that no snapshot is left with only a part of its entries.
 pub(super) fn remove_expired(store: &mut dyn ObjectStore, is_expired: impl Fn(&Object) -> bool) -> io::Result<()> {
     loop {
-        let (mut going, mut is_all) = (Vec::new(), true);
+        let mut going = Vec::new();
+        let mut is_all = true;
         store.visit(&mut |name| match Object::parse(name).filter(&is_expired) {
             Some(Object::Entries { .. }) if going.len() >= DELETES_MAX => is_all = false,
             object => going.extend(object),

@@ -22,7 +22,8 @@ pub(super) struct Outline {
 
 impl Outline {
     pub(super) fn read(store: &mut dyn ObjectStore) -> io::Result<Outline> {
-        let (mut outline, mut runs) = (Outline::default(), Vec::<(Object, Object)>::new());
+        let mut outline = Outline::default();
+        let mut runs = Vec::<(Object, Object)>::new();
         store.visit(&mut |name| match (Object::parse(name), runs.last_mut()) {
             (
                 Some(object @ Object::Entries { ensemble, first, last }),

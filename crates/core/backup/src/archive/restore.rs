@@ -254,7 +254,8 @@ pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::R
 
 /// The first bytes of an object.
 pub(super) fn read_bytes(store: &mut dyn ObjectStore, object: Object, most: u64) -> io::Result<Vec<u8>> {
-    let (name, mut bytes) = (object.name(), Vec::new());
+    let name = object.name();
+    let mut bytes = Vec::new();
     open(store, &name)?.take(most).read_to_end(&mut bytes).map_err(|problem| named(&name, &problem))?;
     Ok(bytes)
 }

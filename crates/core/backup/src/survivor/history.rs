@@ -71,7 +71,9 @@ impl History {
         let known: Spans = survivors.iter().flat_map(|survivor| survivor.entries.spans.as_slice()).copied().collect();
         let mut ends = known.as_slice().iter().rev().map(|span| span.last);
         let target = ends.find(|end| known.next_toward(start.last, *end).is_some()).unwrap_or(start.last);
-        let (mut last, mut membership, mut taken) = (start.last, start.membership, Spans::default());
+        let mut last = start.last;
+        let mut membership = start.membership;
+        let mut taken = Spans::default();
         while let Some(span) = known.next_held(last, target) {
             for entry in &read(survivors, span)? {
                 match &entry.body {
@@ -146,7 +148,8 @@ fn check_one_ensemble<S: Storage>(survivors: &[Survivor<S>]) -> io::Result<()> {
 
 /// The first entries of a span. All folders that give them must agree: an old copy of a folder may have let one term be used twice.
 fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Entries<Batch>> {
-    let (first, mut problem) = (span.first(), String::new());
+    let first = span.first();
+    let mut problem = String::new();
     let mut agreed: Option<(&str, Entries<Batch>)> = None;
     for Survivor { identity, entries, log, .. } in survivors {
         let Some(held) = entries.spans.holding(first) else { continue };

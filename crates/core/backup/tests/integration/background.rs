@@ -165,7 +165,8 @@ async fn a_restore_frees_the_history_that_the_member_has_compacted() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     options.limits.history_revisions = 10;
-    let (place, flush_interval) = (Place::folder(&folder.path().join("archive")), Duration::from_millis(20));
+    let place = Place::folder(&folder.path().join("archive"));
+    let flush_interval = Duration::from_millis(20);
     let backup = BackupOptions { place, flush_interval, ..BackupOptions::default() };
     let running = alone(&options, Some(backup.clone())).await;
     let handle = running.handle();

@@ -57,7 +57,8 @@ struct Step {
 impl LogRepair {
     pub(super) fn new(log: &Recovered<Batch>) -> LogRepair {
         let ensemble_id = log.set_aside_membership.as_ref().map(|membership| Members::of(membership).ensemble_id);
-        let (set_aside, ensemble_id) = (log.set_aside.clone(), ensemble_id.filter(|id| *id != 0));
+        let set_aside = log.set_aside.clone();
+        let ensemble_id = ensemble_id.filter(|id| *id != 0);
         LogRepair { known: set_aside.clone(), set_aside, ensemble_id, ..LogRepair::default() }
     }
 
@@ -134,7 +135,9 @@ impl Member {
 
     /// False if no member has the first entry.
     fn ask_for_entries(&mut self, now: Now, mut span: Span) -> bool {
-        let (own, first, weight) = (self.options.id, span.first(), self.applied_per_turn());
+        let own = self.options.id;
+        let first = span.first();
+        let weight = self.applied_per_turn();
         let repair = &mut self.storage.log_repair;
         let sources = repair.inventories.iter().map(|(peer, inventory)| (*peer, &inventory.spans));
         let mut sources = std::iter::once((own, &repair.set_aside)).chain(sources);

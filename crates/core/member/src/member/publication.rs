@@ -95,7 +95,8 @@ impl Member {
 
     /// Begins a defragmentation, if rows have grown old since the last one.
     pub(super) fn memory_short(&mut self, now: Now) {
-        let (limits, (began, compacted)) = (&self.options.limits, self.publication.defragmented);
+        let limits = &self.options.limits;
+        let (began, compacted) = self.publication.defragmented;
         let fits = limits.counted_bytes(&self.committed) <= limits.memory_bytes.unwrap_or(u64::MAX) / DEFRAGMENT_SHARE;
         if fits && compacted < self.committed.compacted() && now.nanoseconds >= began.saturating_add(DEFRAGMENT_EVERY) {
             self.publication.defragmented = (now.nanoseconds, self.committed.compacted());

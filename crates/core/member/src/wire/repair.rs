@@ -45,7 +45,8 @@ pub(super) fn read(reader: &mut Reader) -> Option<RepairMessage> {
     Some(match reader.u8()? {
         1 => RepairMessage::WantInventory,
         2 => {
-            let (snapshot, count) = (Index(reader.u64()?), reader.count(2 * LOG_ID_BYTES)?);
+            let snapshot = Index(reader.u64()?);
+            let count = reader.count(2 * LOG_ID_BYTES)?;
             let spans = (0..count).map(|_| Some(Span { previous: reader.log_id()?, last: reader.log_id()? }));
             RepairMessage::Inventory(Inventory { snapshot, spans: spans.collect::<Option<_>>()? })
         }

@@ -113,7 +113,8 @@ fn samples_of_front_ends() -> Vec<PeerMessage> {
 
 #[test]
 fn messages_of_a_repair_come_back_as_they_were_sent() {
-    let (previous, first) = (LogId::new(Term(2), Index(8)), LogId::new(Term(3), Index(9)));
+    let previous = LogId::new(Term(2), Index(8));
+    let first = LogId::new(Term(3), Index(9));
     let spans = std::iter::once(raft::Span { previous, last: first }).collect();
     for message in [
         crate::RepairMessage::WantInventory,

@@ -41,7 +41,8 @@ impl IntactEntries {
     pub fn index<S: Storage>(storage: &mut S, files: Vec<SegmentFile>) -> Result<IntactEntries, StorageError> {
         let mut all = IntactEntries::default();
         for file in files {
-            let (mut places, mut end) = (Vec::new(), None::<DurableMark>);
+            let mut places = Vec::new();
+            let mut end = None::<DurableMark>;
             let is_sealed = file.scan(storage, 0, &mut |place, record| {
                 if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
                     all.add(&write, place.offset, &mut places);

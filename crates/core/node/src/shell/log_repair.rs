@@ -69,7 +69,9 @@ impl Promises {
     /// # Errors
     /// The storage fails.
     pub fn read<S: Storage>(log: &mut S) -> Result<Promises, log::OpenError> {
-        let (mut mark, mut lost, mut unsupported) = (DurableMark::default(), LogId::default(), None);
+        let mut mark = DurableMark::default();
+        let mut lost = LogId::default();
+        let mut unsupported = None;
         let salvage = salvage(log, |record| match decode_logged(record.bytes) {
             Some(Logged::Write(write)) => mark.add(&write),
             Some(Logged::Missing(missing)) => lost = lost.max(missing),
@@ -153,9 +155,11 @@ pub(super) fn append_intact_entries<S: Storage>(
     writer: &mut LogWriter<S>,
     log: &Recovered<Batch>,
 ) -> Result<(), AppendError> {
-    let (mut end, target) = (log.last(), log.missing.unwrap_or_default());
+    let mut end = log.last();
+    let target = log.missing.unwrap_or_default();
     while let Some(span) = log.set_aside.next_held(end, target) {
-        let (first, last) = (span.first(), span.last.index);
+        let first = span.first();
+        let last = span.last.index;
         let fetch = Fetch { reader: Reader::SetAside(NodeId(0)), first, last, weight: COPY_BYTES };
         let Ok(append) = writer.read(&fetch) else { break };
         let previous = end;

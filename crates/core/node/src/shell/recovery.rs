@@ -329,7 +329,8 @@ impl Start<'_> {
         found: &mut Option<String>,
     ) -> Result<Folded<S>, RecoveryError> {
         let (consensus, layout, log) = self.fold(log)?;
-        let (base, reached) = (consensus.base.last, newest.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index));
+        let base = consensus.base.last;
+        let reached = newest.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index);
         if base.index <= reached {
             return Ok((consensus, layout, log));
         }
@@ -357,7 +358,8 @@ impl Start<'_> {
         let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
         let (mut layout, mut sequence) = (Layout::default(), Sequence(0));
         let set_aside = self.repair().index(log.storage(), |file| file.is_aside)?;
-        let (spans, membership) = (set_aside.spans.clone(), set_aside.membership.clone());
+        let spans = set_aside.spans.clone();
+        let membership = set_aside.membership.clone();
         layout.index.lock().set_aside = set_aside;
         let read = log.replay(|place, record| {
             sequence = place.sequence;
@@ -380,7 +382,8 @@ impl Start<'_> {
             log::AppendError::Failed(failure) | log::AppendError::Full { failure, .. } => failure,
             // The entry was written with a larger `limits.segment_bytes`.
             large @ log::AppendError::TooLarge { .. } => {
-                let (folder, advice) = (self.folder.to_owned(), "Raise limits.segment_bytes");
+                let folder = self.folder.to_owned();
+                let advice = "Raise limits.segment_bytes";
                 return RecoveryError::Damaged { folder, damage: large.to_string(), advice };
             }
         };

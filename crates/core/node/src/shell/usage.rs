@@ -15,7 +15,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Measures until the member is gone. Nobody waits for that thread, because the disk may hang.
 pub(super) fn start(data: &Path, shared: &Arc<Shared>) -> Result<(), StartError> {
-    let (data, shared) = (data.to_owned(), Arc::downgrade(shared));
+    let data = data.to_owned();
+    let shared = Arc::downgrade(shared);
     spawn("disk", move || run(&data, &shared)).map(drop)
 }
 
@@ -44,8 +45,10 @@ pub fn resident_bytes() -> Option<u64> {
 }
 
 fn measure(data: &Path) -> io::Result<DiskUsage> {
-    let (log_folder, snapshot_folder) = (data.join(LOG_FOLDER), data.join(SNAPSHOT_FOLDER));
-    let (log, snapshots) = (Sizes::of(&log_folder)?, Sizes::of(&snapshot_folder)?);
+    let log_folder = data.join(LOG_FOLDER);
+    let snapshot_folder = data.join(SNAPSHOT_FOLDER);
+    let log = Sizes::of(&log_folder)?;
+    let snapshots = Sizes::of(&snapshot_folder)?;
     let mut set_aside_bytes = log.set_aside + snapshots.set_aside;
     for former in former_folders(data)? {
         // An operator may be deleting them.

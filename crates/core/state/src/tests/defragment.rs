@@ -12,10 +12,12 @@ fn a_pass_copies_the_rows_that_the_history_does_not_share() {
         transaction.put(KEPT, &[key], &[key; 300], LeaseId::NONE);
         transaction.finish();
     }
-    let (point, mut transaction) = (before.get(KEPT, &[15]).unwrap().modified(), before.begin(1));
+    let point = before.get(KEPT, &[15]).unwrap().modified();
+    let mut transaction = before.begin(1);
     transaction.compact(point).unwrap();
     transaction.finish();
-    let (mut after, mut pass) = (before.clone(), Defragmentation::default());
+    let mut after = before.clone();
+    let mut pass = Defragmentation::default();
     while after.defragment(&mut pass, 1000) {}
     for key in 0..20_u8 {
         let [old, new] = [&before, &after].map(|state| state.get(KEPT, &[key]).unwrap());

@@ -53,7 +53,9 @@ impl S3 {
     }
 
     pub(crate) fn with(options: S3Options, environment: Environment, timeout: Duration) -> Result<S3, InvalidOption> {
-        let (checked, client, has_answered) = (options.checked()?, Mutex::default(), AtomicBool::new(false));
+        let checked = options.checked()?;
+        let client = Mutex::default();
+        let has_answered = AtomicBool::new(false);
         Ok(S3(Arc::new(Shared { checked, environment, timeout, client, has_answered })))
     }
 

@@ -34,7 +34,8 @@ impl Retry {
     pub(super) const FOR_RESTORE: Retry = Retry(Duration::from_secs(300));
 
     pub(super) fn run<T>(self, mut attempt: impl FnMut() -> Result<T, Failure>) -> io::Result<T> {
-        let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+        let began = Instant::now();
+        let mut pause = PAUSE_MIN;
         loop {
             match attempt() {
                 Err(failure) if failure.may_pass && began.elapsed() < self.0 => std::thread::sleep(pause),

@@ -43,7 +43,8 @@ impl S3Store {
 
     /// Lists one level. Each page has its own timeout.
     fn pages(&self, mut take: impl FnMut(ListResult)) -> io::Result<()> {
-        let (prefix, mut page_token) = (Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty()), None);
+        let prefix = Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty());
+        let mut page_token = None;
         for _ in 0..PAGES_MAX {
             let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
             let page = self.retry.run(|| {
@@ -178,7 +179,9 @@ impl ObjectStore for S3Store {
     }
 
     fn open(&mut self, name: &str) -> io::Result<Box<dyn Read + '_>> {
-        let (shared, retry, path) = (&*self.shared, self.retry, self.path(name)?);
+        let shared = &*self.shared;
+        let retry = self.retry;
+        let path = self.path(name)?;
         let mut download =
             Download { shared, retry, path, chunks: None, offset: 0, length: u64::MAX, rest: Bytes::new() };
         download.chunks = Some(retry.run(|| download.request())?);
@@ -212,7 +215,8 @@ struct Download<'a> {
 impl Download<'_> {
     fn request(&mut self) -> Result<Chunks, Failure> {
         let range = (self.offset > 0).then_some(GetRange::Offset(self.offset));
-        let (client, options) = (self.shared.client()?, GetOptions { range, ..GetOptions::default() });
+        let client = self.shared.client()?;
+        let options = GetOptions { range, ..GetOptions::default() };
         let answer = self.shared.try_once(self.shared.timeout, client.get_opts(&self.path, options))?;
         self.length = answer.meta.size;
         Ok(Box::pin(answer.into_stream().fuse()))

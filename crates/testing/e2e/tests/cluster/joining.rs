@@ -78,8 +78,8 @@ impl Pods {
 }
 
 fn with_tls(authority: &Authority) -> String {
-    let ([certificate, key], authorities) =
-        (authority.sign("member", "127.0.0.1", None), authority.file("authority.pem"));
+    let [certificate, key] = authority.sign("member", "127.0.0.1", None);
+    let authorities = authority.file("authority.pem");
     format!("[peers]\ntls_certificate = {certificate:?}\ntls_key = {key:?}\ntls_authorities = {authorities:?}\n")
 }
 

@@ -77,7 +77,8 @@ fn status(member: &Member) -> String {
 
 #[test]
 fn each_entry_with_one_intact_copy_comes_back_without_an_operator() {
-    let (mut ensemble, mut random) = (Ensemble::start_with(3, &SMALL_SEGMENTS).unwrap(), Random::new(72));
+    let mut ensemble = Ensemble::start_with(3, &SMALL_SEGMENTS).unwrap();
+    let mut random = Random::new(72);
     // No member is intact, and no entry is damaged on all three.
     let is_hard = |case: &u64| case & case >> 4 & case >> 8 == 0 && (0..3).all(|member| case >> (4 * member) & 15 != 0);
     let sample: Vec<u64> = std::iter::repeat_with(|| random.below(1 << 12)).filter(is_hard).take(5).collect();

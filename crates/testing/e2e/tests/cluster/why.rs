@@ -113,7 +113,8 @@ fn a_leader_whose_disk_hangs_answers_at_its_admin_address_while_it_meets_a_new_p
     std::fs::remove_file(leader.data.join("peers/known")).unwrap();
     ensemble.restart(&leader.name).unwrap();
     ensemble.leader_known_by(&leader.name).unwrap();
-    let (pid, calls) = (ensemble.member(&leader.name).pid.to_string(), leader.data.with_extension("trace"));
+    let pid = ensemble.member(&leader.name).pid.to_string();
+    let calls = leader.data.with_extension("trace");
     let mut tracer = Command::new("strace");
     tracer.args(["-f", "-y", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=600000000"]);
     let _tracer = Process::start("strace", tracer.args(["-p", &pid, "-o"]).arg(&calls)).unwrap();

@@ -103,7 +103,8 @@ impl Cluster {
     }
 
     pub(super) fn start(&mut self, machine: usize) {
-        let (listed, now) = (self.machines.len() as u64, self.clock());
+        let listed = self.machines.len() as u64;
+        let now = self.clock();
         if self.machines[machine].process.is_none() {
             self.machines[machine].start(listed, now, &mut self.rng);
         }
@@ -137,9 +138,11 @@ impl Cluster {
     /// Sends a write to a member, and lets it go as far as it can without a timeout.
     pub(super) fn write(&mut self, machine: usize, padding: u16) -> Verdict<Register> {
         self.written += 1;
-        let (register, id) = (self.written, u64::from(self.written));
+        let register = self.written;
+        let id = u64::from(self.written);
         let action = Action::Put { register, value: value(register), lease: 0, padding: padding.into() };
-        let (request, protocol) = (Request { id, client: 0, action }.encode(), Registers::ID);
+        let request = Request { id, client: 0, action }.encode();
+        let protocol = Registers::ID;
         self.post(machine, Event::Submit { tag: RequestTag(id), protocol, client: 0, stream: StreamId::NONE, request });
         self.pass(STEP).map(|()| register)
     }

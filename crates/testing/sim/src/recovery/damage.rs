@@ -149,7 +149,8 @@ fn damage_record(log: &MemoryStorage, (file, offset, body): &(String, usize, Vec
 
 /// The intact records of the live log, with their files and offsets.
 fn records(log: &MemoryStorage) -> Vec<(String, usize, Vec<u8>)> {
-    let (mut log, mut all) = (log.clone(), Vec::new());
+    let mut log = log.clone();
+    let mut all = Vec::new();
     let files = log::aside::segment_files(&mut log).expect("the disk works");
     for file in files.iter().filter(|file| !file.is_aside) {
         let scanned = file.scan(&mut log, 0, &mut |place, record| {
@@ -204,7 +205,8 @@ impl FileFault {
         let segments: Vec<String> = log.names().into_iter().filter(|name| generation_of(name).is_some()).collect();
         let saved: Vec<String> = snapshots.names().into_iter().filter(|name| name.starts_with("snapshot-")).collect();
         assert!(segments.len() >= 3 && saved.len() == 2, "{segments:?} and {saved:?}");
-        let (oldest, newest) = (&segments[0], &segments[segments.len() - 1]);
+        let oldest = &segments[0];
+        let newest = &segments[segments.len() - 1];
         match self {
             FileFault::None => {}
             FileFault::OldestSegmentLost => log.lose(oldest),
@@ -252,10 +254,14 @@ pub(super) const CRASH_CASES: u64 = 6 * 3 * 2 * OPERATIONS_MAX;
 
 /// One member crashes at one operation on its log or its snapshots, during its start or its repair.
 pub(super) fn crashes() -> Verdict<Case> {
-    let ((short, copies), (long, _)) = (four_entries()?, with_writes(LONG_LOG, 2000)?);
+    let (short, copies) = four_entries()?;
+    let (long, _) = with_writes(LONG_LOG, 2000)?;
     Ok(Box::new(move |number| {
-        let (operations, rest) = (number % OPERATIONS_MAX, usize::try_from(number / OPERATIONS_MAX).expect("small"));
-        let (folder, machine, repair) = (rest % 2, rest / 2 % 3, rest / 6);
+        let operations = number % OPERATIONS_MAX;
+        let rest = usize::try_from(number / OPERATIONS_MAX).expect("small");
+        let folder = rest % 2;
+        let machine = rest / 2 % 3;
+        let repair = rest / 6;
         let mut cluster = match REPAIRS_OF_ENTRIES.get(repair) {
             Some(case) => with_damage(&short, &copies, *case),
             None => with_file_faults(&long, REPAIRS_OF_FILES[repair - REPAIRS_OF_ENTRIES.len()]),
@@ -276,7 +282,8 @@ pub(super) fn second_faults() -> Verdict<Case> {
     let (intact, copies) = four_entries()?;
     Ok(Box::new(move |number| {
         // Each member loses some of the last three entries at first.
-        let (position, rest) = (usize::try_from(number % RECORDS_MAX).expect("small"), number / RECORDS_MAX);
+        let position = usize::try_from(number % RECORDS_MAX).expect("small");
+        let rest = number / RECORDS_MAX;
         let first: u64 = [rest, rest / 7, rest / 49].iter().fold(0, |bits, digit| bits << 4 | (digit % 7 + 1) << 1);
         let mut cluster = with_damage(&intact, &copies, first);
         (0..3).for_each(|machine| cluster.isolate(machine));

@@ -124,7 +124,9 @@ impl Machine {
         if member.join_request().is_some() {
             self.folder.known.clear();
         }
-        let (peers, guests, connected) = (member.peers(), BTreeSet::new(), BTreeMap::new());
+        let peers = member.peers();
+        let guests = BTreeSet::new();
+        let connected = BTreeMap::new();
         self.process = Some(Process { member, inbox: Vec::new(), peers, guests, connected });
     }
 

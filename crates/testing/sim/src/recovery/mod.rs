@@ -60,7 +60,9 @@ impl Family {
     /// # Errors
     /// The first one that breaks the rule, and the command that repeats it.
     pub fn run(&self, numbers: impl IntoIterator<Item = u64>) -> Result<Tally, String> {
-        let (case, name, mut tally) = ((self.prepare)()?, self.name, Tally::default());
+        let case = (self.prepare)()?;
+        let name = self.name;
+        let mut tally = Tally::default();
         for number in numbers {
             match case(number) {
                 Ok(Outcome::Served) => tally.served += 1,

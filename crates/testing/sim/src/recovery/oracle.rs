@@ -60,7 +60,8 @@ impl Cluster {
     }
 
     fn verdict(&mut self, held: &BTreeSet<Register>, must_heal: bool) -> Verdict<Outcome> {
-        let (serving, still_held) = (self.serving(), self.held());
+        let serving = self.serving();
+        let still_held = self.held();
         let is_served =
             |register: &Register| !serving.is_empty() && serving.iter().all(|member| has(member, *register));
         let unserved: Vec<Register> = self.acknowledged.keys().copied().filter(|write| !is_served(write)).collect();
@@ -103,7 +104,8 @@ impl Cluster {
     fn is_healed(&self) -> bool {
         let serving = self.serving();
         let is_current = |member: &&Member| {
-            let (state, members) = (member.published().state, member.published().members);
+            let state = member.published().state;
+            let members = member.published().members;
             let votes = members.get(member.status().id).is_some_and(|own| own.voter) && !members.changing;
             let mut due = self.acknowledged.iter().filter(|(_, was_named)| !**was_named);
             votes && due.all(|(register, _)| Registers::read(&state, *register).is_some())
@@ -115,9 +117,10 @@ impl Cluster {
         let mut text = String::new();
         for Machine { id, process, refusal, folder, .. } in &self.machines {
             let standing = process.as_ref().map(|process| {
-                let (Status { role, term, applied, loss, obstacle, .. }, raft) =
-                    (process.member.status(), process.member.raft());
-                let (last, missing) = (raft.last(), raft.missing());
+                let Status { role, term, applied, loss, obstacle, .. } = process.member.status();
+                let raft = process.member.raft();
+                let last = raft.last();
+                let missing = raft.missing();
                 format!(
                     "{role:?} in term {term}, applied {applied} of {last}, misses {missing:?}, {loss:?}, {obstacle:?}"
                 )

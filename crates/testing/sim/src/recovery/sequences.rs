@@ -50,7 +50,8 @@ pub(super) const CASES: u64 = 13 * 13 * 13;
 
 pub(super) fn run(number: u64) -> Verdict<Outcome> {
     let steps = [number / 169, number / 13, number].map(|digit| STEPS[usize::try_from(digit % 13).expect("small")]);
-    let (mut cluster, mut outcome) = (Cluster::new()?, Outcome::Served);
+    let mut cluster = Cluster::new()?;
+    let mut outcome = Outcome::Served;
     for (done, step) in steps.iter().enumerate() {
         let taken = cluster.write_everywhere().and_then(|()| cluster.take(*step)).and_then(|()| cluster.settle());
         outcome = taken.map_err(|broken| format!("after {:?}: {broken}", &steps[..=done]))?;
@@ -188,7 +189,8 @@ impl Cluster {
     /// Takes a backup, writes on, moves all folders aside, and restores it. The command names the end of the backup.
     fn restore(&mut self) -> Verdict {
         let Some(leader) = self.leader() else { return Ok(()) };
-        let (state, saved) = (self.member(leader).expect("it leads").published().state, self.written);
+        let state = self.member(leader).expect("it leads").published().state;
+        let saved = self.written;
         self.write(leader, 0)?;
         self.acknowledged.range_mut(saved + 1..).for_each(|(_, was_named)| *was_named = true);
         let production = self.production();

@@ -33,7 +33,9 @@ impl<S: Storage> Snapshots<S> {
     }
 
     fn write_unchecked(&mut self, name: &str, order: &SnapshotRequest) -> io::Result<()> {
-        let (file, mut written, mut synced) = (self.storage.create(name)?, 0, 0);
+        let file = self.storage.create(name)?;
+        let mut written = 0;
+        let mut synced = 0;
         for piece in snapshot_pieces(&order.meta, &order.state) {
             self.storage.write_at(&file, written, &[IoSlice::new(&piece)])?;
             written += piece.len() as u64;

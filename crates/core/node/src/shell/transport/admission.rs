@@ -47,7 +47,8 @@ impl Transport {
             if is_former && said.classify(handshake.from, handshake.ensemble_id) == PeerKind::Removed {
                 return Err(HandshakeError::Removed(Box::new(handshake)));
             }
-            let (own, ensemble) = (self.own.id, self.ensemble.clone());
+            let own = self.own.id;
+            let ensemble = self.ensemble.clone();
             return Err(HandshakeError::Stranger { handshake: Box::new(handshake), own, ensemble });
         }
         if handshake.from == self.own.id {
