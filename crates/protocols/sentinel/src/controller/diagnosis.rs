@@ -12,7 +12,7 @@ use super::{Address, Controller, Failover, Info, Phase, Reason, Reply, Server, T
 const PING_BYTES: u64 = 14;
 
 /// A failure of the master.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Fault {
     pub(super) reason: Reason,
     pub(super) evidence: String,

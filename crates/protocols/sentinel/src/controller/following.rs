@@ -11,7 +11,7 @@ const LISTEN_FOR: Duration = Duration::from_secs(3);
 const STOPPED_AFTER: Duration = Duration::from_secs(10);
 
 /// The knowledge of Redis's Sentinels.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Sentinels {
     /// The hello with the highest epoch, and its time.
     announcement: Option<(Hello, Duration)>,

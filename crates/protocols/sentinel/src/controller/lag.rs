@@ -17,7 +17,7 @@ const CONTROL_BYTES: [i128; 3] = [14, 37, 51];
 const LEAD_BYTES_MAX: i128 = 1 << 20;
 
 /// The progress of one replica, while the master is healthy.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     /// An offset of the master that the replica must reach, and the time since which it is known.
     pub(super) goal: Option<(u64, Duration)>,

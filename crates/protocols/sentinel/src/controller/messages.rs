@@ -102,8 +102,12 @@ pub(crate) struct Info {
     pub(crate) keys: u64,
     /// The offset at which `master_replid2` ended.
     pub(crate) previous_offset: u64,
-    /// `aof_current_size`, with `appendonly yes`.
+    /// `aof_current_size` and `aof_buffer_length`, with `appendonly yes`.
     pub(crate) aof_bytes: Option<u64>,
+    /// `repl_backlog_active:1`. Without a backlog, the writes of a master do not move its offset.
+    pub(crate) has_backlog: bool,
+    /// `rdb_changes_since_last_save` and `rdb_saves` are 0: the process has run no write. Expiries do not count.
+    pub(crate) is_unchanged: bool,
     /// The reply to `PING`, if it is `MISCONF`: the server refuses writes, because its disk fails.
     pub(crate) write_error: Option<String>,
     /// The result of `CONFIG REWRITE`, if that came right before.

@@ -59,7 +59,7 @@ const STALL: Duration = Duration::from_millis(200);
 type Turn = u64;
 
 /// The decisions for one set, in one term.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Controller {
     term: u64,
     topology: Topology,
@@ -92,7 +92,7 @@ pub(crate) struct Controller {
     actions: Vec<Action>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Request {
     turn: Turn,
     /// `None` for a proof.
@@ -100,7 +100,7 @@ struct Request {
 }
 
 /// The time since the master, the mode or the failover in the row last changed.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Stage {
     turn: Turn,
     began: Duration,

@@ -30,7 +30,7 @@ pub(super) struct Connection {
 }
 
 /// The request under way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Pending {
     pub(super) command: Option<Command>,
     turn: Turn,
@@ -38,7 +38,7 @@ pub(super) struct Pending {
 }
 
 /// A command that the server has run or rejected.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Done {
     pub(super) command: Command,
     pub(super) error: Option<String>,
@@ -58,7 +58,7 @@ pub(super) enum LinkTest {
     Rejected,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Observed {
     pub(super) sample: Option<Sample>,
     /// The connection of `sample`, until it closes or a request fails.

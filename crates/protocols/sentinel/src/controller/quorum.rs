@@ -8,7 +8,7 @@ use super::observed::Observed;
 use super::{Action, Address, Controller};
 
 /// The other members' view of the master, since its last answer.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Quorum {
     question: Option<Question>,
     next_at: Duration,

@@ -44,6 +44,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
     };
     // Zeros stand for no ID, and would make unrelated servers look related.
     let id = |name| fields.get(name).and_then(word).filter(|id| id.bytes().any(|digit| digit != b'0'));
+    let number = |name| fields.get(name).and_then(offset);
     Ok(Info {
         run_id,
         replication_id: id("master_replid").unwrap_or_default().to_owned(),
@@ -54,8 +55,11 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         is_loading: fields.is("loading", "1") || fields.is("async_loading", "1"),
         is_fenced: fields.get("min_slaves_good_slaves").is_some(),
         keys: fields.numbered("db").filter_map(keys).fold(0, u64::saturating_add),
-        previous_offset: fields.get("second_repl_offset").and_then(offset).unwrap_or(0).saturating_sub(1),
-        aof_bytes: fields.get("aof_current_size").and_then(offset),
+        previous_offset: number("second_repl_offset").unwrap_or(0).saturating_sub(1),
+        aof_bytes: number("aof_current_size").map(|bytes| bytes + number("aof_buffer_length").unwrap_or(0)),
+        has_backlog: fields.is("repl_backlog_active", "1"),
+        // Before Redis 7, there is no count of saves.
+        is_unchanged: number("rdb_changes_since_last_save") == Some(0) && number("rdb_saves").unwrap_or(0) == 0,
         write_error: None,
         rewrite: None,
     })
@@ -141,7 +145,8 @@ mod tests {
         slave0:ip=::1,port=7001,state=online,offset=90,lag=1\r\nslave1:ip=10.0.0.9,port=0,state=online,offset=0,lag=0\r\n\
         slave2:ip=cache-2,port=7002,state=wait_bgsave,offset=0,lag=0\r\nslave3:ip=a b,port=7003,state=online\r\n\
         slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n\
-        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\naof_current_size:500\r\n";
+        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\naof_current_size:480\r\naof_buffer_length:20\r\n\
+        repl_backlog_active:1\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\n";
     const REPLICA: &str = "run_id:cc\r\nasync_loading:1\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:0\r\n\
         master_link_status:down\r\nmaster_sync_in_progress:1\r\nslave_repl_offset:98\r\nmaster_link_down_since_seconds:3\r\n\
         slave_priority:7\r\nslave_read_only:0\r\nreplica_announced:0\r\nmaster_replid:bb\r\nmaster_repl_offset:98\r\n";
@@ -162,9 +167,12 @@ mod tests {
             keys: 3,
             previous_offset: 40,
             aof_bytes: Some(500),
+            has_backlog: true,
+            is_unchanged: true,
             ..Info::default()
         };
         assert_eq!(info(MASTER), Ok(expected));
+        assert!(!info(&MASTER.replace("rdb_saves:0", "rdb_saves:1")).unwrap().is_unchanged);
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod repair;
 mod restarts;
 mod server;
 mod simulation;
+mod stories;
 mod unplanned;
 mod world;
 

@@ -10,6 +10,9 @@ use crate::controller::{Address, Command, Info, Input, Link, ListedReplica, Upst
 /// The transfer of a full copy takes this time.
 const COPY: Duration = Duration::from_secs(1);
 
+/// This bit marks a write that deletes the key in the other bits. Any other write adds the key with its number.
+pub(super) const DELETION: u64 = 1 << 63;
+
 /// The address of the server with this index.
 pub(super) fn address(index: usize) -> Address {
     Address { host: "127.0.0.1".to_owned(), port: u32::try_from(index).unwrap() + 1 }
@@ -31,6 +34,14 @@ pub(super) enum Access {
     WrongPassword,
 }
 
+/// An RDB file.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Snapshot {
+    pub(super) data: Vec<u64>,
+    /// The replication ID, and the writes that its offset does not count.
+    pub(super) history: Option<(String, usize)>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) run_id: String,
@@ -39,15 +50,25 @@ pub(super) struct Model {
     pub(super) previous: (String, usize),
     /// The keys that this process has deleted, or that have expired in it.
     pub(super) deleted_keys: u64,
-    /// The writes. Their number is the offset.
+    /// The writes.
     pub(super) data: Vec<u64>,
+    /// The writes that the offset does not count. Each other one counts as a byte.
+    pub(super) uncounted: usize,
+    /// The first write in the backlog. `None` without a backlog.
+    pub(super) backlog_start: Option<usize>,
+    /// The process has run a write, also from its master or from its append-only file.
+    pub(super) is_changed: bool,
+    /// Its RDB file. A full copy leaves one, also without persistence.
+    pub(super) snapshot: Option<Snapshot>,
+    /// The writes that full copies have erased.
+    pub(super) erased: Vec<u64>,
     pub(super) upstream: Option<Address>,
     /// The master in its file.
     pub(super) saved_upstream: Option<Address>,
     /// The wait before the transfer of a full copy.
     pub(super) sync_delay: Duration,
     pub(super) is_linked: bool,
-    link_lost_at: Option<Duration>,
+    pub(super) link_lost_at: Option<Duration>,
     pub(super) copy_began: Option<Duration>,
     pub(super) connections: BTreeSet<u64>,
     pub(super) paused_until: Duration,
@@ -58,6 +79,8 @@ pub(super) struct Model {
     /// The link stays up, but carries nothing.
     pub(super) is_lagging: bool,
     pub(super) cannot_link: bool,
+    /// It links to no master, and no replica links to it.
+    pub(super) is_isolated: bool,
     pub(super) is_writable: bool,
     pub(super) is_foreign: bool,
     pub(super) access: Access,
@@ -77,7 +100,30 @@ impl Model {
     pub(super) fn new(name: &str, upstream: Option<Address>) -> Model {
         let (run_id, history) = (format!("run {name}"), format!("history {name}"));
         let saved_upstream = upstream.clone();
-        Model { run_id, history, upstream, saved_upstream, sync_delay: seconds(1), priority: 100, ..Model::default() }
+        let model = Model { sync_delay: seconds(1), priority: 100, backlog_start: Some(0), ..Model::default() };
+        Model { run_id, history, upstream, saved_upstream, ..model }
+    }
+
+    /// Runs the write of a client.
+    pub(super) fn write(&mut self, write: u64) {
+        self.append(write);
+        self.is_changed = true;
+    }
+
+    /// The same for a write of the server itself.
+    pub(super) fn append(&mut self, write: u64) {
+        self.data.push(write);
+        self.uncounted += usize::from(self.backlog_start.is_none());
+    }
+
+    pub(super) fn offset(&self) -> u64 {
+        u64::try_from(self.data.len() - self.uncounted).unwrap()
+    }
+
+    /// Writes the RDB file. It has a replication ID only if the server has taken part in replication.
+    pub(super) fn save(&mut self) {
+        let history = self.backlog_start.map(|_| (self.history.clone(), self.uncounted));
+        self.snapshot = Some(Snapshot { data: self.data.clone(), history });
     }
 
     /// The answer of the other members to the leader's question about this server.
@@ -153,7 +199,9 @@ pub(super) fn listed(servers: &[Model], index: usize) -> Vec<ListedReplica> {
 /// The answer to `INFO`, behind `command`.
 pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, now: Duration) -> Info {
     let server = &servers[index];
-    let offset = u64::try_from(server.data.len()).unwrap();
+    let offset = server.offset();
+    let writes = u64::try_from(server.data.len()).unwrap();
+    let deletions = u64::try_from(server.data.iter().filter(|write| **write >= DELETION).count()).unwrap();
     let down = server.link_lost_at.map_or(Link::NeverUp, |time| Link::DownFor(seconds((now - time).as_secs())));
     let upstream = server.upstream.clone().map(|master| Upstream {
         master,
@@ -175,9 +223,11 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         replicas: listed(servers, index),
         is_loading: server.is_loading,
         is_fenced: server.is_fenced,
-        keys: offset.saturating_sub(server.deleted_keys),
-        previous_offset: u64::try_from(server.previous.1).unwrap(),
-        aof_bytes: server.has_append_only_file.then_some(offset),
+        keys: (writes - 2 * deletions).saturating_sub(server.deleted_keys),
+        previous_offset: u64::try_from(server.previous.1.saturating_sub(server.uncounted)).unwrap(),
+        aof_bytes: server.has_append_only_file.then_some(writes),
+        has_backlog: server.backlog_start.is_some(),
+        is_unchanged: !server.is_changed,
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
         rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
     }
@@ -192,28 +242,43 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
     if replica.is_dead || replica.is_hung {
         return false;
     }
-    if master.is_dead || replica.cannot_link || (replica.is_linked && replica.history != master.history) {
+    let is_cut = replica.cannot_link || replica.is_isolated || master.is_isolated;
+    if master.is_dead || is_cut || (replica.is_linked && replica.history != master.history) {
         replica.unlink(now);
         return false;
     }
     if master.is_hung || master.is_loading || (!replica.is_linked && master.upstream.is_some() && !master.is_linked) {
         return false;
     }
-    let is_partial = replica.is_linked
-        || replica.history == master.history
+    let is_related = replica.history == master.history
         || (replica.history == master.previous.0 && replica.data.len() <= master.previous.1);
+    let is_in_backlog = master.backlog_start.is_some_and(|start| start <= replica.data.len());
+    let is_partial = replica.is_linked || (is_related && is_in_backlog);
     if !is_partial {
+        if master.backlog_start.is_none() {
+            master.history.push_str(" with a backlog");
+            master.previous = Default::default();
+            master.backlog_start = Some(master.data.len());
+        }
         if now < *replica.copy_began.get_or_insert(now) + replica.sync_delay + COPY {
             return false;
         }
+        let shared = replica.data.iter().zip(&master.data).take_while(|(own, other)| own == other).count();
+        replica.erased.extend_from_slice(&replica.data[shared..]);
         (replica.data, replica.previous) = (master.data.clone(), Default::default());
+        replica.history.clone_from(&master.history);
+        replica.uncounted = master.uncounted;
+        replica.backlog_start = Some(master.data.len());
+        replica.save();
     } else if replica.history != master.history {
         replica.previous = (replica.history.clone(), replica.data.len());
     }
     replica.history.clone_from(&master.history);
     (replica.is_linked, replica.copy_began) = (true, None);
     if !replica.is_lagging {
-        replica.data.extend_from_slice(master.data.get(replica.data.len()..).unwrap_or_default());
+        let missing = master.data.get(replica.data.len()..).unwrap_or_default();
+        replica.is_changed |= !missing.is_empty();
+        replica.data.extend_from_slice(missing);
     }
     !is_partial
 }

@@ -12,7 +12,10 @@ use crate::controller::{
 
 /// Each request takes one tick.
 const TICK: Duration = Duration::from_millis(10);
+/// The longest time that [`World::run_quickly`] skips. Servers replicate at least this often.
+const SKIP_MAX: Duration = Duration::from_millis(200);
 
+#[derive(Clone)]
 pub(super) struct Leader {
     pub(super) term: u64,
     pub(super) controller: Controller,
@@ -27,6 +30,7 @@ pub(super) struct Leader {
 /// A command that the network has held back.
 pub(super) type Late = (Address, u64, Command);
 
+#[derive(Clone)]
 pub(super) struct World {
     pub(super) now: Duration,
     pub(super) servers: Vec<Model>,
@@ -56,6 +60,14 @@ impl World {
     /// A master with data and its replicas, and a row that has only the master's address.
     pub(super) fn unwatched(replicas: usize) -> World {
         let model = |index: usize| Model::new(&index.to_string(), (index > 0).then(|| address(0)));
+        let mut world = World::of((0..=replicas).map(model).collect());
+        world.run(seconds(3));
+        world.full_copies = 0;
+        world
+    }
+
+    /// These servers at time zero, without a leader.
+    pub(super) fn of(servers: Vec<Model>) -> World {
         let options = Options {
             down_after: seconds(5),
             failover_timeout: seconds(180),
@@ -68,9 +80,9 @@ impl World {
             forget_after: seconds(120),
             has_old_members: false,
         };
-        let mut world = World {
+        World {
             now: Duration::ZERO,
-            servers: (0..=replicas).map(model).collect(),
+            servers,
             row: Topology::new(7, address(0)),
             options,
             term: 0,
@@ -86,10 +98,7 @@ impl World {
             loses_results: false,
             writer: None,
             numbers: 0,
-        };
-        world.run(seconds(3));
-        world.full_copies = 0;
-        world
+        }
     }
 
     /// The same with a leader that is in charge and knows all replicas.
@@ -188,7 +197,7 @@ impl World {
             return;
         }
         if server.upstream.is_none() && (has_replica || !server.is_fenced) {
-            server.data.push(self.numbers);
+            server.write(self.numbers);
             self.acknowledged.push(self.numbers);
         }
     }
@@ -288,6 +297,19 @@ impl World {
         let end = self.now + time;
         while self.now < end {
             self.tick();
+        }
+    }
+
+    /// The same without the ticks in which no leader has work. The writer must be idle.
+    pub(super) fn run_quickly(&mut self, time: Duration) {
+        let end = self.now + time;
+        while self.now < end {
+            self.tick();
+            let has_new_job = |leader: &Leader| leader.jobs.iter().any(|(_, began)| *began == self.now);
+            if !self.leaders.iter().any(has_new_job) {
+                let next = self.leaders.iter().map(|leader| leader.wake_at).fold(self.now + SKIP_MAX, Duration::min);
+                self.now = self.now.max(next.min(end) - TICK);
+            }
         }
     }
 

@@ -382,7 +382,7 @@ impl Run {
             || server::listed(&self.servers, index).iter().any(|line| line.is_online && line.lag_seconds < 2);
         let is_writable = server.upstream.is_none() && (!server.is_fenced || has_replica());
         if is_writable && !server.is_hung && server.paused_until <= self.now {
-            self.servers[index].data.push(number);
+            self.servers[index].write(number);
             self.acknowledged.push(number);
         }
     }

@@ -1,0 +1,155 @@
+//! The search: all stories up to a length, and random longer ones. Counts their outcomes, and keeps the shortest findings.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use sim::rng::Rng;
+
+use super::side::Pace;
+use super::story::{Event, PERSISTENCE, Persistence, Story};
+use super::trial::{Finding, Outcome, Trial};
+
+/// A change takes less time than a poll, and a start less than a full copy. Two short waits stay below `down_after`, three do not.
+pub(super) const PACE: Pace = Pace {
+    down_after: Duration::from_secs(5),
+    failover_timeout: Duration::from_secs(30),
+    after_change: Duration::from_millis(10),
+    after_stop: Duration::from_millis(300),
+    after_start: Duration::from_millis(300),
+    short_wait: Duration::from_millis(2200),
+    long_wait: Duration::from_secs(12),
+    sync_delay: Duration::from_secs(1),
+    sentinel_delay: Duration::ZERO,
+    prefers_last_server: false,
+};
+
+/// The findings of each kind that a report shows.
+const SHOWN_MAX: usize = 3;
+
+/// A broken rule, and the causes of Conclave's decisions before.
+type Kind = (Finding, String);
+
+#[derive(Default)]
+pub(super) struct Tally {
+    pub(super) outcomes: BTreeMap<Outcome, u64>,
+    /// The number of stories of each kind, and the shortest of them with their lengths.
+    pub(super) findings: BTreeMap<Kind, (u64, Vec<(usize, String)>)>,
+}
+
+impl Tally {
+    /// Returns whether the story breaks no rule.
+    pub(super) fn judge(&mut self, trial: &Trial) -> bool {
+        let verdict = trial.judge();
+        match &verdict {
+            Ok(outcome) => *self.outcomes.entry(*outcome).or_default() += 1,
+            Err((finding, end)) => {
+                self.note((*finding, end.causes()), 1, vec![(trial.story.events.len(), end.describe())])
+            }
+        }
+        verdict.is_ok()
+    }
+
+    fn note(&mut self, kind: Kind, count: u64, stories: Vec<(usize, String)>) {
+        let (total, shortest) = self.findings.entry(kind).or_default();
+        *total += count;
+        shortest.extend(stories);
+        shortest.sort();
+        shortest.truncate(SHOWN_MAX);
+    }
+
+    fn add(mut self, other: Tally) -> Tally {
+        other.outcomes.into_iter().for_each(|(outcome, count)| *self.outcomes.entry(outcome).or_default() += count);
+        other.findings.into_iter().for_each(|(kind, (count, stories))| self.note(kind, count, stories));
+        self
+    }
+
+    /// Judges each continuation with up to `length` further events. A story that breaks a rule is not continued.
+    fn explore(&mut self, trial: &Trial, length: usize) {
+        for event in Event::all(trial.story.servers.len()).into_iter().filter(|event| trial.story.allows(*event)) {
+            let mut next = trial.clone();
+            next.take(event);
+            if self.judge(&next) && length > 1 {
+                self.explore(&next, length - 1);
+            }
+        }
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let broken = self.findings.values().map(|(count, _)| count);
+        write!(formatter, "{} stories: {:?}", self.outcomes.values().chain(broken).sum::<u64>(), self.outcomes)?;
+        for ((finding, causes), (count, shortest)) in &self.findings {
+            write!(formatter, "\n\n{finding:?} in {count} stories, after decisions because {causes}. The shortest:")?;
+            shortest.iter().try_for_each(|(_, story)| write!(formatter, "\n{story}"))?;
+        }
+        Ok(())
+    }
+}
+
+/// Runs the jobs with these numbers on all cores.
+fn in_parallel(jobs: usize, job: impl Fn(usize, &mut Tally) + Sync) -> Tally {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut tally = Tally::default();
+        let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        numbers.take_while(|number| *number < jobs).for_each(|number| job(number, &mut tally));
+        tally
+    };
+    std::thread::scope(|scope| {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap()).fold(Tally::default(), Tally::add)
+    })
+}
+
+/// All stories of up to `length` events: for two servers of each persistence, and for three of the same.
+pub(super) fn exhaustive(length: usize) -> Tally {
+    let kinds = PERSISTENCE.map(|(persistence, _)| persistence);
+    let triples = kinds.iter().map(|kind| vec![*kind; 3]);
+    let pairs = kinds.iter().flat_map(|master| kinds.iter().map(|replica| vec![*master, *replica]));
+    let sets: Vec<Vec<Persistence>> = triples.chain(pairs).collect();
+    in_parallel(sets.len(), |number, tally| tally.explore(&Trial::new(&sets[number], PACE), length))
+}
+
+/// One story for each seed below `count`.
+pub(super) fn random(count: usize) -> Tally {
+    in_parallel(count, |seed, tally| {
+        let mut rng = Rng::new(seed as u64);
+        let length = 5 + rng.position(10);
+        let pace = Pace { prefers_last_server: rng.percent(50), ..PACE };
+        let story = draw(&mut rng, length);
+        let trial = Trial::of(&story, pace);
+        tally.judge(&if trial.judge().is_ok() { trial } else { shortened(trial, pace) });
+    })
+}
+
+/// A story for two or three servers of any persistence.
+pub(super) fn draw(rng: &mut Rng, length: usize) -> Story {
+    let servers: Vec<Persistence> = (0..2 + rng.below(2)).map(|_| rng.pick(&PERSISTENCE).unwrap().0).collect();
+    // Without these, most stories would have no write.
+    let events = [Event::all(servers.len()), vec![Event::Write; 2]].concat();
+    let mut story = Story { servers, events: Vec::new() };
+    while story.events.len() < length {
+        story.events.extend(rng.pick(&events).filter(|event| story.allows(*event)));
+    }
+    story
+}
+
+/// Drops single events and pairs of them while the story still breaks a rule.
+fn shortened(trial: Trial, pace: Pace) -> Trial {
+    let length = trial.story.events.len();
+    let without = |(first, second): (usize, usize)| {
+        let mut story = Story { events: Vec::new(), ..trial.story.clone() };
+        for (_, event) in trial.story.events.iter().enumerate().filter(|(at, _)| ![first, second].contains(at)) {
+            story.events.push(Some(*event).filter(|event| story.allows(*event))?);
+        }
+        Some(Trial::of(&story, pace)).filter(|shorter| shorter.judge().is_err())
+    };
+    match (0..length).flat_map(|first| (first..length).map(move |second| (first, second))).find_map(without) {
+        Some(shorter) => shortened(shorter, pace),
+        None => trial,
+    }
+}

@@ -1,0 +1,270 @@
+//! One side of a trial: model servers under one coordinator, and the effects of events on them. Judges nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::super::server::{Access, DELETION, Model, Snapshot, address};
+use super::super::world::World;
+use super::super::{milliseconds, seconds};
+use super::story::{Disk, Event, Persistence};
+use crate::controller::Mode;
+
+/// The keys that an older disk has.
+const OLD_KEYS: [u64; 3] = [1, 2, 3];
+/// All servers have this key too. It is the one that can expire.
+const LAST_KEY: u64 = 4;
+/// The key of a story's write is this number plus the position of the event.
+const NEW_KEYS: u64 = 100;
+const FIRST_HISTORY: &str = "first history";
+
+/// The times of a story.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    pub(super) down_after: Duration,
+    pub(super) failover_timeout: Duration,
+    /// The time after a write, an expiry or a cut.
+    pub(super) after_change: Duration,
+    /// The time after the end of a process.
+    pub(super) after_stop: Duration,
+    /// The time after the end of a fault.
+    pub(super) after_start: Duration,
+    pub(super) short_wait: Duration,
+    pub(super) long_wait: Duration,
+    /// The time from a replica's request to the transfer of a full copy.
+    pub(super) sync_delay: Duration,
+    /// The time that Sentinels take beyond their timeouts, for their next `INFO` or their election.
+    pub(super) sentinel_delay: Duration,
+    /// The order of the run IDs, which decides between equal replicas.
+    pub(super) prefers_last_server: bool,
+}
+
+impl Pace {
+    fn after(&self, event: Event) -> Duration {
+        match event {
+            Event::Write | Event::Delete | Event::Expire | Event::Cut(_) => self.after_change,
+            Event::Kill(_) | Event::Stop(_) | Event::LoseQuorum => self.after_stop,
+            Event::Start(..) | Event::Heal | Event::OutsideReplica | Event::NewLeader | Event::RegainQuorum => {
+                self.after_start
+            }
+            Event::ShortWait => self.short_wait,
+            Event::LongWait => self.long_wait,
+        }
+    }
+
+    fn process(&self, index: usize, position: usize, upstream: Option<usize>) -> Model {
+        let rank = if self.prefers_last_server { 9 - index } else { index };
+        Model { sync_delay: self.sync_delay, ..Model::new(&format!("{rank}/{position}"), upstream.map(address)) }
+    }
+
+    /// The servers before a story. The last one is the outside replica, which does not run yet.
+    pub(super) fn servers(&self, persistence: &[Persistence]) -> Vec<Model> {
+        let server = |(index, persistence): (usize, &Persistence)| {
+            let mut server = self.process(index, 0, (index > 0).then_some(0));
+            FIRST_HISTORY.clone_into(&mut server.history);
+            server.has_append_only_file = *persistence == Persistence::AppendOnly;
+            server.is_linked = index > 0;
+            OLD_KEYS.into_iter().for_each(|key| server.write(key));
+            if index > 0 || *persistence != Persistence::None {
+                server.save();
+            }
+            server.write(LAST_KEY);
+            server
+        };
+        let outside = Model { is_dead: true, access: Access::Cut, ..self.process(persistence.len(), 0, Some(0)) };
+        persistence.iter().enumerate().map(server).chain([outside]).collect()
+    }
+}
+
+/// Conclave, or the model of Sentinel.
+pub(super) trait Coordinator: Clone {
+    fn servers(&self) -> &[Model];
+    fn servers_mut(&mut self) -> &mut [Model];
+    fn now(&self) -> Duration;
+    /// The server that it names to clients.
+    fn named_master(&self) -> usize;
+    fn pass(&mut self, time: Duration);
+    fn change_leader(&mut self);
+    fn set_quorum(&mut self, has_quorum: bool);
+}
+
+/// The shipped controller, once it is in charge of these servers.
+pub(super) fn conclave(servers: Vec<Model>, pace: &Pace) -> World {
+    let replicas = servers.len() - 2;
+    let mut world = World::of(servers);
+    world.is_writing = false;
+    world.options.down_after = pace.down_after;
+    world.options.failover_timeout = pace.failover_timeout;
+    world.options.forget_after = seconds(3600);
+    world.elect();
+    world.until(seconds(4), |world| world.row.mode() == Mode::Active && world.row.replicas.len() == replicas);
+    world.run_quickly(milliseconds(500));
+    world
+}
+
+impl Coordinator for World {
+    fn servers(&self) -> &[Model] {
+        &self.servers
+    }
+
+    fn servers_mut(&mut self) -> &mut [Model] {
+        &mut self.servers
+    }
+
+    fn now(&self) -> Duration {
+        self.now
+    }
+
+    fn named_master(&self) -> usize {
+        self.master()
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.run_quickly(time);
+    }
+
+    fn change_leader(&mut self) {
+        self.set_quorum(true);
+    }
+
+    fn set_quorum(&mut self, has_quorum: bool) {
+        self.leaders.clear();
+        if has_quorum {
+            self.elect();
+        }
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Side<C> {
+    pub(super) coordinator: C,
+    pub(super) acknowledged: BTreeSet<u64>,
+    persistence: Vec<Persistence>,
+    pace: Pace,
+    /// The number of events so far.
+    position: usize,
+    deletions: u64,
+    has_expired: bool,
+}
+
+impl<C: Coordinator> Side<C> {
+    pub(super) fn new(coordinator: C, persistence: &[Persistence], pace: Pace) -> Side<C> {
+        let acknowledged = OLD_KEYS.into_iter().chain([LAST_KEY]).collect();
+        let persistence = persistence.to_vec();
+        Side { coordinator, acknowledged, persistence, pace, position: 0, deletions: 0, has_expired: false }
+    }
+
+    /// The servers of the set, without the outside replica.
+    pub(super) fn servers(&self) -> &[Model] {
+        &self.coordinator.servers()[..self.persistence.len()]
+    }
+
+    /// The named master, if it takes writes.
+    pub(super) fn master(&self) -> Option<&Model> {
+        Some(&self.servers()[self.coordinator.named_master()]).filter(|server| is_writable(server))
+    }
+
+    pub(super) fn take(&mut self, event: Event) {
+        self.position += 1;
+        match event {
+            Event::Write => self.write(NEW_KEYS + self.position as u64),
+            Event::Delete => {
+                self.deletions += 1;
+                if self.master().is_some_and(|master| master.data.contains(&self.deletions)) {
+                    self.write(DELETION | self.deletions);
+                }
+            }
+            Event::Expire => {
+                self.has_expired = true;
+                self.acknowledged.remove(&LAST_KEY);
+            }
+            Event::Kill(index) => self.end_process(index),
+            Event::Stop(index) => {
+                self.coordinator.servers_mut()[index].save();
+                self.end_process(index);
+            }
+            Event::Start(index, disk) => self.start(index, disk),
+            Event::Cut(index) => self.coordinator.servers_mut()[index].is_isolated = true,
+            Event::Heal => self.coordinator.servers_mut().iter_mut().for_each(|server| server.is_isolated = false),
+            Event::OutsideReplica => self.coordinator.servers_mut()[self.persistence.len()].is_dead = false,
+            Event::NewLeader => self.coordinator.change_leader(),
+            Event::LoseQuorum => self.coordinator.set_quorum(false),
+            Event::RegainQuorum => self.coordinator.set_quorum(true),
+            Event::ShortWait | Event::LongWait => {}
+        }
+        self.expire();
+        self.coordinator.pass(self.pace.after(event));
+        self.expire();
+    }
+
+    fn write(&mut self, write: u64) {
+        if self.master().is_some() {
+            let master = self.coordinator.named_master();
+            self.coordinator.servers_mut()[master].write(write);
+            self.acknowledged.insert(write);
+        }
+    }
+
+    /// Each master deletes the expired key.
+    fn expire(&mut self) {
+        for server in self.coordinator.servers_mut().iter_mut().filter(|server| self.has_expired && is_writable(server))
+        {
+            if keys(server).contains(&LAST_KEY) {
+                server.append(DELETION | LAST_KEY);
+            }
+        }
+    }
+
+    fn end_process(&mut self, index: usize) {
+        let now = self.coordinator.now();
+        let servers = self.coordinator.servers_mut();
+        servers[index].is_dead = true;
+        servers[index].connections.clear();
+        let replicas = servers.iter_mut().filter(|server| server.upstream == Some(address(index)));
+        replicas.for_each(|replica| replica.unlink(now));
+        let server = &mut servers[index];
+        if !server.has_append_only_file {
+            server.data = server.snapshot.as_ref().map(|snapshot| snapshot.data.clone()).unwrap_or_default();
+        }
+    }
+
+    fn start(&mut self, index: usize, disk: Disk) {
+        let old = self.coordinator.servers()[index].clone();
+        let mut server = self.pace.process(index, self.position, None);
+        server.upstream.clone_from(&old.saved_upstream);
+        server.saved_upstream = old.saved_upstream;
+        server.has_append_only_file = old.has_append_only_file;
+        server.is_isolated = old.is_isolated;
+        server.erased = old.erased;
+        (server.data, server.snapshot) = match disk {
+            Disk::Same => (old.data, old.snapshot),
+            Disk::Older => {
+                let history = Some((FIRST_HISTORY.to_owned(), 0));
+                (OLD_KEYS.to_vec(), Some(Snapshot { data: OLD_KEYS.to_vec(), history }))
+            }
+            Disk::Empty => (Vec::new(), None),
+        };
+        // An append-only file has no replication ID, and its replay counts as writes.
+        let saved = server.snapshot.clone().filter(|_| !server.has_append_only_file);
+        server.is_changed = server.has_append_only_file && !server.data.is_empty();
+        (server.uncounted, server.backlog_start) = (server.data.len(), None);
+        if let Some((history, uncounted)) = saved.and_then(|snapshot| snapshot.history) {
+            (server.uncounted, server.backlog_start) = (uncounted, Some(server.data.len()));
+            if server.upstream.is_some() {
+                server.history = history;
+            } else {
+                server.previous = (history, server.data.len());
+            }
+        }
+        self.coordinator.servers_mut()[index] = server;
+    }
+}
+
+pub(super) fn is_writable(server: &Model) -> bool {
+    !server.is_dead && server.upstream.is_none()
+}
+
+/// The keys that a server has.
+pub(super) fn keys(server: &Model) -> Vec<u64> {
+    let is_left = |key: &u64| *key < DELETION && !server.data.contains(&(DELETION | key));
+    server.data.iter().copied().filter(is_left).collect()
+}
