@@ -113,7 +113,7 @@ fn shown(command: &Command) -> String {
 fn tools_of(program: &str) -> &'static [Tool] {
     match program {
         "bench ranges" => &[Tool::Etcd],
-        "bench redis" | "upgrade" => &[Tool::Redis],
+        "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
         "chart" | "kubernetes" => &[Tool::Utilities],
         "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],
@@ -144,6 +144,7 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
         "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
+        "replay sentinel" => run_it.env("CONCLAVE_VALKEY", pinned::redis::server(root, pinned::redis::VALKEY)?),
         "h2spec" => run_it.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?),
         "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
         "chart" => {
@@ -156,6 +157,14 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
         _ => &mut run_it,
     };
     Ok(run_it)
+}
+
+/// `cargo xtask stories`: tests of Sentinel's controller with larger numbers. Only that crate is optimised.
+pub(crate) fn stories(root: &Path, length: u32, random: u32) -> anyhow::Result<ExitCode> {
+    let mut test = cargo::command();
+    test.args(["test", "--package", "conclave-sentinel", "--lib", "stories::no_"]);
+    test.args(["--config", "profile.dev.package.conclave-sentinel.opt-level=2"]);
+    run(root, test.env("CONCLAVE_STORY_LENGTH", length.to_string()).env("CONCLAVE_FUZZ_ROUNDS", random.to_string()))
 }
 
 /// `cargo xtask replay …`: recorded requests to a member, whose responses are compared with the recorded ones.

@@ -78,10 +78,11 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos`
+    /// Send recorded requests to a member, and compare its responses with the recorded ones: `replay nacos`.
+    /// Run recorded stories of faults on real Redis servers: `replay sentinel`
     Replay {
         /// The protocol
-        #[arg(value_parser = ["nacos"])]
+        #[arg(value_parser = ["nacos", "sentinel"])]
         protocol: String,
         /// Folder with the recordings; by default `tests/recorded` of the protocol's crate
         folder: Option<PathBuf>,
@@ -164,6 +165,15 @@ enum Command {
         #[arg(num_args = 0..=2, value_name = "FAMILY [CASE]")]
         choice: Vec<OsString>,
     },
+    /// Search stories of Redis faults for one that costs more than under Sentinel
+    Stories {
+        /// Try all stories of up to this number of events
+        #[arg(long, default_value_t = 4)]
+        length: u32,
+        /// The number of random longer stories
+        #[arg(long, default_value_t = 50_000)]
+        random: u32,
+    },
     /// Run the simulator in release mode (see `-- --help`)
     Sim {
         /// Arguments of the simulator
@@ -197,6 +207,7 @@ fn main() -> ExitCode {
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),
         Command::Portable => portable::run(&root()),
+        Command::Stories { length, random } => long::stories(&root(), length, random),
         Command::Sanitize => sanitize::run(&root()),
         Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
         Command::Recovery { choice } => {

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 
 use super::{GoProgram, Jar, conda, copied, debian, folder, go, npm, python_with};
 
-/// Servers from conda-forge: the variable that names the program, its name, which is also that of its package, and its version.
-const SERVERS: [(&str, &str, &str); 2] =
-    [("CONCLAVE_REDIS_8", "redis-server", "8.8.0"), ("CONCLAVE_VALKEY", "valkey-server", "9.1.0")];
+/// A server from conda-forge: the name of its program, which is also that of its package, and its version.
+type Server = (&'static str, &'static str);
+
+const REDIS_8: Server = ("redis-server", "8.8.0");
+pub(crate) const VALKEY: Server = ("valkey-server", "9.1.0");
 
 /// Some clients leave the choice of this jar to the application.
 const LOGGING: Jar = ("org.slf4j", "slf4j-api", "2.0.17");
@@ -60,6 +62,11 @@ const PYTHON_LIBRARIES: &str = "python-redis-lock==4.0.1 limits==5.8.0 redis==7.
 
 const NODE: [&str; 3] = ["ioredis@6.2.0", "redlock-4@npm:redlock@4.2.0", "redlock-5@npm:redlock@5.0.0-beta.2"];
 
+/// Installs a server, and returns its program.
+pub(crate) fn server(root: &Path, (name, version): Server) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join(format!("{name}-{version}")), &[&format!("{name}={version}")])?.join(name))
+}
+
 /// Installs the programs of the scenarios with these names, or of all without names. Returns the variables that name them.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<Vec<(&'static str, OsString)>> {
     let any_begins = |prefix: &str| {
@@ -69,10 +76,7 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<Vec<(&'
     let mut variables = Vec::new();
     if any_begins("sentinel-") {
         debian::REDIS.unpack(root)?;
-        for (variable, name, version) in SERVERS {
-            let programs = conda(&folder(root).join(format!("{name}-{version}")), &[&format!("{name}={version}")])?;
-            variables.push((variable, programs.join(name)));
-        }
+        variables.extend([("CONCLAVE_REDIS_8", server(root, REDIS_8)?), ("CONCLAVE_VALKEY", server(root, VALKEY)?)]);
     }
     for (library, variable, jars) in JAVA {
         if wanted(library) {

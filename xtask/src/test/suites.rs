@@ -87,7 +87,14 @@ pub(crate) static SUITES: &[Suite] = &[
     short_run(Ci, "upgrade-short", "upgrade d22321b -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer]),
     Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
     Suite::new(Ci, "simulation-10", Simulation(10)),
-    Suite::new(Ci, "sentinel-simulation", Tests(&["crates/protocols/sentinel/src/controller/tests/simulation/"])),
+    Suite::new(
+        Ci,
+        "sentinel-simulation",
+        Tests(&[
+            "crates/protocols/sentinel/src/controller/tests/simulation/",
+            "crates/protocols/sentinel/src/controller/tests/stories/sample/",
+        ]),
+    ),
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba"]),
     Suite::new(
@@ -287,6 +294,8 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("package-trial", "package try").with_root(),
     long_run("sim", "sim --seeds 1000").programs(&[]),
     long_run("recovery", "recovery").programs(&[]),
+    long_run("stories", "stories").programs(&[]),
+    long_run("replay-sentinel", "replay sentinel"),
     long_run("model-check", "model").programs(&[]),
     long_run("mutants", "mutants").programs(&[]),
     long_run("portable", "portable"),

@@ -16,7 +16,7 @@ pub(crate) const QUOTA_TAGS: [u32; 2] = [1, 2];
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     /// `None` for a kind that only a newer version knows. It is encoded first, for [`tag`].
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub(crate) kind: Option<Kind>,
     /// The name of the set as the client sent it, or the pattern of [`Kind::Reset`].
     #[prost(bytes = "vec", tag = "100")]
@@ -43,6 +43,9 @@ pub(crate) enum Kind {
     /// The request of the set's controller.
     #[prost(message, tag = "6")]
     Change(Box<Change>),
+    /// `SENTINEL KEEP`.
+    #[prost(message, tag = "7")]
+    Keep(Address),
 }
 
 /// A new set.
@@ -79,6 +82,7 @@ impl Kind {
             Kind::Remove(()) => "SENTINEL REMOVE",
             Kind::Reset(()) => "SENTINEL RESET",
             Kind::Failover(()) => "SENTINEL FAILOVER",
+            Kind::Keep(_) => "SENTINEL KEEP",
             Kind::Change(_) => "change of topology",
         }
     }

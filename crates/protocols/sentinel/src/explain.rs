@@ -37,7 +37,7 @@ pub(crate) fn explain(state: &State, name: &str) -> Result<Explanation, UnknownS
     let mut explanation = Explanation::new(summary, decisions);
     let present =
         [topology.failover.as_ref().map(failover), last_change(topology), mode(topology), Some(replicas(topology))];
-    explanation.answer.splice(1..1, present.into_iter().flatten());
+    explanation.answer.splice(1..1, present.into_iter().flatten().chain(provisional(name, topology)));
     Ok(explanation)
 }
 
@@ -68,6 +68,24 @@ fn last_change(topology: &Topology) -> Option<String> {
     topology.last_reason.map(|_| format!("The last failover began because {}.", cause(topology.last_reason())))
 }
 
+/// The held servers with the commands that decide, or the wait for the former master.
+fn provisional(name: &str, topology: &Topology) -> Vec<String> {
+    let keep = |Server { address, .. }: &Server| format!("SENTINEL KEEP {name} {} {}", address.host, address.port);
+    let mut sentences = Vec::new();
+    for (server, data) in topology.held().take(LISTED_MAX) {
+        sentences.push(format!("{} is held, and refuses writes: {data}.", server.address));
+        sentences.push(format!("To make it the master and erase the data of the others, send {}.", keep(server)));
+    }
+    if !sentences.is_empty() {
+        sentences.push(format!("To keep the master and erase the held data, send {}.", keep(&topology.master)));
+    } else if topology.provisional.is_some() {
+        sentences.push(
+            "The last failover is provisional: a server that returns with data of its own keeps them.".to_owned(),
+        );
+    }
+    sentences
+}
+
 fn mode(topology: &Topology) -> Option<String> {
     let sentence = match topology.mode() {
         Mode::Active => return None,
@@ -96,6 +114,7 @@ fn condition(replica: &Server) -> &'static str {
     match replica {
         Server { is_down: true, .. } => "down",
         Server { run_id, .. } if run_id.is_empty() => "no answer yet",
+        Server { held: Some(_), .. } => "held",
         Server { needs_repoint: true, .. } => "not linked to the new master yet",
         Server { is_stale: true, .. } => "too long without a link to the master",
         Server { priority: Some(0), .. } => "priority 0",
@@ -124,6 +143,6 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
     let second = observed
         .second_master
         .iter()
-        .map(|address| format!("A master with unknown replicas runs at {address}, the address of a former master."));
+        .map(|address| format!("{address} should be held, but rejects the command and still takes writes."));
     obstacle.chain(second).chain(heard).chain(unheard).chain(errors.take(LISTED_MAX)).collect()
 }

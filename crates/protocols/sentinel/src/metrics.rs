@@ -13,13 +13,14 @@ use crate::view::{down_replicas, has_master, promotable, sets};
 /// The name, the help and the value of a gauge with one series for each set.
 type SetGauge = (&'static str, &'static str, fn(&Topology) -> u64);
 
-const SET_GAUGES: [SetGauge; 5] = [
+const SET_GAUGES: [SetGauge; 6] = [
     ("sentinel_has_master", "1 if the master is not down, and no failover has changed a role.", |set| {
         has_master(set).into()
     }),
     ("sentinel_master_epoch", "Rises with each change of the master.", |set| set.epoch),
     ("sentinel_promotable_replicas", "Replicas that can replace the master.", |set| promotable(set).count() as u64),
     ("sentinel_down_replicas", "Replicas that are down.", |set| down_replicas(set).count() as u64),
+    ("sentinel_held_servers", "Servers with data that the master may lack.", |set| set.held().count() as u64),
     ("sentinel_following", "1 during a move, while Redis's Sentinels manage the set.", |set| {
         (set.mode() == Mode::Following).into()
     }),

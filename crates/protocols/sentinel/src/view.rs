@@ -10,7 +10,7 @@ use state::State;
 
 use crate::browser::SentinelBrowser;
 use crate::browser::labels::{
-    DOWN_REPLICAS, FOLLOWING_SETS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS, SETS_WITHOUT_MASTER,
+    DOWN_REPLICAS, FOLLOWING_SETS, HELD_SERVERS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS, SETS_WITHOUT_MASTER,
     SETS_WITHOUT_REPLICA, UNHEARD_SETS, UNMONITORED_SETS, UNSAVED_ROLES,
 };
 use crate::controller::{Mode, Server, Topology};
@@ -29,6 +29,7 @@ impl ProtocolView for Shared {
             LAGGING_REPLICAS.warning(),
             UNSAVED_ROLES.warning(),
         ];
+        let mut held = HELD_SERVERS.warning();
         let mut second_masters = SECOND_MASTERS.critical().local();
         let (mut replicas, mut errors, mut unheard) =
             (0, SERVER_ERRORS.warning().local(), UNHEARD_SETS.warning().local());
@@ -36,6 +37,9 @@ impl ProtocolView for Shared {
             replicas += topology.replicas.len();
             for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {
                 problem.add(|| name.clone());
+            }
+            if let Some((_, data)) = topology.held().next() {
+                held.add(|| format!("{name}: {data}"));
             }
             let Some(observed) = self.observations.of_set(name.as_bytes()) else { continue };
             if observed.hello_error.is_some() && observed.servers.values().any(|server| server.is_connected) {
@@ -51,7 +55,7 @@ impl ProtocolView for Shared {
         let unmonitored = if self.unmonitored().is_some() { view.len(SETS) as u64 } else { 0 };
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
         let figures = figures.problem(UNMONITORED_SETS.critical().of_cluster().with_count(unmonitored));
-        problems.into_iter().chain([second_masters, errors, unheard]).fold(figures, Summary::problem)
+        problems.into_iter().chain([held, second_masters, errors, unheard]).fold(figures, Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -109,7 +113,7 @@ pub(crate) fn problems_of(topology: &Topology) -> [bool; 6] {
         promotable(topology).next().is_none(),
         down_replicas(topology).next().is_some(),
         topology.mode() == Mode::Following,
-        topology.replicas.iter().any(|replica| replica.is_lagging && !replica.is_down),
+        topology.replicas.iter().any(|replica| replica.is_lagging && !replica.is_down && replica.held.is_none()),
         topology.servers().any(|server| server.has_unsaved_role && !server.is_down),
     ]
 }

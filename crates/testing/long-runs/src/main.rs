@@ -55,6 +55,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("oracle kafka", || oracle::kafka::main().report()),
     ("oracle zookeeper", || oracle::zookeeper::main().report()),
     ("replay nacos", || replay::nacos::main().report()),
+    ("replay sentinel", || replay::sentinel::main().report()),
     ("screenshots", || screenshots::main().report()),
     ("soak", || faults::soak::main().report()),
     ("storm etcd", || storm::etcd::main().report()),

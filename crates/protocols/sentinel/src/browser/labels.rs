@@ -16,8 +16,12 @@ frontend::labels! {
                 "故障转移到这些从节点会丢失写入。请检查它们的日志、masterauth 以及与主节点之间的网络。";
         SECOND_MASTERS = "sets_with_second_master": "replica sets whose former master may still take writes",
             "原主节点可能仍在接受写入的主从组";
-            advice: "conclave why names the server. Send it REPLICAOF if it belongs to the set. Otherwise send SENTINEL RESET.",
-                "conclave why 会给出该服务器。若它属于该主从组，请对它执行 REPLICAOF；否则请执行 SENTINEL RESET。";
+            advice: "conclave why names the server, which rejects SLAVEOF. Allow that command in its ACL, or stop the server.",
+                "conclave why 会给出该服务器，它拒绝了 SLAVEOF。请在其 ACL 中允许该命令，或停止该服务器。";
+        HELD_SERVERS = "sets_with_held_servers": "replica sets with a server that holds data which the master may lack",
+            "有服务器持有主节点可能缺少的数据的主从组";
+            advice: "The server refuses writes. Copy the keys that you need, then choose the master: SENTINEL KEEP NAME HOST PORT.",
+                "该服务器拒绝写入。请先复制所需的键，然后选择主节点：SENTINEL KEEP NAME HOST PORT。";
         UNSAVED_ROLES = "sets_with_unsaved_roles": "replica sets with servers at which CONFIG REWRITE fails",
             "有服务器无法执行 CONFIG REWRITE 的主从组";
             advice: "A restart gives these servers an earlier role. Give them a writable redis.conf, and allow +config|rewrite.",
@@ -49,6 +53,7 @@ frontend::labels! {
         failover_timeout_milliseconds: "Failover timeout", "故障转移超时";
         fence: "Fence", "写入隔离";
         has_password: "Has a password", "已设置密码";
+        held: "Held for its data", "因数据而保留";
         lag_bytes: "Lag", "复制延迟";
         lagging: "Lagging", "复制滞后";
         library: "Library", "客户端库";

@@ -156,7 +156,7 @@ fn topology_of(view: &View, request: &TaskRequest) -> BrowseResult<Topology> {
 fn set_row(name: &[u8], topology: &Topology) -> Row {
     let severity = match view::problems_of(topology) {
         [true, ..] => Some(Severity::Critical),
-        problems => problems.contains(&true).then_some(Severity::Warning),
+        problems => (problems.contains(&true) || topology.held().next().is_some()).then_some(Severity::Warning),
     };
     let mode = match topology.mode() {
         Mode::Listening => "listening",
@@ -189,9 +189,10 @@ fn servers(topology: &Topology) -> Table {
             .field("master", is_master)
             .field("down", server.is_down)
             .field("promotable", (!is_master).then(|| server.is_eligible() && !server.is_down))
+            .field("held", server.held.as_deref())
             .field("priority", server.priority)
             .field("run_id", server.run_id.as_str())
-            .severity(server.is_down.then_some(severity))
+            .severity((server.is_down || server.held.is_some()).then_some(severity))
     });
     Table::new("servers", Text::new("Servers", "服务器"), rows)
 }

@@ -16,7 +16,7 @@ pub(super) enum History {
     Current,
     /// The server missed the last failover.
     Previous,
-    /// The row knows no replication ID of the server, but it follows a server of the set.
+    /// The row knows no replication ID of the server, but it follows a server of the set, or is held.
     Unknown,
 }
 
@@ -40,8 +40,7 @@ impl Candidate<'_> {
             target: Some(self.address.clone()),
             run_id: self.info.run_id.clone(),
             replication_id: self.info.replication_id.clone(),
-            // A replica that has no offset reports 1, and 0 after its promotion.
-            offset: self.info.applied_offset().min(self.info.offset),
+            offset: self.info.position().offset,
         }
     }
 }
@@ -174,10 +173,8 @@ impl Controller {
             // A server that restarts from an old file is a master with a known replication ID too.
             let was_promoted = replica.was_master || info.replicas.iter().any(|listed| listed.is_online);
             let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
-            // An operator may have promoted a restarted replica before this leader saw it.
-            let is_last_resort = matches!(reason, Reason::Refused | Reason::Silent)
-                && info.has_keys()
-                && !info.previous_replication_id.is_empty();
+            // A former master may have returned, or an operator may have promoted a restarted replica before this leader saw it.
+            let is_last_resort = matches!(reason, Reason::Refused | Reason::Silent) && info.has_keys();
             return known.or(is_last_resort.then_some(History::Unknown));
         };
         // A restored master has a new replication ID, which the row gets only at the end of the failover.
@@ -187,6 +184,7 @@ impl Controller {
         // After a restart of the master, an unknown ID means that the replica has copied the restarted one, if it had a link.
         let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp;
         let may_hold_data = !has_copied && (info.has_keys() || topology.replication_id.is_empty());
-        of(&info.replication_id).or((may_hold_data && topology.contains(&upstream.master)).then_some(History::Unknown))
+        let is_of_set = topology.contains(&upstream.master) || info.is_detached();
+        of(&info.replication_id).or((may_hold_data && is_of_set).then_some(History::Unknown))
     }
 }

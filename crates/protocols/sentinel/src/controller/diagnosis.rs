@@ -50,7 +50,10 @@ impl Controller {
     pub(super) fn diagnose(&mut self) {
         self.note_new_links();
         let known = self.fault.take();
-        let Some((reason, evidence)) = self.find_fault() else { return };
+        let found = self.find_fault();
+        let has_recovered = found.is_none() && !self.topology.master.is_down;
+        self.may_be_overdue = self.is_master_overdue() || (self.may_be_overdue && !has_recovered);
+        let Some((reason, evidence)) = found else { return };
         let since = known.filter(|known| known.reason == reason).map_or(self.turn, |known| known.since);
         if since == self.turn {
             self.alerted_at = self.now;

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use super::lag::Kept;
 use super::observed::{Done, Observed};
-use super::{Address, Command, Controller, Failover, Info, Phase, Reason, Record, Server, Topology, Turn};
+use super::{Address, Command, Controller, Failover, Info, Phase, Position, Reason, Record, Server, Topology, Turn};
 
 /// The state of a failover's target.
 pub(super) enum Target<'a> {
@@ -55,12 +56,11 @@ impl Controller {
                 Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
         }
-        if reason == Reason::Restarted && self.has_master_kept_more(best) {
-            return self.keep_restarted_master(
-                since,
-                "its disk holds at least the data of the best replica",
-                &evidence,
-            );
+        let kept = if reason == Reason::Restarted { self.kept_by_master(best) } else { Kept::Less };
+        if kept != Kept::Less {
+            // Sentinel may have promoted the replica meanwhile, and would keep its data.
+            let rival = (kept == Kept::Perhaps && self.may_be_overdue).then(|| best.info.position());
+            return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence, rival);
         }
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
         let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
@@ -73,6 +73,7 @@ impl Controller {
             let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
             let mut topology = self.promoting(failover);
             topology.master.is_down = true;
+            self.begin_provisional(&mut topology, reason, best);
             self.commit(topology, vec![record]);
         }
     }
@@ -88,7 +89,7 @@ impl Controller {
         let obstacle = format!("no replica can replace the master: {evidence}");
         let is_late = self.now.saturating_sub(self.stage.began) >= self.options.failover_timeout;
         if reason == Reason::Restarted && self.restarted_master().is_some() {
-            self.keep_restarted_master(since, "no replica can replace it", evidence);
+            self.keep_restarted_master(since, "no replica can replace it", evidence, None);
         } else if reason == Reason::Demoted && self.is_reverting() {
             self.restore_master();
         } else if self.topology.failover.is_some() && (is_late || !self.topology.is_changing_roles()) {
@@ -115,7 +116,8 @@ impl Controller {
     }
 
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
-    fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str) {
+    /// With the data of a `rival`, the replicas are held unless the master provably has theirs.
+    fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str, rival: Option<Position>) {
         let master = self.observed(&self.topology.master.address).and_then(Observed::info);
         let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
         let is_misled = self.follows_outdated_server(&info);
@@ -125,7 +127,12 @@ impl Controller {
         let mut topology = self.topology.clone();
         topology.master.run_id.clone_from(&info.run_id);
         (topology.master.is_down, topology.failover) = (false, None);
-        topology.note_replication_id(&info.replication_id);
+        topology.note_replication_id(&info);
+        self.note_master_data(&mut topology, &info);
+        if let Some(branch) = rival {
+            topology.doubt(&self.topology.master, branch);
+            topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
+        }
         let address = &self.topology.master.address;
         let evidence = format!("{evidence}; {address} has {} keys", info.keys);
         let mut records = vec![Record::new(format!("kept the restarted master {address}"), cause, &evidence)];
@@ -207,9 +214,8 @@ impl Controller {
         if has_restarted && failover.reason() != Reason::Restarted && self.awaits_load(Reason::Restarted) {
             return self.choose();
         }
-        if has_restarted
-            && self.candidates(Reason::Restarted).ranked.first().is_some_and(|best| self.has_master_kept_more(best))
-        {
+        let has_kept_data = |best| self.kept_by_master(best) != Kept::Less;
+        if has_restarted && self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data) {
             return self.choose();
         }
         let master = self.topology.master.address.clone();
@@ -249,9 +255,10 @@ impl Controller {
         let mut topology = self.topology.clone();
         topology.master.has_late_clients = true;
         topology.switch_to(address);
-        topology.replication_id.clone_from(&info.replication_id);
+        topology.note_replication_id(info);
         topology.previous_replication_id.clone_from(&info.previous_replication_id);
         topology.last_reason = Some(failover.reason);
+        self.note_master_data(&mut topology, info);
         topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
         let action = format!("switched the master from {} to {address}", self.topology.master.address);
         let evidence = format!("{address} reports the role master at offset {}; epoch {}", info.offset, topology.epoch);
@@ -298,9 +305,10 @@ impl Controller {
         topology.failover = None;
         if let Some(info) = self.healthy_master() {
             topology.master.is_down = false;
-            topology.note_replication_id(&info.replication_id);
+            topology.note_replication_id(info);
         }
         let evidence = format!("{} stays the master", topology.master.address);
-        self.commit(topology, vec![Record::new("aborted the failover".to_owned(), cause, &evidence)]);
+        let action = if self.topology.is_reinstating() { "ended the failover" } else { "aborted the failover" };
+        self.commit(topology, vec![Record::new(action.to_owned(), cause, &evidence)]);
     }
 }

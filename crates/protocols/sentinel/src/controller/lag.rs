@@ -1,20 +1,42 @@
 //! Lag of replicas: whether a promotion would drop writes that the master's disk holds. Sends no command and changes no row.
 //!
 //! A master that stops may return with all its writes. So only a replica that was in step replaces it at once. Otherwise the master
-//! has `down-after-milliseconds` to return, as under Sentinel. Then the server with more data wins.
+//! has `down-after-milliseconds` to return, as under Sentinel. It then stays the master, unless it has lost data.
+//!
+//! Sizes and numbers of keys only choose the master. If they choose a replica, the failover is provisional, and erases nothing.
 
 use std::time::Duration;
 
 use super::candidates::{Candidate, History};
 use super::observed::{Observed, Sample};
-use super::{Controller, Info, Reason, Server};
+use super::{Controller, Info, Position, Reason, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
-/// The sizes of a `PING`, of the `REPLCONF GETACK` of a shutdown, and of both. Replicas get them, and the append-only file does not.
-const CONTROL_BYTES: [i128; 3] = [14, 37, 51];
-/// A file that is further ahead of a replica in step may be an old one, from before a rewrite.
-const LEAD_BYTES_MAX: i128 = 1 << 20;
+
+/// The data of a restarted server, beside those that it should have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kept {
+    All,
+    /// Only the number of keys speaks for it.
+    Perhaps,
+    Less,
+}
+
+/// `aof_bytes` is the size of the server's append-only file before the restart.
+pub(super) fn kept(info: &Info, expected: &Position, aof_bytes: Option<u64>) -> Kept {
+    let all_if = |has_all| if has_all { Kept::All } else { Kept::Less };
+    let has_other_history = !info.previous_replication_id.is_empty() && !expected.replication_id.is_empty();
+    match (info.offset_in(&expected.replication_id), info.aof_bytes.zip(aof_bytes)) {
+        // From Redis 7 on, a master takes the offset from its RDB file.
+        (Some(offset), _) => all_if(offset >= expected.offset),
+        (None, Some((bytes, before))) if before > 0 => all_if(bytes >= before),
+        _ if has_other_history || (info.has_loaded_nothing && expected.keys > 0) => Kept::Less,
+        // Clients write to an empty master at once, so a few keys mean nothing.
+        _ if info.keys.saturating_mul(2) < expected.keys => Kept::Less,
+        _ => Kept::Perhaps,
+    }
+}
 
 /// The progress of one replica, while the master is healthy.
 #[derive(Clone, Debug, Default)]
@@ -88,9 +110,10 @@ impl Controller {
             Some(format!("{address} lacks at least {missing_bytes} bytes of the master's writes"))
         } else if candidate.has_restarted || self.has_master_outlived_link(replica) {
             Some(format!("{address} had no link when the master failed"))
+        } else if offset.is_none() {
+            Some(format!("this leader has not polled the master, so {address} may be behind"))
         } else {
-            let was_behind = candidate.history == History::Previous || (offset.is_none() && replica.is_lagging);
-            was_behind.then(|| format!("{address} was behind when the master failed"))
+            (candidate.history == History::Previous).then(|| format!("{address} was behind when the master failed"))
         }
     }
 
@@ -124,41 +147,14 @@ impl Controller {
         (!sample.is_foreign).then_some(&sample.info)
     }
 
-    /// Whether the restarted master holds at least the candidate's data. It may be empty, or come from an old disk.
-    pub(super) fn has_master_kept_more(&self, candidate: &Candidate<'_>) -> bool {
-        let Some(master) = self.restarted_master().filter(|master| !master.is_loading) else { return false };
-        let (replica, before) = (candidate.info, self.master_sample().map(|sample| &sample.info));
-        let is_comparable = candidate.history == History::Current;
-        if self.successor() == Some(candidate.address) {
-            return false;
+    /// The data of the restarted master, beside the candidate's. It may be empty, or come from an old disk.
+    pub(super) fn kept_by_master(&self, candidate: &Candidate<'_>) -> Kept {
+        let master = self.restarted_master().filter(|master| !master.is_loading);
+        let Some(master) = master.filter(|_| self.successor() != Some(candidate.address)) else { return Kept::Less };
+        let mut expected = candidate.info.position();
+        if candidate.history != History::Current {
+            expected.replication_id.clear();
         }
-        // An RDB file holds its offset.
-        if let Some(offset) = master.offset_in(&self.topology.replication_id).filter(|_| is_comparable) {
-            return offset >= replica.applied_offset();
-        }
-        let (is_behind, has_as_many_keys) = (self.is_behind(candidate), master.keys >= replica.keys);
-        // An append-only file holds no offset, but it grows by the same bytes.
-        let lead_bytes = before.filter(|_| is_comparable).and_then(|before| {
-            let growth = i128::from(master.aof_bytes?) - i128::from(before.aof_bytes?);
-            let lead = i128::from(before.offset) + growth - i128::from(replica.applied_offset());
-            Some(if CONTROL_BYTES.contains(&-lead) { 0 } else { lead })
-        });
-        // A whole file has all writes, even if most keys have expired or were deleted since.
-        let bytes_before = before.and_then(|before| before.aof_bytes).filter(|bytes| *bytes > 0);
-        let reaches_replica = is_behind || lead_bytes.is_some_and(|lead| (0..=LEAD_BYTES_MAX).contains(&lead));
-        if reaches_replica && bytes_before.is_some() && master.aof_bytes >= bytes_before {
-            return true;
-        }
-        // Clients write to an empty master at once, so some keys prove nothing.
-        let expected_keys = before.map_or(replica.keys, |before| before.keys.min(replica.keys));
-        if master.keys.saturating_mul(2) < expected_keys {
-            return false;
-        }
-        match master.aof_bytes {
-            _ if !is_comparable => true,
-            Some(_) => lead_bytes.is_none_or(|lead| lead >= 0) && (is_behind || has_as_many_keys),
-            // Before Redis 7, a master ignores the offset in its RDB file. Some keys may have expired.
-            None => is_behind && master.has_keys() && master.keys >= expected_keys - expected_keys / 4,
-        }
+        kept(master, &expected, self.master_sample().and_then(|sample| sample.info.aof_bytes))
     }
 }

@@ -7,7 +7,7 @@ use std::iter::once;
 use std::time::Duration;
 
 use super::observed::Observed;
-use super::{Address, Controller, Info, Link, Mode, Reason, Record, Server, Topology};
+use super::{Address, Command, Controller, Info, Link, Mode, Position, Reason, Record, Server, Topology};
 
 /// A new process without a sign of its set waits this long, as in Sentinel. Meanwhile another set may claim it.
 const CLAIM_WAIT: Duration = Duration::from_secs(8);
@@ -103,16 +103,14 @@ impl Controller {
         }
     }
 
-    /// The address of a former master at which an unknown master runs. It may take the writes of clients, or belong to others.
+    /// A server that should be held, and that stays a master because it rejects the command.
     pub(crate) fn second_master(&self) -> Option<&Address> {
-        self.topology.replicas.iter().find(|replica| self.is_second_master(replica)).map(|replica| &replica.address)
-    }
-
-    fn is_second_master(&self, replica: &Server) -> bool {
-        let observed = self.observed(&replica.address).filter(|observed| replica.was_master && !observed.is_foreign());
-        observed.and_then(|observed| Some((observed, observed.info()?))).is_some_and(|(observed, info)| {
-            info.is_master() && info.run_id != replica.run_id && self.owner(replica, observed, info) == Owner::Other
-        })
+        let is_second = |replica: &&Server| {
+            let done = self.observed(&replica.address).and_then(|observed| observed.done.as_ref());
+            self.info(replica).is_some_and(Info::is_master)
+                && done.is_some_and(|done| done.command == Command::Hold && done.error.is_some())
+        };
+        self.topology.replicas.iter().find(is_second).map(|replica| &replica.address)
     }
 
     fn note_links(&mut self) {
@@ -135,7 +133,7 @@ impl Controller {
             }
             let is_master = info.run_id == topology.master.run_id && info.is_master();
             if is_master && !info.is_loading && !topology.is_changing_roles() {
-                topology.note_replication_id(&info.replication_id);
+                topology.note_replication_id(info);
             }
         }
         let master = &mut topology.master;
@@ -173,21 +171,24 @@ impl Controller {
             }
             next.is_down = true;
         } else if let Some(info) = observed.info().filter(|info| info.run_id != replica.run_id) {
-            let mut known = self.topology.servers().chain(draft.topology.servers());
-            if known.any(|other| other.run_id == info.run_id) {
+            if self.topology.servers().chain(draft.topology.servers()).any(|other| other.run_id == info.run_id) {
                 note("forgot", "the set has its process under another address");
                 return None;
             }
             let (owner, age) = (self.owner(replica, observed, info), self.now.saturating_sub(observed.process_since));
-            if observed.is_foreign()
-                || (owner == Owner::Other && age >= STRANGER_FOR && !self.is_second_master(replica))
-            {
+            if observed.is_foreign() || (owner == Owner::Other && age >= STRANGER_FOR) {
                 note("forgot", "a server of another set has its address");
                 return None;
             }
             if owner == Owner::ThisSet || (owner == Owner::Unknown && age >= CLAIM_WAIT) {
                 next.run_id.clone_from(&info.run_id);
                 (next.was_master, next.is_down) = (false, false);
+                // A former master must refuse writes. With unknown replicas it may be a stranger, so it keeps its data.
+                if info.is_master() && !info.replicas.is_empty() && !self.has_sign_of_set(replica, info) {
+                    let branch =
+                        Position { replication_id: self.topology.replication_id.clone(), ..Position::default() };
+                    draft.topology.doubt(replica, branch);
+                }
             } else {
                 next.is_down = true;
             }
@@ -203,7 +204,22 @@ impl Controller {
             if next.is_down { note("lost", cause) } else { note("regained", "it answers again") }
         }
         self.update_flags(&mut next, observed);
+        self.update_hold(&mut next, &mut draft.records);
         Some(next)
+    }
+
+    fn update_hold(&self, replica: &mut Server, records: &mut Vec<Record>) {
+        let master = self.healthy_master().filter(|_| !self.topology.is_changing_roles());
+        // The row may get a new process with this change. Its data count from the next one on.
+        let known = self.topology.replica(&replica.address).and_then(|known| self.info(known));
+        let Some((info, master)) = known.filter(|info| !info.is_loading).zip(master) else { return };
+        if self.may_copy(replica, info, master) {
+            replica.held = None;
+        } else if replica.held.is_none() {
+            let evidence = replica.held.insert(self.compare(replica, info, master));
+            let cause = "nothing proves that the master has its data, and Sentinel might keep them";
+            records.push(Record::new(format!("holds {} as a replica of nothing", replica.address), cause, evidence));
+        }
     }
 
     fn update_flags(&self, replica: &mut Server, observed: &Observed) {
@@ -221,6 +237,7 @@ impl Controller {
             (replica.is_stale, replica.is_unlinked) = (false, false);
             if !replica.needs_repoint || self.is_repointed(&replica.address) {
                 (replica.needs_repoint, replica.was_master) = (false, false);
+                replica.is_former_master = false;
             }
             return;
         }
@@ -233,20 +250,29 @@ impl Controller {
         replica.is_stale |= reported.max(self.now.saturating_sub(observed.linked_at)) > self.options.stale_after();
     }
 
-    fn owner(&self, replica: &Server, observed: &Observed, info: &Info) -> Owner {
+    /// Whether the history, the master or a replica of a new process shows that it belongs to the set.
+    fn has_sign_of_set(&self, replica: &Server, info: &Info) -> bool {
         let topology = &self.topology;
         let has_history =
             [&info.replication_id, &info.previous_replication_id].into_iter().any(|id| topology.has_replication_id(id));
         let is_known = |address| topology.contains(address) || topology.outside_replicas.contains(address);
         let has_own_replica = info.replicas.iter().any(|listed| is_known(&listed.address));
         let follows_set = info.upstream.as_ref().is_some_and(|upstream| topology.contains(&upstream.master));
+        // A held server has saved its role.
+        let is_held = info.is_detached() && (replica.needs_repoint || replica.held.is_some());
+        has_history || has_own_replica || follows_set || is_held
+    }
+
+    fn owner(&self, replica: &Server, observed: &Observed, info: &Info) -> Owner {
+        let is_former_master = (replica.was_master || replica.is_former_master) && info.is_master();
+        let has_other_replicas = !info.replicas.is_empty() && !is_former_master;
         // Clients still write to a master that restarts during its failover, so it must not wait.
         let is_restart = !info.has_keys() || observed.process_since <= self.stage.began + CLAIM_WAIT;
-        if has_history || has_own_replica || follows_set {
+        if self.has_sign_of_set(replica, info) {
             Owner::ThisSet
-        } else if info.is_linked() || !info.replicas.is_empty() || (replica.run_id.is_empty() && info.has_keys()) {
+        } else if info.is_linked() || has_other_replicas || (replica.run_id.is_empty() && info.has_keys()) {
             Owner::Other
-        } else if replica.was_master && info.is_master() && !info.is_loading && is_restart {
+        } else if is_former_master && !info.is_loading && is_restart {
             Owner::ThisSet
         } else {
             // A server that restarts from its append-only file has data and a new replication ID, like a stranger.

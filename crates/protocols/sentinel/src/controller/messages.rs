@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::topology::{Address, Change, Topology};
+use super::topology::{Address, Change, Position, Topology};
 
 /// From this number of sets on, the polls of a master get no rarer.
 pub(crate) const SETS_COUNTED: u32 = 100;
@@ -108,6 +108,8 @@ pub(crate) struct Info {
     pub(crate) has_backlog: bool,
     /// `rdb_changes_since_last_save` and `rdb_saves` are 0: the process has run no write. Expiries do not count.
     pub(crate) is_unchanged: bool,
+    /// `rdb_last_load_keys_loaded:0` without an append-only file. Before Redis 7, a server does not tell that.
+    pub(crate) has_loaded_nothing: bool,
     /// The reply to `PING`, if it is `MISCONF`: the server refuses writes, because its disk fails.
     pub(crate) write_error: Option<String>,
     /// The result of `CONFIG REWRITE`, if that came right before.
@@ -126,6 +128,12 @@ impl Info {
             id if id == self.replication_id => Some(self.applied_offset()),
             id => (id == self.previous_replication_id).then_some(self.previous_offset),
         }
+    }
+
+    pub(super) fn position(&self) -> Position {
+        // A replica that has no offset reports 1, and 0 after its promotion.
+        let offset = self.applied_offset().min(self.offset);
+        Position { replication_id: self.replication_id.clone(), offset, keys: self.keys }
     }
 
     pub(super) fn is_master(&self) -> bool {
@@ -256,6 +264,8 @@ pub(crate) enum Command {
     Unpause,
     /// Makes a master a replica of nothing. Its clients, its replicas and its pause stay.
     Demote,
+    /// Makes the server a replica of nothing, also in its file, and closes its other connections. It keeps its data.
+    Hold,
     /// Makes the server a master, and closes its other connections.
     Promote {
         lifts_fence: bool,
@@ -290,6 +300,7 @@ impl Command {
             Command::Unpause => vec![words("CLIENT UNPAUSE")],
             // No client has this address. A user without the right to `CLIENT KILL` could demote the master, and never promote one.
             Command::Demote => vec![words("SLAVEOF 127.0.0.1 0"), words("CLIENT KILL ADDR 0.0.0.0:0")],
+            Command::Hold => with_kills(words("SLAVEOF 127.0.0.1 0")),
             Command::Promote { .. } => with_kills(words("SLAVEOF NO ONE")),
             Command::Repoint(Address { host, port }) => {
                 with_kills(vec!["SLAVEOF".to_owned(), host.clone(), port.to_string()])
@@ -308,7 +319,7 @@ impl Command {
     pub(super) fn shows_in(&self, info: &Info) -> bool {
         match self {
             Command::Pause(_) | Command::Unpause | Command::Relink | Command::CloseClients | Command::Rewrite => true,
-            Command::Demote => info.is_detached(),
+            Command::Demote | Command::Hold => info.is_detached(),
             Command::Promote { .. } => info.is_master(),
             Command::Repoint(master) => info.follows(master),
             Command::Fence(is_on) => info.is_fenced == *is_on,
@@ -323,7 +334,9 @@ impl Command {
             Command::Promote { lifts_fence: true } => {
                 &["CONFIG SET min-slaves-to-write 0", "CLIENT UNPAUSE", "CONFIG REWRITE"]
             }
-            Command::Promote { lifts_fence: false } | Command::Repoint(_) => &["CLIENT UNPAUSE", "CONFIG REWRITE"],
+            Command::Promote { lifts_fence: false } | Command::Repoint(_) | Command::Hold => {
+                &["CLIENT UNPAUSE", "CONFIG REWRITE"]
+            }
             Command::Fence(_) | Command::Rewrite => &["CONFIG REWRITE"],
         };
         lines.iter().copied().map(words).collect()

@@ -17,9 +17,11 @@
 //! 3. **A planned failover loses nothing, whatever the timers do.** The target is promoted only when it has the offset of the demoted
 //!    master. The pause only spares the clients errors.
 //! 4. **Identity.** Only a process whose run ID is in the row gets a command.
-//! 5. **One observer is not enough.** A master that does not answer has failed only if a majority of the members sees that.
+//! 5. **No full copy erases data that Sentinel would keep.** `copying` has the rule, and `provisional` the time in which it needs proof.
+//! 6. **One observer is not enough.** A master that does not answer has failed only if a majority of the members sees that.
 
 mod candidates;
+mod copying;
 mod diagnosis;
 mod failover;
 mod following;
@@ -29,6 +31,7 @@ mod messages;
 mod observed;
 mod planned;
 mod polling;
+mod provisional;
 mod quorum;
 mod repair;
 #[cfg(test)]
@@ -77,6 +80,8 @@ pub(crate) struct Controller {
     written_at: Duration,
     /// A replica has linked again since the master's last answer.
     is_cut_off: bool,
+    /// The master's present outage may have lasted for `down_after`, also under earlier leaders.
+    may_be_overdue: bool,
     sentinels: Sentinels,
     /// The proof or commit under way.
     request: Option<Request>,
@@ -116,6 +121,7 @@ impl Controller {
     pub(crate) fn new(term: u64, topology: Topology, options: Options, now: Duration) -> Controller {
         Controller {
             term,
+            may_be_overdue: topology.master.is_down,
             topology,
             options,
             servers: BTreeMap::new(),
@@ -234,7 +240,15 @@ impl Controller {
     /// Each part may begin a request. The parts behind it then wait for the result.
     fn decide(&mut self) {
         self.obstacle = None;
-        for part in [Self::follow_sentinels, Self::test_links, Self::fail_over, Self::repair, Self::update_servers] {
+        let parts = [
+            Self::follow_sentinels,
+            Self::test_links,
+            Self::fail_over,
+            Self::repair,
+            Self::update_servers,
+            Self::settle_provisional,
+        ];
+        for part in parts {
             if self.request.is_none() {
                 part(self);
             }

@@ -22,7 +22,9 @@ impl Controller {
         let repoint = Command::Repoint(self.topology.master.address.clone());
         let mut queue = Vec::new();
         for replica in self.topology.replicas.clone() {
-            if !self.needs_repoint(&replica, &repoint) {
+            if self.must_hold(&replica) {
+                self.hold(&replica);
+            } else if !self.needs_repoint(&replica, &repoint) {
                 self.lift_fence_of_replica(&replica);
             } else if self.is_urgent(&replica) {
                 self.send(&replica.address, repoint.clone());
@@ -40,6 +42,13 @@ impl Controller {
         }
         if self.topology.failover.is_none() {
             self.tidy_servers();
+        }
+    }
+
+    fn hold(&mut self, replica: &Server) {
+        let is_detached = self.info(replica).is_some_and(Info::is_detached);
+        if !is_detached && (replica.needs_repoint || self.is_deviation_confirmed(&replica.address)) {
+            self.send(&replica.address, Command::Hold);
         }
     }
 
@@ -83,12 +92,16 @@ impl Controller {
         if replica.needs_repoint && !self.is_repointed(&replica.address) {
             return true;
         }
-        let Some(observed) = self.servers.get_mut(&replica.address) else { return false };
         if is_right {
-            observed.deviation = None;
+            self.servers.get_mut(&replica.address).into_iter().for_each(|observed| observed.deviation = None);
             return false;
         }
-        // An operator may have swapped the roles. Repointing the new master would then leave the set without one.
+        self.is_deviation_confirmed(&replica.address)
+    }
+
+    /// An operator may have swapped the roles. A command for the new master would then leave the set without one.
+    fn is_deviation_confirmed(&mut self, address: &Address) -> bool {
+        let Some(observed) = self.servers.get_mut(address) else { return false };
         let since = observed.deviate(self.turn);
         let master = self.topology.master.address.clone();
         self.is_heard(&master, since, Duration::MAX)
@@ -99,7 +112,7 @@ impl Controller {
         let Some(upstream) = self.info(replica).and_then(|info| info.upstream.as_ref()) else { return true };
         let after_restart = replica.needs_repoint && self.topology.last_reason == Some(Reason::Restarted.into());
         let follows_a_master = self.observed(&upstream.master).and_then(Observed::info).is_some_and(Info::is_master);
-        replica.was_master || after_restart || follows_a_master
+        replica.was_master || replica.is_former_master || after_restart || follows_a_master
     }
 
     /// The number of replicas that are on their way to the master.

@@ -1,5 +1,5 @@
 //! The topology of a replica set as its row holds it, and the request that replaces it. Tags are in the log, so they never change.
-//! Knows no observation.
+//! Asks no server.
 
 use std::fmt;
 use std::iter::once;
@@ -7,8 +7,12 @@ use std::mem::replace;
 
 use prost::{Enumeration, Message};
 
+use super::Info;
+
 /// The peer protocol that brings the fields which [`Topology::drop_health`] clears.
 pub(crate) const HEALTH_VERSION: u16 = 9;
+/// The number of earlier replication IDs in the row.
+const ANCESTORS_MAX: usize = 8;
 
 /// The address of a server. The host is a name or an IP address without brackets, as it was given.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
@@ -71,6 +75,68 @@ pub(crate) struct Server {
     /// `CONFIG REWRITE` failed, so a restart gives the server an earlier role.
     #[prost(bool, tag = "12")]
     pub(crate) has_unsaved_role: bool,
+    /// The server has data that the master may lack. It is a replica of nothing. The text names the data of both at that time.
+    #[prost(string, optional, tag = "13")]
+    pub(crate) held: Option<String>,
+    /// Its append-only file at the branch of the provisional failover.
+    #[prost(message, optional, tag = "14")]
+    pub(crate) aof_size: Option<AofSize>,
+    /// The master had this address, and no process there has been linked to the master since. It outlasts restarts.
+    #[prost(bool, tag = "15")]
+    pub(crate) is_former_master: bool,
+}
+
+/// The sizes in bytes between which an append-only file ends at the branch. Such a file holds no replication ID.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct AofSize {
+    /// The size at the last poll.
+    #[prost(uint64, tag = "1")]
+    pub(crate) polled: u64,
+    /// The same plus the bytes that the target has received since that poll. It is 0 if the target lacks writes of that poll.
+    #[prost(uint64, tag = "2")]
+    pub(crate) replicated: u64,
+}
+
+/// The end of a server's data.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Position {
+    #[prost(string, tag = "1")]
+    pub(crate) replication_id: String,
+    #[prost(uint64, tag = "2")]
+    pub(crate) offset: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) keys: u64,
+}
+
+/// Whether the master has the data up to the branch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(crate) enum MasterData {
+    Unproven = 0,
+    /// Replication IDs prove it, or the former master is back in time.
+    Intact = 1,
+    Lost = 2,
+}
+
+/// A state in which Sentinel may name another master. While it lasts, no server copies the master without proof.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Provisional {
+    /// The server that Sentinel may name.
+    #[prost(message, required, tag = "1")]
+    pub(crate) former: Address,
+    /// The target's data at its promotion. The histories of the servers can differ from here on.
+    #[prost(message, required, tag = "2")]
+    pub(crate) branch: Position,
+    #[prost(enumeration = "MasterData", tag = "3")]
+    pub(crate) master_data: i32,
+    /// The leader of this term has seen all since the failover, and ends this state with Sentinel's wait. No term is 0.
+    #[prost(uint64, tag = "4")]
+    pub(crate) term: u64,
+    /// Sentinel still waits for the former master, so that server can get its role back.
+    #[prost(bool, tag = "5")]
+    pub(crate) may_return: bool,
+    /// The histories that lead to the branch.
+    #[prost(message, repeated, tag = "6")]
+    pub(crate) ancestors: Vec<Position>,
 }
 
 impl Server {
@@ -81,7 +147,7 @@ impl Server {
 
     /// Whether the row allows its promotion. Its own answers may still forbid it.
     pub(crate) fn is_eligible(&self) -> bool {
-        !self.run_id.is_empty() && !self.is_stale && self.priority != Some(0)
+        !self.run_id.is_empty() && !self.is_stale && self.held.is_none() && self.priority != Some(0)
     }
 }
 
@@ -193,6 +259,20 @@ pub(crate) struct Topology {
     /// Replicas that a master has listed, and that could not join the set. A server with such a replica is no stranger.
     #[prost(message, repeated, tag = "12")]
     pub(crate) outside_replicas: Vec<Address>,
+    #[prost(message, optional, tag = "13")]
+    pub(crate) provisional: Option<Provisional>,
+    /// The ends of the histories that the master's history continues, the oldest first. An old RDB file has one of their IDs.
+    #[prost(message, repeated, tag = "14")]
+    pub(crate) ancestors: Vec<Position>,
+}
+
+/// Why `SENTINEL KEEP` is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeepRefusal {
+    NothingHeld,
+    InProgress,
+    /// The address is neither the master nor a held server, or that server is down.
+    OtherServer,
 }
 
 /// Why `SENTINEL FAILOVER` is refused.
@@ -224,11 +304,62 @@ impl Topology {
     /// Makes a replica the master. The old master becomes the last replica.
     pub(super) fn switch_to(&mut self, address: &Address) {
         let Some(index) = self.replicas.iter().position(|replica| replica.address == *address) else { return };
-        let Server { address, run_id, priority, .. } = self.replicas.remove(index);
-        let old = replace(&mut self.master, Server { address, run_id, priority, ..Server::default() });
-        self.replicas.push(Server { was_master: true, ..old });
+        let Server { address, run_id, priority, aof_size, .. } = self.replicas.remove(index);
+        let old = replace(&mut self.master, Server { address, run_id, priority, aof_size, ..Server::default() });
+        self.replicas.push(Server { was_master: true, is_former_master: true, ..old });
         self.epoch = self.epoch.saturating_add(1);
         self.failover = None;
+    }
+
+    /// Names a server as the master that needs no choice. Its promotion is the same as after an abort, and fences earlier leaders.
+    pub(super) fn reinstate(&mut self, address: &Address, reason: Reason) {
+        self.switch_to(address);
+        self.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
+        self.last_reason = Some(reason.into());
+        let phase = Phase::Reverting.into();
+        self.failover =
+            Some(Failover { reason: reason.into(), phase, target: Some(address.clone()), ..Failover::default() });
+    }
+
+    /// Whether the failover under way is that of [`Topology::reinstate`].
+    pub(crate) fn is_reinstating(&self) -> bool {
+        self.failover.as_ref().is_some_and(|failover| failover.target.as_ref() == Some(&self.master.address))
+    }
+
+    /// From now on, each server may copy the master.
+    pub(super) fn end_provisional(&mut self) {
+        self.provisional = None;
+        for server in once(&mut self.master).chain(&mut self.replicas) {
+            server.held = None;
+            server.aof_size = None;
+        }
+    }
+
+    /// The held servers, each with the text about its data.
+    pub(crate) fn held(&self) -> impl Iterator<Item = (&Server, &str)> {
+        self.replicas.iter().filter_map(|replica| Some((replica, replica.held.as_deref()?)))
+    }
+
+    /// `SENTINEL KEEP`: this server is the master, and all others may copy it.
+    pub(crate) fn keep(&mut self, address: &Address) -> Result<(), KeepRefusal> {
+        if self.held().next().is_none() {
+            return Err(KeepRefusal::NothingHeld);
+        }
+        if self.failover.is_some() {
+            return Err(KeepRefusal::InProgress);
+        }
+        let is_named = |server: &Server| server.address == *address && !server.is_down;
+        if !is_named(&self.master) && !self.held().any(|(server, _)| is_named(server)) {
+            return Err(KeepRefusal::OtherServer);
+        }
+        if *address != self.master.address {
+            self.reinstate(address, Reason::Planned);
+            // No reason of a failover fits. The record of the command has the cause.
+            self.last_reason = None;
+        }
+        self.end_provisional();
+        self.version += 1;
+        Ok(())
     }
 
     /// Clears the fields that members before [`HEALTH_VERSION`] do not know.
@@ -241,10 +372,19 @@ impl Topology {
     }
 
     /// Takes the master's present replication ID.
-    pub(super) fn note_replication_id(&mut self, id: &str) {
-        if self.replication_id != id {
-            self.previous_replication_id = replace(&mut self.replication_id, id.to_owned());
+    pub(super) fn note_replication_id(&mut self, master: &Info) {
+        if self.replication_id == master.replication_id {
+            return;
         }
+        if self.replication_id != master.previous_replication_id {
+            self.ancestors.clear();
+        }
+        if !master.previous_replication_id.is_empty() {
+            let replication_id = master.previous_replication_id.clone();
+            self.ancestors.push(Position { replication_id, offset: master.previous_offset, keys: 0 });
+            self.ancestors.drain(..self.ancestors.len().saturating_sub(ANCESTORS_MAX));
+        }
+        self.previous_replication_id = replace(&mut self.replication_id, master.replication_id.clone());
     }
 
     /// Whether the master has this replication ID, or had it last.
@@ -270,7 +410,9 @@ impl Topology {
             return Err(FailoverRefusal::Following);
         }
         // Without a master, the operator may prefer old data to none.
-        let may_be_forced = |replica: &Server| self.master.is_down && replica.is_stale && replica.priority != Some(0);
+        let is_outdated = |replica: &Server| replica.is_stale || replica.held.is_some();
+        let may_be_forced =
+            |replica: &Server| self.master.is_down && is_outdated(replica) && replica.priority != Some(0);
         if !self.replicas.iter().any(|replica| (replica.is_eligible() || may_be_forced(replica)) && !replica.is_down) {
             return Err(FailoverRefusal::NoGoodReplica);
         }
@@ -282,7 +424,7 @@ impl Topology {
     /// `SENTINEL RESET`. Replicas that a failover still needs stay: the master does not list them, so they would never be found again.
     pub(crate) fn forget_replicas(&mut self) {
         if self.failover.is_none() && !self.master.is_down {
-            self.replicas.retain(|replica| replica.needs_repoint && !replica.is_down);
+            self.replicas.retain(|replica| (replica.needs_repoint || replica.held.is_some()) && !replica.is_down);
             self.version += 1;
         }
     }

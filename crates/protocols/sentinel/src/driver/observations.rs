@@ -25,7 +25,7 @@ pub(crate) struct SetObservations {
     pub(crate) hello_error: Option<String>,
     /// The reason why a needed failover or repair does not happen now.
     pub(crate) obstacle: Option<String>,
-    /// The address of a former master at which an unknown master runs.
+    /// A server that should be held, and still takes writes.
     pub(crate) second_master: Option<Address>,
     /// The silent servers that the controller needs.
     pub(super) unreached: Vec<Address>,

@@ -60,6 +60,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         has_backlog: fields.is("repl_backlog_active", "1"),
         // Before Redis 7, there is no count of saves.
         is_unchanged: number("rdb_changes_since_last_save") == Some(0) && number("rdb_saves").unwrap_or(0) == 0,
+        has_loaded_nothing: number("rdb_last_load_keys_loaded") == Some(0) && !fields.is("aof_enabled", "1"),
         write_error: None,
         rewrite: None,
     })

@@ -65,7 +65,7 @@ impl Events {
         }
         match (&before.failover, &after.failover) {
             (None, Some(_)) => self.push("+try-failover", master()),
-            (Some(_), None) => self.push("-failover-abort-no-good-slave", master()),
+            (Some(_), None) if !before.is_reinstating() => self.push("-failover-abort-no-good-slave", master()),
             _ => {}
         }
         if let Some(chosen) = target(after).filter(|chosen| target(before) != Some(*chosen)) {

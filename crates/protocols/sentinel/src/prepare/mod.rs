@@ -116,6 +116,7 @@ impl Sentinel {
             Kind::Remove(()) => sets::remove(writer, &name),
             Kind::Reset(()) => return sets::reset(writer, &name, cursor),
             Kind::Failover(()) => sets::request_failover(writer, &name),
+            Kind::Keep(server) => sets::keep(writer, &name, &server),
             Kind::Change(change) => sets::change(writer, &name, *change),
         };
         done(decided.err().unwrap_or_else(Value::ok))

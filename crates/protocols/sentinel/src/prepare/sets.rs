@@ -11,7 +11,7 @@ use state::Work;
 
 use super::{Limits, Writer, describe_master, no_such_master, options};
 use crate::command::Monitor;
-use crate::controller::{Change, FailoverRefusal, Phase, Reason, Topology};
+use crate::controller::{Address, Change, FailoverRefusal, KeepRefusal, Phase, Reason, Topology};
 use crate::tables::{self, NAME_BYTES_MAX, ReplicaSet, SETS, SetOptions};
 
 /// The longest name in DNS.
@@ -172,6 +172,31 @@ pub(super) fn request_failover(writer: &mut Writer<'_, '_>, name: &[u8]) -> Deci
     writer.store(name, Some(&before), Some(after));
     let evidence = format!("master {} in epoch {}", before.topology.master.address, before.topology.epoch);
     writer.record(by_client(name, "began a planned failover", "a client sent SENTINEL FAILOVER", &evidence));
+    Ok(())
+}
+
+/// Decides between the master and the held servers.
+pub(super) fn keep(writer: &mut Writer<'_, '_>, name: &[u8], server: &Address) -> Decided {
+    let (name, before) = find(writer, name)?;
+    let Topology { master, .. } = &before.topology;
+    let mut after = before.clone();
+    after.topology.keep(server).map_err(|refusal| {
+        let held: Vec<String> = before.topology.held().map(|(held, _)| held.address.to_string()).collect();
+        Value::error(match refusal {
+            KeepRefusal::NothingHeld => format!("ERR the set {name} has no held server, so there is nothing to decide"),
+            KeepRefusal::InProgress => "INPROG Failover in progress: repeat the command after its end".to_owned(),
+            KeepRefusal::OtherServer => format!(
+                "ERR name a server that is not down: the master {}, or the held server {}",
+                master.address,
+                held.join(" or ")
+            ),
+        })
+    })?;
+    let evidence: Vec<&str> = before.topology.held().map(|(_, data)| data).collect();
+    let evidence = evidence.join("; ");
+    let action = format!("keeps the data of {server}, and the other servers copy them");
+    writer.store(name, Some(&before), Some(after));
+    writer.record(Decision { is_routine: false, ..by_client(name, &action, "a client sent SENTINEL KEEP", &evidence) });
     Ok(())
 }
 

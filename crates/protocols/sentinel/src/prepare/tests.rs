@@ -163,6 +163,20 @@ fn a_set_stays_while_its_master_is_demoted_but_not_for_ever() {
 }
 
 #[test]
+fn keep_names_the_choices_and_records_the_data_that_it_gives_up() {
+    let mut ensemble = Ensemble::with_set();
+    assert_error(&ensemble.decide("m", Kind::Keep(address(1))), "ERR the set m has no held server");
+    ensemble.edit("m", |topology| topology.replicas[0].held = Some("it had 7 keys".to_owned()));
+    let held = ensemble.set("m").topology.replicas[0].address.clone();
+    let choices = format!("ERR name a server that is not down: the master {}, or the held server {held}", address(1));
+    assert_error(&ensemble.decide("m", Kind::Keep(address(99))), &choices);
+    assert_eq!(ensemble.decide("m", Kind::Keep(held.clone())), Value::ok());
+    let topology = ensemble.set("m").topology;
+    assert_eq!((&topology.master.address, topology.held().count()), (&held, 0));
+    assert_eq!(actions(&ensemble).last(), Some(&format!("keeps the data of {held}, and the other servers copy them")));
+}
+
+#[test]
 fn a_change_is_stale_after_another_change_a_new_term_or_a_new_set() {
     let interruptions: [fn(&mut Ensemble); 4] = [
         |ensemble| assert_eq!(ensemble.decide("m", Kind::Failover(())), Value::ok()),
@@ -225,7 +239,7 @@ fn a_failover_passes_a_full_quota_and_the_queue() {
 #[test]
 fn an_unknown_or_oversized_request_is_refused() {
     let mut ensemble = Ensemble::with_set();
-    for request in [&b""[..], b"garbage", &[0x3a, 0]] {
+    for request in [&b""[..], b"garbage", &[0x42, 0]] {
         assert_error(&ensemble.submit(request), "ERR the leader does not know this request");
     }
     assert_error(&ensemble.submit(&vec![0; REQUEST_BYTES_MAX + 1]), "ERR the request has 1048577 bytes");

@@ -16,13 +16,18 @@ const COMMANDS: [CommandInfo; 4] = [
 ];
 
 /// Each subcommand with its arguments, and its line in `SENTINEL HELP`.
-const SUBCOMMANDS: [(&str, &str, &str); 17] = [
+const SUBCOMMANDS: [(&str, &str, &str); 18] = [
     ("ckquorum", " <name>", "Tells whether the ensemble has a quorum for a failover."),
     ("failover", " <name> [COORDINATED]", "Promotes a replica. Writes wait until it has all data."),
     ("flushconfig", "", "Does nothing: each change is on disk before its reply."),
     ("get-master-addr-by-name", " <name>", "Returns the host and the port of the master."),
     ("get-primary-addr-by-name", " <name>", "The same as GET-MASTER-ADDR-BY-NAME."),
     ("help", "", "Prints this list."),
+    (
+        "keep",
+        " <name> <host> <port>",
+        "Makes the master or a held server the master. All other servers lose their data and copy it.",
+    ),
     ("master", " <name>", "Returns the state of a set."),
     ("masters", "", "Returns the state of all sets."),
     ("monitor", " <name> <host> <port> <quorum>", "Adds a set, on all members."),
@@ -98,6 +103,10 @@ impl Shared {
             ("failover", [_, option]) if !option.eq_ignore_ascii_case(b"coordinated") => errors::syntax(),
             // Each planned failover pauses the writes, which Valkey calls coordinated.
             ("failover", [name] | [name, _]) => self.change(client, name, Kind::Failover(())).await,
+            ("keep", [name, host, port]) => match address(host, port) {
+                Ok(server) => self.change(client, name, Kind::Keep(server)).await,
+                Err(error) => Value::error(error),
+            },
             ("flushconfig", []) => Value::ok(),
             ("pending-scripts", []) => Value::Array(Vec::new()),
             ("help", []) => help(),
@@ -114,10 +123,8 @@ impl Shared {
     /// Reads the arguments. The leader checks their values.
     fn monitor(&self, host: &[u8], port: &[u8], quorum: &[u8]) -> Result<Monitor, &'static str> {
         let quorum = parse_integer(quorum).ok_or("ERR Invalid quorum")?;
-        let port = parse_integer(port).ok_or("ERR Invalid port")?;
-        let port = u16::try_from(port).map_err(|_| "ERR Invalid port number.")?;
         Ok(Monitor {
-            master: Address::new(&String::from_utf8_lossy(host), port),
+            master: address(host, port)?,
             quorum: u64::try_from(quorum).unwrap_or(0),
             down_after_milliseconds: self.settings.down_after_milliseconds(),
         })
@@ -138,7 +145,7 @@ impl Shared {
             ));
         }
         // The failover would wait in the row, and begin at some later change of leader.
-        if let Some(cause) = self.unmonitored().filter(|_| matches!(kind, Kind::Failover(()))) {
+        if let Some(cause) = self.unmonitored().filter(|_| matches!(kind, Kind::Failover(()) | Kind::Keep(_))) {
             return Value::error(format!("ERR no failover can happen, because {cause}"));
         }
         // A repetition does no harm, so the connection can stay after an unknown outcome.
@@ -146,6 +153,12 @@ impl Shared {
         self.settle(&client.member.view()).await;
         reply.unwrap_or_else(|failure| Value::error(format!("ERR {failure}")))
     }
+}
+
+fn address(host: &[u8], port: &[u8]) -> Result<Address, &'static str> {
+    let port = parse_integer(port).ok_or("ERR Invalid port")?;
+    let port = u16::try_from(port).map_err(|_| "ERR Invalid port number.")?;
+    Ok(Address::new(&String::from_utf8_lossy(host), port))
 }
 
 fn help() -> Value {

@@ -120,7 +120,9 @@ pub(super) fn master(
 pub(super) fn replica(set: &ReplicaSet, replica: &Server, observations: Option<&SetObservations>) -> Value {
     let (master, observed) = (&set.topology.master, observed(observations, &replica.address));
     let is_disconnected = replica.is_down || replica.run_id.is_empty();
-    let flags = flags([("s_down", replica.is_down), ("slave", true), ("disconnected", is_disconnected)]);
+    // Clients must not read the data of a held server.
+    let is_down = replica.is_down || replica.held.is_some();
+    let flags = flags([("s_down", is_down), ("slave", true), ("disconnected", is_disconnected)]);
     let is_linked =
         !(is_disconnected || replica.is_unlinked || replica.is_stale || replica.needs_repoint || master.is_down);
     let upstream = observed.and_then(|observed| observed.info.as_ref()?.upstream.as_ref());

@@ -5,6 +5,7 @@
 mod access;
 mod leader;
 mod moving;
+mod provisional;
 mod servers;
 
 use anyhow::ensure;

@@ -1,3 +1,4 @@
-//! Replays of recorded requests: the responses of a member are compared with the recorded ones.
+//! Replays of recorded requests and stories: the behaviour of real processes is compared with the recorded one.
 
 pub(crate) mod nacos;
+pub(crate) mod sentinel;

@@ -86,7 +86,13 @@ fn a_killed_master_gets_one_successor_wherever_the_leader_changes() {
 
 #[test]
 fn an_empty_restart_ends_with_one_master_wherever_the_leader_changes() {
-    at_each_step(|world| world.restart(0, None), |_| {}, |world| world.row.epoch <= 1);
+    // A write to the restarted master would have it held.
+    let begin = |world: &mut World| {
+        world.is_writing = false;
+        world.run(milliseconds(20));
+        world.restart(0, None);
+    };
+    at_each_step(begin, |_| {}, |world| world.row.epoch <= 1);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod leader_changes;
 mod membership;
 mod partial_faults;
 mod planned;
+mod provisional;
 mod repair;
 mod restarts;
 mod server;

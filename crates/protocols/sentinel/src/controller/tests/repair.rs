@@ -55,7 +55,8 @@ fn parallel_syncs_limits_the_full_copies_after_a_failover() {
         world.run(milliseconds(100));
         world.kill(0);
         let mut most = 0;
-        for _ in 0..800 {
+        // They keep their data until the failover is final.
+        for _ in 0..1400 {
             world.tick();
             most = most.max(world.servers.iter().filter(|server| server.copy_began.is_some()).count());
         }

@@ -3,6 +3,7 @@
 use super::server::{Access, Model, address};
 use super::world::World;
 use super::{milliseconds, seconds};
+use crate::controller::Address;
 use crate::view::problems_of;
 
 /// A set with append-only files.
@@ -88,19 +89,26 @@ fn without_fast_failover_a_master_keeps_the_writes_that_no_poll_has_seen() {
 }
 
 #[test]
-fn a_master_that_returns_with_less_than_its_replica_is_replaced() {
+fn a_master_that_returns_with_less_than_it_had_is_replaced_unless_its_offset_is_the_highest() {
     for has_append_only_file in [true, false] {
-        for (percent, winner) in [(0, 1), (90, 1), (110, 0)] {
+        for percent in [0, 90, 110] {
             let mut world = stopped_ahead(false);
             world.run(seconds(1));
             let (history, kept) = (world.servers[0].history.clone(), world.servers[1].data.len() * percent / 100);
             world.restart_from_disk(0);
+            world.is_writing = false;
             world.servers[0].data.truncate(kept);
             if !has_append_only_file {
                 (world.servers[0].previous, world.servers[0].has_append_only_file) = ((history, kept), false);
             }
-            world.settle();
-            assert_eq!(world.master(), winner, "{has_append_only_file}, {percent} %");
+            // A shorter append-only file may still have writes that the replica lacks.
+            if has_append_only_file && percent > 0 {
+                world.settle_by_operator();
+            } else {
+                world.settle();
+            }
+            let stays = !has_append_only_file && percent > 100;
+            assert_eq!(world.master(), usize::from(!stays), "{has_append_only_file}, {percent} %");
         }
     }
 }
@@ -224,7 +232,12 @@ fn after_a_power_cut_the_best_replica_replaces_a_master_that_stays_away_or_is_em
         world.run(seconds(3));
         world.is_writing = false;
         master_returns(&mut world);
-        world.settle();
+        // Append-only files have no offsets, so nothing proves that one replica has the data of the other.
+        if winner == 0 {
+            world.settle();
+        } else {
+            world.settle_by_operator();
+        }
         assert_eq!((world.master(), world.lost()), (winner, 0));
     }
 }
@@ -238,7 +251,12 @@ fn a_replica_that_an_operator_promotes_replaces_a_dead_master() {
         world.servers[2].promote();
         world.until(seconds(if pause.is_zero() { 9 } else { 1 }), |world| world.master() == 2);
         world.restart_from_disk(0);
-        world.settle();
+        // A promotion that the leader has not seen may be a restart with a wrong file.
+        if pause.is_zero() {
+            world.settle_by_operator();
+        } else {
+            world.settle();
+        }
         assert_eq!((world.master(), world.lost()), (2, 0));
     }
 }
@@ -276,7 +294,7 @@ fn empty_replicas_wait_for_their_master_until_the_failover_timeout() {
 }
 
 #[test]
-fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_reported() {
+fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_held() {
     for is_listed in [true, false] {
         let mut world = durable(1);
         world.servers.push(Model::new("backup", Some(address(0))));
@@ -289,8 +307,9 @@ fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_reported() {
         world.servers[2].cannot_link = false;
         world.restart_from_disk(0);
         world.run(seconds(if is_listed { 1 } else { 80 }));
-        assert_eq!(world.servers[0].upstream, is_listed.then(|| address(1)));
-        assert_eq!(world.leaders[0].controller.second_master().cloned(), (!is_listed).then(|| address(0)));
+        let upstream = if is_listed { address(1) } else { Address::new("127.0.0.1", 0) };
+        assert_eq!(world.servers[0].upstream, Some(upstream));
+        assert_eq!(world.held(), if is_listed { vec![] } else { vec![0] });
     }
 }
 
@@ -300,7 +319,7 @@ fn servers_that_cannot_save_their_roles_are_reported_and_restart_without_a_loss(
     world.servers.iter_mut().for_each(|server| server.forbidden.push("CONFIG REWRITE"));
     world.kill(0);
     world.settle();
-    world.run(seconds(1));
+    world.run(seconds(6));
     assert!(matches!(problems_of(&world.row), [.., true]) && world.recorded("CONFIG REWRITE fails: NOPERM"));
     (0..3).for_each(|index| world.restart_from_disk(index));
     world.settle();

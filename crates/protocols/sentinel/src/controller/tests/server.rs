@@ -58,6 +58,8 @@ pub(super) struct Model {
     pub(super) backlog_start: Option<usize>,
     /// The process has run a write, also from its master or from its append-only file.
     pub(super) is_changed: bool,
+    /// The process has started without a file.
+    pub(super) has_loaded_nothing: bool,
     /// Its RDB file. A full copy leaves one, also without persistence.
     pub(super) snapshot: Option<Snapshot>,
     /// The writes that full copies have erased.
@@ -228,6 +230,7 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         aof_bytes: server.has_append_only_file.then_some(writes),
         has_backlog: server.backlog_start.is_some(),
         is_unchanged: !server.is_changed,
+        has_loaded_nothing: server.has_loaded_nothing,
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
         rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
     }
@@ -269,6 +272,7 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         replica.history.clone_from(&master.history);
         replica.uncounted = master.uncounted;
         replica.backlog_start = Some(master.data.len());
+        replica.has_loaded_nothing = false;
         replica.save();
     } else if replica.history != master.history {
         replica.previous = (replica.history.clone(), replica.data.len());

@@ -155,14 +155,16 @@ fn without_a_verdict_a_refusing_master_has_until_down_after() {
 }
 
 #[test]
-fn a_new_leader_needs_no_verdict_for_a_master_that_it_never_reached() {
+fn a_new_leader_needs_no_verdict_for_a_master_that_it_never_reached_and_waits_like_sentinel() {
     let mut world = World::new(2);
     world.leaders.clear();
     world.has_verdicts = false;
     world.kill(0);
     world.run(seconds(100));
     world.elect();
-    world.until(milliseconds(400), |world| world.master() == 1);
+    world.until(milliseconds(400), |world| world.row.master.is_down);
+    assert!(world.obstacle().contains("this leader has not polled the master"), "{}", world.obstacle());
+    world.until(seconds(5), |world| world.master() == 1);
 }
 
 #[test]
@@ -248,8 +250,8 @@ fn an_empty_restart_keeps_all_data_and_repoints_all_replicas_at_once() {
     world.run(milliseconds(20));
     assert!(world.servers[2..].iter().all(|server| server.upstream == Some(address(1))));
     // The writer has put keys into the restarted process, and must not stay there.
-    world.until(milliseconds(100), |world| world.servers[0].upstream == Some(address(1)));
-    world.settle();
+    world.until(milliseconds(100), |world| world.servers[0].upstream.is_some());
+    world.settle_by_operator();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 
@@ -275,7 +277,7 @@ fn a_restarted_master_that_answers_first_after_a_partition_wipes_no_replica() {
     world.restart(0, None);
     world.run(milliseconds(300));
     world.servers.iter_mut().for_each(|server| server.access = Access::Open);
-    world.settle();
+    world.settle_by_operator();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 
@@ -286,6 +288,7 @@ fn servers_that_restart_as_replicas_of_each_other_get_a_master_with_data() {
         for (index, data) in data.iter().enumerate() {
             world.restart(index, Some(1 - index));
             world.servers[index].data.clone_from(data);
+            world.servers[index].has_loaded_nothing = data.is_empty();
         }
         world.settle();
         assert_eq!(world.master(), winner);

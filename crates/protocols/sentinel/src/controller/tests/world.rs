@@ -347,6 +347,21 @@ impl World {
         assert_eq!(self.servers[self.master()].data.last(), self.acknowledged.last());
     }
 
+    /// The servers that `status` reports for their data.
+    pub(super) fn held(&self) -> Vec<usize> {
+        self.row.held().map(|(server, _)| index_of(&server.address).unwrap()).collect()
+    }
+
+    /// Runs until a server is held, and refuses writes. Then an operator keeps the master, and the set settles.
+    #[track_caller]
+    pub(super) fn settle_by_operator(&mut self) {
+        self.until(seconds(30), |world| !world.held().is_empty());
+        self.run(seconds(1));
+        assert!(self.held().iter().all(|index| self.servers[*index].upstream.as_ref().is_some_and(|to| to.port == 0)));
+        self.row.keep(&address(self.master())).unwrap();
+        self.settle();
+    }
+
     pub(super) fn master(&self) -> usize {
         index_of(&self.row.master.address).unwrap()
     }
@@ -380,15 +395,19 @@ impl World {
     /// Starts a process from the server's configuration file and append-only file, which holds no replication ID.
     pub(super) fn restart_from_disk(&mut self, index: usize) {
         let old = self.servers[index].clone();
-        self.restart(index, old.saved_upstream.as_ref().and_then(index_of));
+        self.restart(index, None);
         let server = &mut self.servers[index];
+        server.upstream.clone_from(&old.saved_upstream);
+        server.saved_upstream = old.saved_upstream;
         (server.data, server.forbidden, server.has_append_only_file) = (old.data, old.forbidden, true);
+        server.has_loaded_nothing = false;
     }
 
     /// Starts an empty process at the address.
     pub(super) fn restart(&mut self, index: usize, upstream: Option<usize>) {
         self.numbers += 1;
         self.servers[index] = Model::new(&format!("{index}/{}", self.numbers), upstream.map(address));
+        self.servers[index].has_loaded_nothing = true;
         let replicas = self.servers.iter_mut().filter(|server| server.upstream == Some(address(index)));
         replicas.for_each(|replica| replica.unlink(self.now));
     }

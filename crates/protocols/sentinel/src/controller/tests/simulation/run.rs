@@ -274,6 +274,7 @@ impl Run {
         *server = Model::new(&name, old.saved_upstream);
         (server.data, server.forbidden, server.sync_delay) = (old.data, old.forbidden, old.sync_delay);
         server.has_append_only_file = old.has_append_only_file;
+        server.has_loaded_nothing = server.data.is_empty() && !server.has_append_only_file;
     }
 
     pub(super) fn wait(&mut self, time: Duration) {
@@ -464,14 +465,26 @@ impl Run {
         self.row.failover.is_none() && self.servers.iter().enumerate().all(is_right)
     }
 
+    /// An operator keeps the master if a server is held. A test that forbids a loss notices a wrong choice.
+    fn settle_with_operator(&mut self) {
+        let end = self.now + seconds(90);
+        while !self.is_settled() {
+            assert!(self.now < end, "not within 90 s: the set has one master, and the row names it");
+            if self.row.held().next().is_some() {
+                self.wait(seconds(1));
+                self.ask(Kind::Keep(self.row.master.address.clone()));
+            }
+            self.wait(TICK);
+        }
+    }
+
     /// Waits for the end of all faults, and checks that the set has one master, also after the last late command.
     pub(super) fn settle(&mut self) {
-        let goal = "the set has one master, and the row names it";
         self.wait(self.calm_at.saturating_sub(self.now) + milliseconds(100));
-        self.until(seconds(90), goal, Run::is_settled);
+        self.settle_with_operator();
         if !self.late.is_empty() {
             self.release(|_, _| true);
-            self.until(seconds(90), goal, Run::is_settled);
+            self.settle_with_operator();
         }
         let count = self.acknowledged.len();
         // No command fences a late pause, so that may have to lapse.

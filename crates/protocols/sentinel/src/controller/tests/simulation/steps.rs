@@ -82,6 +82,10 @@ fn an_aborted_failover_loses_nothing_if_the_leader_fails_at_any_step() {
 
 const UNPLANNED: [&str; 5] = ["the commit of Promoting", "Promote", "the commit of the switch", "Repoint", "Repoint"];
 
+/// A master that returns during a provisional failover stops its writes before it copies.
+const PROVISIONAL: [&str; 6] =
+    ["the commit of Promoting", "Promote", "the commit of the switch", "Repoint", "Hold", "Repoint"];
+
 /// Lets the master fail, and checks that its successor has all writes that a replica had.
 fn replace_master(run: &mut Run, fail: impl FnOnce(&mut Run)) {
     let replicated = run.servers[1..].iter().map(|server| server.data.clone()).max_by_key(Vec::len).unwrap();
@@ -93,10 +97,9 @@ fn replace_master(run: &mut Run, fail: impl FnOnce(&mut Run)) {
 
 #[test]
 fn a_killed_master_gets_one_successor_if_the_leader_fails_at_any_step() {
-    at_each_step(&UNPLANNED, |run, fate| {
-        // An old master that returns while there is no quorum is an empty restart.
-        let time = seconds(if fate == Some(Fate::QuorumLost) { 14 } else { 1 });
-        replace_master(run, |run| run.kill(0, time, false));
+    at_each_step(&UNPLANNED, |run, _| {
+        // An old master that returns sooner is an empty restart.
+        replace_master(run, |run| run.kill(0, seconds(14), false));
         assert_eq!(run.row.epoch, 1);
     });
 }
@@ -116,7 +119,7 @@ fn a_hung_master_gets_one_successor_if_the_leader_fails_at_any_step() {
 
 #[test]
 fn an_empty_restart_wipes_no_replica_if_the_leader_fails_at_any_step() {
-    at_each_step(&UNPLANNED, |run, fate| {
+    at_each_step(&PROVISIONAL, |run, fate| {
         if fate == Some(Fate::QuorumLost) {
             run.kill(0, Duration::ZERO, false);
             run.settle();

@@ -25,7 +25,7 @@ pub(super) const PACE: Pace = Pace {
     prefers_last_server: false,
 };
 
-/// The findings of each kind that a report shows.
+/// The stories of each kind that a report shows.
 const SHOWN_MAX: usize = 3;
 
 /// A broken rule, and the causes of Conclave's decisions before.
@@ -33,35 +33,52 @@ type Kind = (Finding, String);
 
 #[derive(Default)]
 pub(super) struct Tally {
-    pub(super) outcomes: BTreeMap<Outcome, u64>,
-    /// The number of stories of each kind, and the shortest of them with their lengths.
-    pub(super) findings: BTreeMap<Kind, (u64, Vec<(usize, String)>)>,
+    pub(super) outcomes: BTreeMap<Outcome, Stories>,
+    pub(super) findings: BTreeMap<Kind, Stories>,
+}
+
+/// A number of stories, and the shortest of them with their lengths.
+#[derive(Default)]
+pub(super) struct Stories {
+    count: u64,
+    shortest: Vec<(usize, String)>,
+}
+
+impl Stories {
+    fn add(&mut self, other: Stories) {
+        self.count += other.count;
+        self.shortest.extend(other.shortest);
+        self.shortest.sort();
+        self.shortest.dedup();
+        self.shortest.truncate(SHOWN_MAX);
+    }
+}
+
+impl fmt::Display for Stories {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(formatter, "{} stories, such as:", self.count)?;
+        self.shortest.iter().try_for_each(|(_, story)| writeln!(formatter, "  {story}"))
+    }
 }
 
 impl Tally {
     /// Returns whether the story breaks no rule.
     pub(super) fn judge(&mut self, trial: &Trial) -> bool {
         let verdict = trial.judge();
+        let one = |text| Stories { count: 1, shortest: vec![(trial.story.events.len(), text)] };
         match &verdict {
-            Ok(outcome) => *self.outcomes.entry(*outcome).or_default() += 1,
-            Err((finding, end)) => {
-                self.note((*finding, end.causes()), 1, vec![(trial.story.events.len(), end.describe())])
-            }
+            Ok(outcome) => self.outcomes.entry(*outcome).or_default().add(one(trial.story.to_string())),
+            Err((finding, end)) => self.findings.entry((*finding, end.causes())).or_default().add(one(end.describe())),
         }
         verdict.is_ok()
     }
 
-    fn note(&mut self, kind: Kind, count: u64, stories: Vec<(usize, String)>) {
-        let (total, shortest) = self.findings.entry(kind).or_default();
-        *total += count;
-        shortest.extend(stories);
-        shortest.sort();
-        shortest.truncate(SHOWN_MAX);
-    }
-
     fn add(mut self, other: Tally) -> Tally {
-        other.outcomes.into_iter().for_each(|(outcome, count)| *self.outcomes.entry(outcome).or_default() += count);
-        other.findings.into_iter().for_each(|(kind, (count, stories))| self.note(kind, count, stories));
+        other
+            .outcomes
+            .into_iter()
+            .for_each(|(outcome, stories)| self.outcomes.entry(outcome).or_default().add(stories));
+        other.findings.into_iter().for_each(|(kind, stories)| self.findings.entry(kind).or_default().add(stories));
         self
     }
 
@@ -79,11 +96,13 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let broken = self.findings.values().map(|(count, _)| count);
-        write!(formatter, "{} stories: {:?}", self.outcomes.values().chain(broken).sum::<u64>(), self.outcomes)?;
-        for ((finding, causes), (count, shortest)) in &self.findings {
-            write!(formatter, "\n\n{finding:?} in {count} stories, after decisions because {causes}. The shortest:")?;
-            shortest.iter().try_for_each(|(_, story)| write!(formatter, "\n{story}"))?;
+        let count: u64 = self.outcomes.values().chain(self.findings.values()).map(|stories| stories.count).sum();
+        writeln!(formatter, "{count} stories")?;
+        for (outcome, stories) in &self.outcomes {
+            write!(formatter, "{outcome:?}: {stories}")?;
+        }
+        for ((finding, causes), stories) in &self.findings {
+            write!(formatter, "\n{finding:?}, after decisions because {causes}: {stories}")?;
         }
         Ok(())
     }

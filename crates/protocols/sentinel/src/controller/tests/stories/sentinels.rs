@@ -71,8 +71,8 @@ impl Sentinels {
         }
         let link_down_max = self.now - silent_since + 9 * self.pace.down_after;
         let is_good = |index: &usize| {
-            let link = server::info(&self.servers, *index, None, self.now).upstream.map(|upstream| upstream.link);
-            !self.servers[*index].is_dead && !matches!(link, Some(Link::DownFor(time)) if time > link_down_max)
+            let link = || server::info(&self.servers, *index, None, self.now).upstream.map(|upstream| upstream.link);
+            !self.servers[*index].is_dead && !matches!(link(), Some(Link::DownFor(time)) if time > link_down_max)
         };
         let order = |index: &usize| (Reverse(self.instances[*index].offset), &self.servers[*index].run_id);
         let Some(chosen) = (0..self.instances.len()).filter(is_good).min_by_key(order) else {

@@ -39,7 +39,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    fn after(&self, event: Event) -> Duration {
+    pub(super) fn after(&self, event: Event) -> Duration {
         match event {
             Event::Write | Event::Delete | Event::Expire | Event::Cut(_) => self.after_change,
             Event::Kill(_) | Event::Stop(_) | Event::LoseQuorum => self.after_stop,
@@ -246,6 +246,7 @@ impl<C: Coordinator> Side<C> {
         // An append-only file has no replication ID, and its replay counts as writes.
         let saved = server.snapshot.clone().filter(|_| !server.has_append_only_file);
         server.is_changed = server.has_append_only_file && !server.data.is_empty();
+        server.has_loaded_nothing = !server.has_append_only_file && keys(&server).is_empty();
         (server.uncounted, server.backlog_start) = (server.data.len(), None);
         if let Some((history, uncounted)) = saved.and_then(|snapshot| snapshot.history) {
             (server.uncounted, server.backlog_start) = (uncounted, Some(server.data.len()));

@@ -34,7 +34,7 @@ pub(super) enum Outcome {
 #[derive(Clone)]
 pub(super) struct Trial {
     pub(super) story: Story,
-    conclave: Side<World>,
+    pub(super) conclave: Side<World>,
     sentinel: Side<Sentinels>,
     pace: Pace,
     /// Sentinel had lost a write of Conclave's master when the model began anew.
@@ -145,7 +145,7 @@ impl Trial {
 
     fn compare(&self) -> Result<Outcome, Finding> {
         let master = self.conclave.master().ok_or(Finding::StaysDown)?;
-        let held = held(&self.conclave.coordinator);
+        let held = self.conclave.coordinator.held();
         let servers = self.conclave.servers();
         let mut outcome = match () {
             () if !held.is_empty() => Outcome::Held,
@@ -189,10 +189,4 @@ impl Trial {
         }
         format!("{text}  obstacle: {}", self.conclave.coordinator.obstacle())
     }
-}
-
-/// The servers that `status` reports for their data.
-pub(super) fn held(world: &World) -> Vec<usize> {
-    let second = world.leaders.iter().filter_map(|leader| leader.controller.second_master());
-    second.filter_map(super::super::server::index_of).collect()
 }

@@ -1,0 +1,110 @@
+//! Tests of provisional failovers, of held servers, and of `SENTINEL KEEP`. `stories` searches the orders of their events.
+
+use super::server::address;
+use super::world::World;
+use super::{milliseconds, seconds};
+use crate::controller::{Command, KeepRefusal};
+
+/// A set with append-only files, whose master is replaced at once. With `has_own_write`, no poll and no replica has seen its last write.
+fn failed_over(has_own_write: bool) -> World {
+    let mut world = World::new(2);
+    world.servers.iter_mut().for_each(|server| server.has_append_only_file = true);
+    world.run(seconds(2));
+    if has_own_write {
+        world.servers[0].write(0);
+        world.acknowledged.push(0);
+    }
+    world.kill(0);
+    world.until(milliseconds(300), |world| world.master() == 1);
+    world.run(seconds(1));
+    world
+}
+
+/// The same after the former master has returned with its own write.
+fn with_held_server() -> World {
+    let mut world = failed_over(true);
+    world.restart_from_disk(0);
+    world.until(milliseconds(200), |world| world.held() == [0]);
+    world.run(seconds(1));
+    world
+}
+
+#[test]
+fn a_former_master_without_writes_of_its_own_stops_and_then_copies() {
+    let mut world = failed_over(false);
+    world.commands.clear();
+    world.restart_from_disk(0);
+    world.settle();
+    assert_eq!(world.commands, [(0, Command::Hold), (0, Command::Repoint(address(1)))]);
+    assert_eq!((world.lost(), world.row.provisional), (0, None));
+}
+
+#[test]
+fn a_held_server_keeps_its_data_through_restarts_resets_and_new_leaders() {
+    let mut world = with_held_server();
+    let data = world.servers[0].data.clone();
+    assert!(world.recorded("127.0.0.1:1 had 802 keys") && world.recorded("the master 127.0.0.1:2 had"));
+    world.kill(0);
+    world.run(seconds(20));
+    world.restart_from_disk(0);
+    assert!(world.servers[0].upstream.is_some(), "it would take writes");
+    world.leaders.clear();
+    world.elect();
+    world.run(seconds(1));
+    world.row.forget_replicas();
+    world.run(seconds(100));
+    world.row.request_failover().unwrap();
+    world.run(seconds(10));
+    assert_eq!((world.master(), world.held(), &world.servers[0].data), (2, vec![0], &data));
+}
+
+#[test]
+fn one_command_keeps_the_master_or_the_held_server() {
+    for kept in [0, 1] {
+        let mut world = with_held_server();
+        let data = world.servers[kept].data.clone();
+        world.row.keep(&address(kept)).unwrap();
+        world.settle();
+        assert_eq!((world.master(), world.held(), world.row.epoch), (kept, vec![], 2 - kept as u64));
+        assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
+    }
+}
+
+#[test]
+fn the_command_is_refused_without_a_choice_and_for_other_servers() {
+    assert_eq!(failed_over(true).row.keep(&address(1)), Err(KeepRefusal::NothingHeld));
+    let mut world = with_held_server();
+    world.kill(0);
+    world.run(seconds(1));
+    for other in [0, 2, 7] {
+        assert_eq!(world.row.keep(&address(other)), Err(KeepRefusal::OtherServer));
+    }
+    world.row.request_failover().unwrap();
+    assert_eq!(world.row.keep(&address(1)), Err(KeepRefusal::InProgress));
+}
+
+#[test]
+fn a_failover_is_final_after_down_after_unless_the_leader_has_changed() {
+    for is_leader_new in [false, true] {
+        let mut world = failed_over(true);
+        if is_leader_new {
+            world.leaders.clear();
+            world.elect();
+        }
+        world.run(seconds(6));
+        world.restart_from_disk(0);
+        world.run(seconds(12));
+        assert_eq!((world.master(), world.held().is_empty()), (1, !is_leader_new));
+        assert_eq!(world.servers[0].data.contains(&0), is_leader_new);
+    }
+}
+
+#[test]
+fn a_former_master_that_rejects_the_hold_is_reported_and_gets_no_repoint() {
+    let mut world = failed_over(true);
+    world.servers[0].forbidden.push("SLAVEOF 127.0.0.1 0");
+    world.restart_from_disk(0);
+    world.run(seconds(20));
+    assert_eq!(world.leaders[0].controller.second_master(), Some(&address(0)));
+    assert_eq!((world.held(), &world.servers[0].upstream), (vec![0], &None));
+}

@@ -1,0 +1,111 @@
+//! The coordinator of one story: three real Sentinels, or members. Changes no server.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::redis::{Client, ReplicaSet, Server};
+use test_kit::Wait;
+
+pub(super) struct Coordinator {
+    processes: Processes,
+    /// The indexes of the processes that are killed.
+    killed: Vec<usize>,
+    /// A member without a leader may name no master. Clients then stay with this one.
+    last_master: usize,
+}
+
+enum Processes {
+    Sentinels(Vec<Server>),
+    Members(Box<Ensemble>),
+}
+
+impl Coordinator {
+    /// `options` are those of `SENTINEL SET`.
+    pub(super) fn sentinels(program: &Path, set: &ReplicaSet, options: &[&str]) -> anyhow::Result<Coordinator> {
+        let sentinels = set.start_sentinels(program, 3, Duration::from_secs(30))?;
+        for sentinel in &sentinels {
+            sentinel.client()?.ok(&[&["SENTINEL", "SET", set.name.as_str()], options].concat())?;
+            poll_each_second(sentinel)?;
+        }
+        Ok(Coordinator { processes: Processes::Sentinels(sentinels), killed: Vec::new(), last_master: 0 })
+    }
+
+    pub(super) fn members(count: usize, set: &ReplicaSet, options: &[&str]) -> anyhow::Result<Coordinator> {
+        let ensemble = Ensemble::start_as_shipped(count, &[])?;
+        let address = &ensemble.members()[0].sentinel;
+        Wait::new("the Sentinel port").until(|| Client::connect(address)?.ok(&["PING"]))?;
+        set.monitor_with(address, options)?;
+        Wait::new("members in charge").interval(Duration::from_millis(200)).until(|| -> anyhow::Result<()> {
+            let master = Client::connect(address)?.ok(&["SENTINEL", "MASTER", &set.name])?;
+            ensure!(master.field("conclave-mode") == Some("active"), "{master:?}");
+            Ok(())
+        })?;
+        Ok(Coordinator { processes: Processes::Members(Box::new(ensemble)), killed: Vec::new(), last_master: 0 })
+    }
+
+    /// The address of a process that runs.
+    fn address(&self) -> &str {
+        let index = (0..3).find(|index| !self.killed.contains(index)).expect("at most two are killed");
+        match &self.processes {
+            Processes::Sentinels(sentinels) => sentinels[index].address(),
+            Processes::Members(ensemble) => &ensemble.members()[index].sentinel,
+        }
+    }
+
+    pub(super) fn master(&mut self, set: &ReplicaSet) -> anyhow::Result<usize> {
+        self.last_master = match set.master_at(self.address()) {
+            Err(_) if !self.killed.is_empty() => self.last_master,
+            named => named?,
+        };
+        Ok(self.last_master)
+    }
+
+    /// Kills this number of processes, the leader first.
+    pub(super) fn kill(&mut self, count: usize) -> anyhow::Result<()> {
+        match &mut self.processes {
+            Processes::Sentinels(sentinels) => {
+                self.killed = (0..count).collect();
+                sentinels[..count].iter_mut().for_each(Server::kill);
+            }
+            Processes::Members(ensemble) => {
+                let leader = ensemble.leader_known_by("m1")?;
+                let first = ensemble.members().iter().take_while(|member| member.name != leader).count();
+                self.killed = (first..first + count).map(|index| index % 3).collect();
+                self.killed.iter().try_for_each(|index| ensemble.kill(&format!("m{}", index + 1)))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn restart(&mut self) -> anyhow::Result<()> {
+        for index in std::mem::take(&mut self.killed) {
+            match &mut self.processes {
+                Processes::Sentinels(sentinels) => {
+                    sentinels[index].restart()?;
+                    poll_each_second(&sentinels[index])?;
+                }
+                Processes::Members(ensemble) => ensemble.restart(&format!("m{}", index + 1))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The number of held servers, if these are members. `status` and `why` must agree on them.
+    pub(super) fn held(&self) -> anyhow::Result<Option<usize>> {
+        let Processes::Members(ensemble) = &self.processes else { return Ok(None) };
+        let held = ensemble.command("why", &["sentinel/story"])?["answer"].to_string().matches(" is held, ").count();
+        let status = ensemble.command("status", &[])?["problems"].to_string();
+        ensure!(
+            status.contains("sets_with_held_servers") == (held > 0),
+            "{held} servers are held, and status has {status}"
+        );
+        Ok(Some(held))
+    }
+}
+
+/// With the usual 10 seconds, the time of each repoint would depend on luck.
+fn poll_each_second(sentinel: &Server) -> anyhow::Result<()> {
+    sentinel.client()?.ok(&["SENTINEL", "DEBUG", "INFO-PERIOD", "1000"]).map(drop)
+}
