@@ -73,7 +73,7 @@ fn provisional(name: &str, topology: &Topology) -> Vec<String> {
     let keep = |Server { address, .. }: &Server| format!("SENTINEL KEEP {name} {} {}", address.host, address.port);
     let mut sentences = Vec::new();
     for (server, data) in topology.held().take(LISTED_MAX) {
-        sentences.push(format!("{} is held, and refuses writes: {data}.", server.address));
+        sentences.push(format!("{} is held, and refuses writes. When it was held, {data}.", server.address));
         sentences.push(format!("To make it the master and erase the data of the others, send {}.", keep(server)));
     }
     if !sentences.is_empty() {
@@ -144,5 +144,19 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
         .second_master
         .iter()
         .map(|address| format!("{address} should be held, but rejects the command and still takes writes."));
-    obstacle.chain(second).chain(heard).chain(unheard).chain(errors.take(LISTED_MAX)).collect()
+    obstacle
+        .chain(present_keys(observed))
+        .chain(second)
+        .chain(heard)
+        .chain(unheard)
+        .chain(errors.take(LISTED_MAX))
+        .collect()
+}
+
+/// The keys of the master and of the held servers at the last poll. An operator chooses between them.
+fn present_keys(observed: &SetObservations) -> Option<String> {
+    let infos = || observed.servers.iter().filter_map(|(address, server)| Some((address, server.info.as_ref()?)));
+    let chosen = infos().filter(|(_, info)| info.is_detached() || info.upstream.is_none()).take(LISTED_MAX);
+    let keys: Vec<String> = chosen.map(|(address, info)| format!("{address} has {} keys", info.keys)).collect();
+    infos().any(|(_, info)| info.is_detached()).then(|| format!("Now {}.", keys.join(", and ")))
 }

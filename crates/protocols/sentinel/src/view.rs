@@ -39,7 +39,10 @@ impl ProtocolView for Shared {
                 problem.add(|| name.clone());
             }
             if let Some((_, data)) = topology.held().next() {
-                held.add(|| format!("{name}: {data}"));
+                if held.count == 0 {
+                    held.advice = format!("When it was held, {data}. {}", held.advice);
+                }
+                held.add(|| name.clone());
             }
             let Some(observed) = self.observations.of_set(name.as_bytes()) else { continue };
             if observed.hello_error.is_some() && observed.servers.values().any(|server| server.is_connected) {

@@ -28,7 +28,7 @@ pub(super) struct Candidate<'a> {
     pub(super) has_restarted: bool,
     was_lagging: bool,
     priority: u32,
-    link_down: Duration,
+    pub(super) link_down: Duration,
 }
 
 impl Candidate<'_> {
@@ -83,6 +83,8 @@ impl Controller {
             }
             is_current
         });
+        let in_step = ranked.iter().filter(|candidate| self.gap(candidate).is_none());
+        let in_step_offset = in_step.map(|candidate| candidate.info.applied_offset()).max();
         ranked.sort_by_key(|candidate| {
             let info = candidate.info;
             // An append-only file holds no offset.
@@ -90,7 +92,8 @@ impl Controller {
                 (candidate.history == History::Unknown).then_some((candidate.was_lagging, Reverse(info.keys)));
             // A priority never outweighs writes that are known to be missing. In a planned failover, the target catches up.
             let offset = Reverse(info.applied_offset());
-            let behind = (reason != Reason::Planned && self.gap(candidate).is_some()).then_some(offset);
+            let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
+            let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
             (candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
@@ -118,8 +121,7 @@ impl Controller {
             && link_down > self.options.stale_after();
         let successor = self.successor().filter(|_| reason != Reason::Planned);
         let is_successor = successor == Some(address);
-        let has_restarted =
-            !replica.was_master && link.map_or(history == History::Unknown, |link| link == Link::NeverUp);
+        let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
         let flaws = [
             (priority == 0, "has priority 0"),
             (info.is_loading, "is loading its data"),

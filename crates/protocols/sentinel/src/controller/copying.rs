@@ -1,4 +1,4 @@
-//! The rule for a full copy, which erases the data of the server that gets it. Sends no command and changes no row.
+//! The rule for a full copy, which erases the data of the server that gets it. Sends no command.
 //!
 //! A server is sent to copy the master only in two cases:
 //!
@@ -7,11 +7,18 @@
 //!
 //! Any other server is *held*: it is a replica of nothing, keeps its data, and refuses writes. Numbers of keys decide nothing here.
 
-use super::{Controller, Info, MasterData, Position, Provisional, Server};
+use std::mem::replace;
+
+use super::{AofSize, Controller, Info, MasterData, Position, Provisional, Server, Topology};
+
+/// The number of earlier replication IDs in the row.
+const ANCESTORS_MAX: usize = 8;
+/// The sizes of nothing, of a `PING`, of the `REPLCONF GETACK` of a shutdown, and of both. Replicas get them, and the append-only file does not.
+const CONTROL_BYTES: [u64; 4] = [0, 14, 37, 51];
 
 impl Info {
     /// Whether all of the server's writes are among those that `has` confirms by a replication ID and an offset.
-    fn ends_within(&self, has: impl Fn(&str, u64) -> bool) -> bool {
+    pub(super) fn ends_within(&self, has: impl Fn(&str, u64) -> bool) -> bool {
         // A new ID begins with each promotion and each start of a master. Expiries move the offset, and are no writes to keep.
         let is_at_previous_end = self.is_unchanged || (self.has_backlog && self.offset == self.previous_offset);
         let counts_all_writes = self.is_unchanged || self.has_backlog;
@@ -22,6 +29,34 @@ impl Info {
     /// Whether the server has the writes with this replication ID up to this offset.
     pub(super) fn reaches(&self, replication_id: &str, offset: u64) -> bool {
         self.offset_in(replication_id).is_some_and(|own| own >= offset)
+    }
+}
+
+impl Topology {
+    /// Takes the master's present replication ID.
+    pub(super) fn note_replication_id(&mut self, master: &Info) {
+        if self.replication_id == master.replication_id {
+            return;
+        }
+        if self.replication_id != master.previous_replication_id {
+            self.ancestors.clear();
+        }
+        if !master.previous_replication_id.is_empty() {
+            let replication_id = master.previous_replication_id.clone();
+            self.ancestors.push(Position { replication_id, offset: master.previous_offset, keys: 0 });
+            self.ancestors.drain(..self.ancestors.len().saturating_sub(ANCESTORS_MAX));
+        }
+        self.previous_replication_id = replace(&mut self.replication_id, master.replication_id.clone());
+    }
+}
+
+impl AofSize {
+    fn ends_at_branch(&self, info: &Info) -> bool {
+        let Some(bytes) = info.aof_bytes else { return false };
+        // Redis 6 has no base file.
+        let sizes = [bytes, bytes.saturating_sub(if self.lacks_base { info.aof_base_bytes } else { 0 })];
+        let is_exact = |size: u64| self.replicated.checked_sub(size).is_some_and(|rest| CONTROL_BYTES.contains(&rest));
+        sizes.into_iter().any(|size| size >= self.polled && is_exact(size))
     }
 }
 
@@ -40,15 +75,14 @@ impl Provisional {
 
     /// Whether the server has no write from behind the branch.
     ///
-    /// An append-only file holds no offset. It ends at the branch if it has grown by no more than the target received since the last poll.
+    /// An append-only file holds no offset. It ends at the branch if it has grown by exactly the bytes that the target received since
+    /// the last poll. A smaller growth proves nothing: messages of `PUBLISH` reach only the replicas, and could stand for other writes.
     pub(super) fn ends_at_branch(&self, server: &Server, info: &Info) -> bool {
         let is_shared = |id: &str, end: u64| {
             let mut histories = self.ancestors.iter().chain([&self.branch]);
             !id.is_empty() && histories.any(|shared| shared.replication_id == id && end <= shared.offset)
         };
-        let file = info.aof_bytes.zip(server.aof_size);
-        info.ends_within(is_shared)
-            || file.is_some_and(|(bytes, known)| (known.polled..=known.replicated).contains(&bytes))
+        info.ends_within(is_shared) || server.aof_size.is_some_and(|size| size.ends_at_branch(info))
     }
 }
 
@@ -56,13 +90,14 @@ impl Controller {
     /// Whether a replica with this answer may copy the master with that one.
     pub(super) fn may_copy(&self, replica: &Server, info: &Info, master: &Info) -> bool {
         let Some(provisional) = &self.topology.provisional else { return true };
-        let Position { replication_id, offset, .. } = &provisional.branch;
-        // All its data have come from this master, which has lost none since the branch.
-        let is_own_replica = info.follows(&self.topology.master.address) && master.reaches(replication_id, *offset);
+        let is_intact = provisional.master_data() == MasterData::Intact;
+        // All its data have come from this master, which has lost none.
+        let is_own_replica =
+            info.follows(&self.topology.master.address) && is_intact && !provisional.has_master_restarted;
         is_own_replica
             || info.replication_id == master.replication_id
             || provisional.has_history(master, info)
-            || (provisional.master_data() == MasterData::Intact && provisional.ends_at_branch(replica, info))
+            || (is_intact && provisional.ends_at_branch(replica, info))
     }
 
     /// Whether the replica must be a replica of nothing now. A master could take a write between its proof and its copy, so it stops first.

@@ -53,6 +53,9 @@ impl Controller {
         let found = self.find_fault();
         let has_recovered = found.is_none() && !self.topology.master.is_down;
         self.may_be_overdue = self.is_master_overdue() || (self.may_be_overdue && !has_recovered);
+        let has_replica =
+            self.topology.replicas.iter().any(|replica| replica.is_eligible() && self.info(replica).is_some());
+        self.may_be_replaced = self.may_be_overdue && (self.may_be_replaced || has_replica);
         let Some((reason, evidence)) = found else { return };
         let since = known.filter(|known| known.reason == reason).map_or(self.turn, |known| known.since);
         if since == self.turn {

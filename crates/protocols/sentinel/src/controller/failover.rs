@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::lag::Kept;
 use super::observed::{Done, Observed};
-use super::{Address, Command, Controller, Failover, Info, Phase, Position, Reason, Record, Server, Topology, Turn};
+use super::{
+    Address, Command, Controller, Failover, Info, MasterData, Phase, Position, Reason, Record, Server, Topology, Turn,
+};
 
 /// The state of a failover's target.
 pub(super) enum Target<'a> {
@@ -59,7 +61,7 @@ impl Controller {
         let kept = if reason == Reason::Restarted { self.kept_by_master(best) } else { Kept::Less };
         if kept != Kept::Less {
             // Sentinel may have promoted the replica meanwhile, and would keep its data.
-            let rival = (kept == Kept::Perhaps && self.may_be_overdue).then(|| best.info.position());
+            let rival = (kept == Kept::Perhaps && self.may_be_replaced).then(|| best.info.position());
             return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence, rival);
         }
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
@@ -89,7 +91,8 @@ impl Controller {
         let obstacle = format!("no replica can replace the master: {evidence}");
         let is_late = self.now.saturating_sub(self.stage.began) >= self.options.failover_timeout;
         if reason == Reason::Restarted && self.restarted_master().is_some() {
-            self.keep_restarted_master(since, "no replica can replace it", evidence, None);
+            let rival = self.may_be_replaced.then(Position::default);
+            self.keep_restarted_master(since, "no replica can replace it", evidence, rival);
         } else if reason == Reason::Demoted && self.is_reverting() {
             self.restore_master();
         } else if self.topology.failover.is_some() && (is_late || !self.topology.is_changing_roles()) {
@@ -130,7 +133,7 @@ impl Controller {
         topology.note_replication_id(&info);
         self.note_master_data(&mut topology, &info);
         if let Some(branch) = rival {
-            topology.doubt(&self.topology.master, branch);
+            topology.doubt(&self.topology.master, branch, MasterData::Unproven);
             topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
         }
         let address = &self.topology.master.address;
@@ -306,6 +309,11 @@ impl Controller {
         if let Some(info) = self.healthy_master() {
             topology.master.is_down = false;
             topology.note_replication_id(info);
+            let is_planned =
+                self.topology.failover.as_ref().is_some_and(|failover| failover.reason() == Reason::Planned);
+            if is_planned && self.topology.is_reinstating() {
+                topology.end_provisional();
+            }
         }
         let evidence = format!("{} stays the master", topology.master.address);
         let action = if self.topology.is_reinstating() { "ended the failover" } else { "aborted the failover" };

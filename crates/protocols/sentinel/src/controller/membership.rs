@@ -7,7 +7,7 @@ use std::iter::once;
 use std::time::Duration;
 
 use super::observed::Observed;
-use super::{Address, Command, Controller, Info, Link, Mode, Position, Reason, Record, Server, Topology};
+use super::{Address, Command, Controller, Info, Link, MasterData, Mode, Position, Reason, Record, Server, Topology};
 
 /// A new process without a sign of its set waits this long, as in Sentinel. Meanwhile another set may claim it.
 const CLAIM_WAIT: Duration = Duration::from_secs(8);
@@ -165,7 +165,7 @@ impl Controller {
             draft.records.push(Record::routine(format!("{verb} the replica {address}"), cause));
         };
         if observed.death().is_some() || silence >= self.options.down_after {
-            if silence >= self.options.forget_after && self.healthy_master().is_some() {
+            if silence >= self.options.forget_after && replica.held.is_none() && self.healthy_master().is_some() {
                 note("forgot", &format!("it did not answer for {} seconds", silence.as_secs()));
                 return None;
             }
@@ -187,7 +187,7 @@ impl Controller {
                 if info.is_master() && !info.replicas.is_empty() && !self.has_sign_of_set(replica, info) {
                     let branch =
                         Position { replication_id: self.topology.replication_id.clone(), ..Position::default() };
-                    draft.topology.doubt(replica, branch);
+                    draft.topology.doubt(replica, branch, MasterData::Intact);
                 }
             } else {
                 next.is_down = true;
@@ -291,7 +291,8 @@ impl Controller {
         let is_full = topology.replicas.len() >= self.options.replicas_max;
         let twin = topology.replicas.iter().position(|replica| replica.run_id == info.run_id);
         if twin.is_some() || is_full {
-            let replaced = twin.or_else(|| topology.replicas.iter().position(|replica| replica.is_down));
+            let is_dispensable = |replica: &Server| replica.is_down && replica.held.is_none();
+            let replaced = twin.or_else(|| topology.replicas.iter().position(is_dispensable));
             let Some(index) = replaced.filter(|index| topology.replicas[*index].is_down) else { return };
             if topology.is_changing_roles() {
                 return;

@@ -104,9 +104,11 @@ pub(crate) struct Info {
     pub(crate) previous_offset: u64,
     /// `aof_current_size` and `aof_buffer_length`, with `appendonly yes`.
     pub(crate) aof_bytes: Option<u64>,
+    /// `aof_base_size`. While it is 0, Redis 7 leaves the empty base file out of `aof_current_size`.
+    pub(crate) aof_base_bytes: u64,
     /// `repl_backlog_active:1`. Without a backlog, the writes of a master do not move its offset.
     pub(crate) has_backlog: bool,
-    /// `rdb_changes_since_last_save` and `rdb_saves` are 0: the process has run no write. Expiries do not count.
+    /// The process has never saved, and `rdb_changes_since_last_save` is 0: it has run no write. Expiries do not count.
     pub(crate) is_unchanged: bool,
     /// `rdb_last_load_keys_loaded:0` without an append-only file. Before Redis 7, a server does not tell that.
     pub(crate) has_loaded_nothing: bool,
@@ -141,7 +143,7 @@ impl Info {
     }
 
     /// Whether the server is a replica of nothing, as after [`Command::Demote`].
-    pub(super) fn is_detached(&self) -> bool {
+    pub(crate) fn is_detached(&self) -> bool {
         self.upstream.as_ref().is_some_and(|upstream| upstream.master.port == 0)
     }
 

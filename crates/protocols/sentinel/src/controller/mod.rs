@@ -82,6 +82,8 @@ pub(crate) struct Controller {
     is_cut_off: bool,
     /// The master's present outage may have lasted for `down_after`, also under earlier leaders.
     may_be_overdue: bool,
+    /// A replica ran at such a time, so Sentinel may have promoted it.
+    may_be_replaced: bool,
     sentinels: Sentinels,
     /// The proof or commit under way.
     request: Option<Request>,
@@ -122,6 +124,7 @@ impl Controller {
         Controller {
             term,
             may_be_overdue: topology.master.is_down,
+            may_be_replaced: false,
             topology,
             options,
             servers: BTreeMap::new(),

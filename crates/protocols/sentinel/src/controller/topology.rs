@@ -1,5 +1,5 @@
 //! The topology of a replica set as its row holds it, and the request that replaces it. Tags are in the log, so they never change.
-//! Asks no server.
+//! Knows no observation.
 
 use std::fmt;
 use std::iter::once;
@@ -7,12 +7,8 @@ use std::mem::replace;
 
 use prost::{Enumeration, Message};
 
-use super::Info;
-
 /// The peer protocol that brings the fields which [`Topology::drop_health`] clears.
 pub(crate) const HEALTH_VERSION: u16 = 9;
-/// The number of earlier replication IDs in the row.
-const ANCESTORS_MAX: usize = 8;
 
 /// The address of a server. The host is a name or an IP address without brackets, as it was given.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
@@ -86,7 +82,7 @@ pub(crate) struct Server {
     pub(crate) is_former_master: bool,
 }
 
-/// The sizes in bytes between which an append-only file ends at the branch. Such a file holds no replication ID.
+/// The size of an append-only file, in bytes. Such a file holds no replication ID.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct AofSize {
     /// The size at the last poll.
@@ -95,6 +91,9 @@ pub(crate) struct AofSize {
     /// The same plus the bytes that the target has received since that poll. It is 0 if the target lacks writes of that poll.
     #[prost(uint64, tag = "2")]
     pub(crate) replicated: u64,
+    /// Both sizes leave out the base file, which a restart adds.
+    #[prost(bool, tag = "3")]
+    pub(crate) lacks_base: bool,
 }
 
 /// The end of a server's data.
@@ -137,6 +136,9 @@ pub(crate) struct Provisional {
     /// The histories that lead to the branch.
     #[prost(message, repeated, tag = "6")]
     pub(crate) ancestors: Vec<Position>,
+    /// A master has restarted since the branch, so its replicas may have writes that it has lost.
+    #[prost(bool, tag = "7")]
+    pub(crate) has_master_restarted: bool,
 }
 
 impl Server {
@@ -352,12 +354,15 @@ impl Topology {
         if !is_named(&self.master) && !self.held().any(|(server, _)| is_named(server)) {
             return Err(KeepRefusal::OtherServer);
         }
-        if *address != self.master.address {
+        if *address == self.master.address {
+            self.end_provisional();
+        } else {
+            // The provisional state ends with the promotion. Until then it protects the chosen server too.
             self.reinstate(address, Reason::Planned);
+            self.provisional.iter_mut().for_each(|provisional| provisional.term = 0);
             // No reason of a failover fits. The record of the command has the cause.
             self.last_reason = None;
         }
-        self.end_provisional();
         self.version += 1;
         Ok(())
     }
@@ -369,22 +374,6 @@ impl Topology {
             (server.is_unlinked, server.is_lagging) = (false, false);
             (server.has_late_clients, server.has_unsaved_role) = (false, false);
         }
-    }
-
-    /// Takes the master's present replication ID.
-    pub(super) fn note_replication_id(&mut self, master: &Info) {
-        if self.replication_id == master.replication_id {
-            return;
-        }
-        if self.replication_id != master.previous_replication_id {
-            self.ancestors.clear();
-        }
-        if !master.previous_replication_id.is_empty() {
-            let replication_id = master.previous_replication_id.clone();
-            self.ancestors.push(Position { replication_id, offset: master.previous_offset, keys: 0 });
-            self.ancestors.drain(..self.ancestors.len().saturating_sub(ANCESTORS_MAX));
-        }
-        self.previous_replication_id = replace(&mut self.replication_id, master.replication_id.clone());
     }
 
     /// Whether the master has this replication ID, or had it last.
@@ -422,9 +411,10 @@ impl Topology {
     }
 
     /// `SENTINEL RESET`. Replicas that a failover still needs stay: the master does not list them, so they would never be found again.
+    /// Held servers stay too, because only `SENTINEL KEEP` gives up their data.
     pub(crate) fn forget_replicas(&mut self) {
         if self.failover.is_none() && !self.master.is_down {
-            self.replicas.retain(|replica| (replica.needs_repoint || replica.held.is_some()) && !replica.is_down);
+            self.replicas.retain(|replica| replica.held.is_some() || (replica.needs_repoint && !replica.is_down));
             self.version += 1;
         }
     }

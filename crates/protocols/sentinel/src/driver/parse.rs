@@ -45,6 +45,11 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
     // Zeros stand for no ID, and would make unrelated servers look related.
     let id = |name| fields.get(name).and_then(word).filter(|id| id.bytes().any(|digit| digit != b'0'));
     let number = |name| fields.get(name).and_then(offset);
+    // `CONFIG RESETSTAT` clears the count of saves, and Redis 6 has none. The start counts as the first save.
+    let started = number("server_time_usec").zip(number("uptime_in_seconds"));
+    let started = started.map(|(now, uptime)| (now / 1_000_000).saturating_sub(uptime));
+    let has_never_saved = number("rdb_saves").unwrap_or(0) == 0
+        && number("rdb_last_save_time").zip(started).is_some_and(|(saved, started)| saved <= started);
     Ok(Info {
         run_id,
         replication_id: id("master_replid").unwrap_or_default().to_owned(),
@@ -57,9 +62,9 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         keys: fields.numbered("db").filter_map(keys).fold(0, u64::saturating_add),
         previous_offset: number("second_repl_offset").unwrap_or(0).saturating_sub(1),
         aof_bytes: number("aof_current_size").map(|bytes| bytes + number("aof_buffer_length").unwrap_or(0)),
+        aof_base_bytes: number("aof_base_size").unwrap_or(0),
         has_backlog: fields.is("repl_backlog_active", "1"),
-        // Before Redis 7, there is no count of saves.
-        is_unchanged: number("rdb_changes_since_last_save") == Some(0) && number("rdb_saves").unwrap_or(0) == 0,
+        is_unchanged: number("rdb_changes_since_last_save") == Some(0) && has_never_saved,
         has_loaded_nothing: number("rdb_last_load_keys_loaded") == Some(0) && !fields.is("aof_enabled", "1"),
         write_error: None,
         rewrite: None,
@@ -147,7 +152,8 @@ mod tests {
         slave2:ip=cache-2,port=7002,state=wait_bgsave,offset=0,lag=0\r\nslave3:ip=a b,port=7003,state=online\r\n\
         slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n\
         db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\naof_current_size:480\r\naof_buffer_length:20\r\n\
-        repl_backlog_active:1\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\n";
+        repl_backlog_active:1\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\nrdb_last_save_time:1000\r\n\
+        server_time_usec:1060500000\r\nuptime_in_seconds:60\r\n";
     const REPLICA: &str = "run_id:cc\r\nasync_loading:1\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:0\r\n\
         master_link_status:down\r\nmaster_sync_in_progress:1\r\nslave_repl_offset:98\r\nmaster_link_down_since_seconds:3\r\n\
         slave_priority:7\r\nslave_read_only:0\r\nreplica_announced:0\r\nmaster_replid:bb\r\nmaster_repl_offset:98\r\n";
@@ -173,7 +179,13 @@ mod tests {
             ..Info::default()
         };
         assert_eq!(info(MASTER), Ok(expected));
-        assert!(!info(&MASTER.replace("rdb_saves:0", "rdb_saves:1")).unwrap().is_unchanged);
+    }
+
+    #[test]
+    fn a_server_that_has_saved_is_not_unchanged_even_without_a_count_of_saves() {
+        let saves =
+            [("rdb_saves:0", "rdb_saves:1"), ("save_time:1000", "save_time:1001"), ("uptime_in_seconds", "other")];
+        assert!(saves.iter().all(|(from, to)| !info(&MASTER.replace(from, to)).unwrap().is_unchanged));
     }
 
     #[test]

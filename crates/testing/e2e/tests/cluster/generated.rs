@@ -112,6 +112,7 @@ const RARE: &[(&str, &[&str])] = &[
     ("sentinel_down_replicas", &["set"]),
     ("sentinel_following", &["set"]),
     ("sentinel_has_master", &["set"]),
+    ("sentinel_held_servers", &["set"]),
     ("sentinel_master_epoch", &["set"]),
     ("sentinel_promotable_replicas", &["set"]),
 ];

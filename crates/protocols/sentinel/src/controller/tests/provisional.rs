@@ -3,7 +3,7 @@
 use super::server::address;
 use super::world::World;
 use super::{milliseconds, seconds};
-use crate::controller::{Command, KeepRefusal};
+use crate::controller::{AofSize, Command, Info, KeepRefusal, Provisional, Server};
 
 /// A set with append-only files, whose master is replaced at once. With `has_own_write`, no poll and no replica has seen its last write.
 fn failed_over(has_own_write: bool) -> World {
@@ -91,7 +91,7 @@ fn a_failover_is_final_after_down_after_unless_the_leader_has_changed() {
             world.leaders.clear();
             world.elect();
         }
-        world.run(seconds(6));
+        world.run(seconds(7));
         world.restart_from_disk(0);
         world.run(seconds(12));
         assert_eq!((world.master(), world.held().is_empty()), (1, !is_leader_new));
@@ -107,4 +107,82 @@ fn a_former_master_that_rejects_the_hold_is_reported_and_gets_no_repoint() {
     world.run(seconds(20));
     assert_eq!(world.leaders[0].controller.second_master(), Some(&address(0)));
     assert_eq!((world.held(), &world.servers[0].upstream), (vec![0], &None));
+}
+
+#[test]
+fn a_file_ends_at_the_branch_only_with_exactly_the_replicated_bytes() {
+    let ends_at_branch = |bytes: u64, lacks_base: bool| {
+        let server =
+            Server { aof_size: Some(AofSize { polled: 500, replicated: 900, lacks_base }), ..Server::default() };
+        let info = Info { aof_bytes: Some(bytes), aof_base_bytes: 89, ..Info::default() };
+        Provisional::default().ends_at_branch(&server, &info)
+    };
+    // A smaller file may have other writes in place of a published message.
+    assert_eq!([900, 863, 901, 700, 989].map(|bytes| ends_at_branch(bytes, false)), [true, true, false, false, false]);
+    assert!(ends_at_branch(989, true));
+}
+
+#[test]
+fn the_role_does_not_go_back_on_a_poll_from_before_the_new_masters_writes() {
+    for phase in 0..10 {
+        let mut world = World::new(1);
+        world.servers[0].has_append_only_file = true;
+        world.run(seconds(2));
+        world.is_writing = false;
+        world.servers[0].write(0);
+        world.kill(0);
+        world.until(milliseconds(300), |world| world.master() == 1);
+        world.run(milliseconds(300 + 20 * phase));
+        world.servers[1].write(1);
+        world.restart_from_disk(0);
+        world.run(seconds(3));
+        assert_eq!((world.master(), world.held()), (1, vec![0]), "phase {phase}");
+    }
+}
+
+#[test]
+fn a_restart_of_the_master_from_a_rewritten_file_gives_no_held_server_its_role() {
+    let mut world = with_held_server();
+    world.kill(2);
+    world.is_writing = false;
+    world.servers[1].data.drain(..500);
+    world.run(seconds(1));
+    world.restart_from_disk(1);
+    world.run(seconds(10));
+    assert_eq!((world.master(), world.held()), (1, vec![0]));
+}
+
+#[test]
+fn a_replica_restarts_freely_while_another_server_is_held() {
+    let mut world = with_held_server();
+    world.row.request_failover().unwrap();
+    world.run(seconds(3));
+    world.restart_from_disk(1);
+    world.run(seconds(5));
+    assert_eq!((world.master(), world.held(), world.servers[1].is_linked), (2, vec![0], true));
+}
+
+#[test]
+fn a_server_that_fails_after_the_command_named_it_is_held_again() {
+    let mut world = with_held_server();
+    world.is_writing = false;
+    world.servers[0].is_hung = true;
+    world.row.keep(&address(0)).unwrap();
+    world.run(seconds(20));
+    world.servers[0].is_hung = false;
+    world.run(seconds(20));
+    assert_eq!(world.held(), [0]);
+    assert!(world.servers[0].data.contains(&0));
+}
+
+#[test]
+fn a_held_server_that_is_down_stays_in_the_set_until_the_command() {
+    let mut world = with_held_server();
+    world.kill(0);
+    world.run(seconds(130));
+    world.row.forget_replicas();
+    world.run(seconds(1));
+    assert_eq!(world.held(), [0]);
+    world.row.keep(&address(1)).unwrap();
+    world.until(seconds(2), |world| world.row.replica(&address(0)).is_none());
 }

@@ -56,7 +56,7 @@ fn parallel_syncs_limits_the_full_copies_after_a_failover() {
         world.kill(0);
         let mut most = 0;
         // They keep their data until the failover is final.
-        for _ in 0..1400 {
+        for _ in 0..1600 {
             world.tick();
             most = most.max(world.servers.iter().filter(|server| server.copy_began.is_some()).count());
         }

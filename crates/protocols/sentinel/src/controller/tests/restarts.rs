@@ -319,7 +319,7 @@ fn servers_that_cannot_save_their_roles_are_reported_and_restart_without_a_loss(
     world.servers.iter_mut().for_each(|server| server.forbidden.push("CONFIG REWRITE"));
     world.kill(0);
     world.settle();
-    world.run(seconds(6));
+    world.run(seconds(8));
     assert!(matches!(problems_of(&world.row), [.., true]) && world.recorded("CONFIG REWRITE fails: NOPERM"));
     (0..3).for_each(|index| world.restart_from_disk(index));
     world.settle();

@@ -228,6 +228,7 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         keys: (writes - 2 * deletions).saturating_sub(server.deleted_keys),
         previous_offset: u64::try_from(server.previous.1.saturating_sub(server.uncounted)).unwrap(),
         aof_bytes: server.has_append_only_file.then_some(writes),
+        aof_base_bytes: 0,
         has_backlog: server.backlog_start.is_some(),
         is_unchanged: !server.is_changed,
         has_loaded_nothing: server.has_loaded_nothing,

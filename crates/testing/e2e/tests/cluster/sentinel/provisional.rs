@@ -102,14 +102,16 @@ fn a_former_master_with_a_write_of_its_own_is_held_until_one_command_decides() {
 }
 
 #[test]
-fn a_former_master_with_a_replica_outside_the_set_is_no_second_master() {
-    let (_ensemble, sentinel, mut set) = start(DURABLE);
+fn a_former_master_with_a_replica_outside_the_set_becomes_a_replica() {
+    let (ensemble, sentinel, mut set) = start(DURABLE);
     set.servers[0].kill();
     set.wait_for_other_master(&sentinel, 0).unwrap();
+    write(&set.servers[1], "later");
     // It announces a port at which nothing listens.
     let follows = format!("replicaof 127.0.0.1 {}", set.servers[0].port());
     let _outside = Server::start_at(&debian_server(), Addresses::different(), &[follows]).unwrap();
     set.servers[0].restart().unwrap();
-    wait_until("the end of its writes", || set.servers[0].info("role").is_ok_and(|role| role == "slave"));
-    assert!(has_key(&set.servers[0], "before"));
+    // Its file has never been rewritten, and has nothing that the new master lacks.
+    wait_until("its copy of the new master", || has_key(&set.servers[0], "later"));
+    wait_for_explanation(&ensemble, "(promotable)");
 }

@@ -8,6 +8,19 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::redis::{Client, ReplicaSet, Server};
 use test_kit::Wait;
 
+/// Dozens of members run at one time, so each gets small log files and rarer heartbeats.
+const SETTINGS: [&str; 9] = [
+    "limits.segment_bytes=1MiB",
+    "limits.entry_bytes=64KiB",
+    "limits.change_bytes=64KiB",
+    "limits.request_bytes=64KiB",
+    "etcd.max_request_bytes=60KiB",
+    "limits.reserve_segments=0",
+    "timing.heartbeat=150ms",
+    "timing.election_min=700ms",
+    "timing.election_max=1s",
+];
+
 pub(super) struct Coordinator {
     processes: Processes,
     /// The indexes of the processes that are killed.
@@ -33,7 +46,7 @@ impl Coordinator {
     }
 
     pub(super) fn members(count: usize, set: &ReplicaSet, options: &[&str]) -> anyhow::Result<Coordinator> {
-        let ensemble = Ensemble::start_as_shipped(count, &[])?;
+        let ensemble = Ensemble::start_as_shipped(count, &SETTINGS)?;
         let address = &ensemble.members()[0].sentinel;
         Wait::new("the Sentinel port").until(|| Client::connect(address)?.ok(&["PING"]))?;
         set.monitor_with(address, options)?;

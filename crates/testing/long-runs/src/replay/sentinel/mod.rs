@@ -108,11 +108,11 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let valkey = PathBuf::from(std::env::var_os("CONCLAVE_VALKEY").context("CONCLAVE_VALKEY is not set")?);
     let mut differences = 0;
     for (name, program) in [("Redis", debian_server()), ("Valkey", valkey)] {
-        let [sentinel, conclave] = replay_all(&stories, &program, &options);
+        let [sentinel, conclave] = replay_all(&stories, &program, &options)?;
         let count = stories.len();
         say(&format!(
             "{name}: of {count} stories, {sentinel} end as predicted under Sentinel, and {conclave} under Conclave"
-        ));
+        ))?;
         differences += 2 * count - sentinel - conclave;
     }
     ensure!(differences == 0, "{differences} runs differ from their model");
@@ -120,7 +120,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
 }
 
 /// Prints each difference. Returns the numbers of stories that end as predicted under Sentinel and under Conclave.
-fn replay_all(stories: &[Story<'_>], program: &Path, options: &[&str]) -> [usize; 2] {
+fn replay_all(stories: &[Story<'_>], program: &Path, options: &[&str]) -> anyhow::Result<[usize; 2]> {
     let next = AtomicUsize::new(0);
     let agreed = [AtomicUsize::new(0), AtomicUsize::new(0)];
     let work = || {
@@ -135,14 +135,17 @@ fn replay_all(stories: &[Story<'_>], program: &Path, options: &[&str]) -> [usize
                 Ok((end, delay)) => format!("{end}; events ended up to {delay:.1?} late"),
                 Err(error) => format!("error: {error:#}"),
             };
-            say(&format!("{}\n  {}: expected {expected}, found {found}", story.text, ["Sentinel", "Conclave"][side]));
+            say(&format!("{}\n  {}: expected {expected}, found {found}", story.text, ["Sentinel", "Conclave"][side]))?;
         }
+        anyhow::Ok(())
     };
     std::thread::scope(|scope| {
-        for _ in 0..PARALLEL {
-            scope.spawn(work);
+        let start = |_| {
             std::thread::sleep(STAGGER);
-        }
-    });
-    agreed.map(AtomicUsize::into_inner)
+            scope.spawn(work)
+        };
+        let threads: Vec<_> = (0..PARALLEL).map(start).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().expect("a replay does not panic"))
+    })?;
+    Ok(agreed.map(AtomicUsize::into_inner))
 }

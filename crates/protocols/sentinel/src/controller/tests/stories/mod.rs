@@ -2,9 +2,12 @@
 //!
 //! | a story fails if, at its end | unless |
 //! |---|---|
-//! | Conclave lacks a write that both sides have acknowledged, and that Sentinel keeps | a server holds it, and the row reports that server; or no full copy has ever erased it, and the story's own faults have destroyed all its copies |
+//! | Conclave lacks a write that both sides have acknowledged, and that Sentinel keeps | a held server has it, or the story has destroyed it |
 //! | two servers take writes | |
 //! | Conclave has no master | Sentinel has none either, or has lost a write |
+//!
+//! A story destroys a write if its own faults take all copies, and no full copy has erased one while there was a quorum.
+//! [`Outcome::Destroyed`] counts these.
 //!
 //! | module | job |
 //! |---|---|
@@ -15,7 +18,8 @@
 //! | `search` | all short stories, and random longer ones |
 //! | `sample` | the stories that `cargo xtask replay sentinel` checks on real servers |
 //!
-//! `cargo xtask stories` sets `CONCLAVE_STORY_LENGTH` and `CONCLAVE_FUZZ_ROUNDS` for a long search. `CONCLAVE_STORY` judges one story.
+//! `cargo xtask stories` sets `CONCLAVE_STORY_LENGTH` and `CONCLAVE_FUZZ_ROUNDS` for a long search.
+//! `CONCLAVE_FUZZ_SEED` is the first seed, and `CONCLAVE_STORY` judges one story.
 
 mod sample;
 mod search;
@@ -45,7 +49,7 @@ fn no_short_story_costs_more_than_under_sentinel() {
 
 #[test]
 fn no_random_story_costs_more_than_under_sentinel() {
-    assert_sound(&search::random(number("CONCLAVE_FUZZ_ROUNDS", 40)));
+    assert_sound(&search::random(number("CONCLAVE_FUZZ_SEED", 0), number("CONCLAVE_FUZZ_ROUNDS", 40)));
 }
 
 #[test]
@@ -69,6 +73,15 @@ fn the_stories_of_known_defects_end_well() {
         ("rdb rdb: write, kill 0, start 0, long wait, write, kill 1, start 1", KeptMore),
         // A second failover, before the first one is final.
         ("rdb rdb none: cut 1, stop 0, write, stop 1, start 0, long wait", Held),
+        // The replica with the highest offset has linked after the last poll of the master.
+        ("rdb rdb none: stop 1, long wait, start 1 older, cut 2, write, kill 0, long wait", KeptTheSame),
+        // The replicas have different histories.
+        ("rdb none none: lose quorum, kill 0, start 0, kill 1, delete, start 1 older, stop 0", Held),
+        // Sentinel finds no replica at its attempt, and waits for its next one.
+        ("rdb aof: outside replica, long wait, stop 0, long wait, write, kill 1, long wait", KeptTheSame),
+        ("aof none: cut 1, long wait, long wait, long wait, long wait, write, kill 0", Held),
+        // Sentinel has promoted the replica while a new leader still waits.
+        ("none rdb: stop 1, kill 0, start 1 older, new leader, short wait, short wait, kill 1", Held),
         // The former master restarts twice while the set has no master.
         ("none aof: outside replica, kill 0, kill 1, start 0, kill 0, start 0, start 1", KeptMore),
     ];

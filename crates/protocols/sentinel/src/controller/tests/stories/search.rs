@@ -133,10 +133,10 @@ pub(super) fn exhaustive(length: usize) -> Tally {
     in_parallel(sets.len(), |number, tally| tally.explore(&Trial::new(&sets[number], PACE), length))
 }
 
-/// One story for each seed below `count`.
-pub(super) fn random(count: usize) -> Tally {
-    in_parallel(count, |seed, tally| {
-        let mut rng = Rng::new(seed as u64);
+/// One story for each of `count` seeds.
+pub(super) fn random(first_seed: usize, count: usize) -> Tally {
+    in_parallel(count, |number, tally| {
+        let mut rng = Rng::new((first_seed + number) as u64);
         let length = 5 + rng.position(10);
         let pace = Pace { prefers_last_server: rng.percent(50), ..PACE };
         let story = draw(&mut rng, length);

@@ -234,7 +234,6 @@ impl<C: Coordinator> Side<C> {
         server.saved_upstream = old.saved_upstream;
         server.has_append_only_file = old.has_append_only_file;
         server.is_isolated = old.is_isolated;
-        server.erased = old.erased;
         (server.data, server.snapshot) = match disk {
             Disk::Same => (old.data, old.snapshot),
             Disk::Older => {

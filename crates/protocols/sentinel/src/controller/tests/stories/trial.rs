@@ -1,6 +1,7 @@
 //! A trial: one story under Conclave and under the model of Sentinel, and the rules that judge it.
 
 use std::fmt::Write as _;
+use std::mem::take;
 
 use super::super::server::{Model, address};
 use super::super::world::World;
@@ -39,6 +40,8 @@ pub(super) struct Trial {
     pace: Pace,
     /// Sentinel had lost a write of Conclave's master when the model began anew.
     has_kept_more: bool,
+    /// The writes that a full copy has erased from one of Conclave's servers, while it had a quorum.
+    erased: Vec<u64>,
 }
 
 impl Trial {
@@ -51,6 +54,7 @@ impl Trial {
             sentinel: Side::new(sentinels, persistence, pace),
             pace,
             has_kept_more: false,
+            erased: Vec::new(),
         }
     }
 
@@ -63,6 +67,9 @@ impl Trial {
     pub(super) fn take(&mut self, event: Event) {
         self.story.events.push(event);
         self.conclave.take(event);
+        // Without a quorum, no coordinator can keep a replica from copying its restarted master.
+        let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
+        self.erased.extend(erased.filter(|_| self.story.has_quorum()));
         self.sentinel.take(event);
         self.align_roles();
     }
@@ -156,7 +163,7 @@ impl Trial {
             if held.iter().any(|index| servers[*index].data.contains(&write)) {
                 continue;
             }
-            if servers.iter().any(|server| server.data.contains(&write) || server.erased.contains(&write)) {
+            if self.erased.contains(&write) || servers.iter().any(|server| server.data.contains(&write)) {
                 return Err(Finding::LostWrite);
             }
             outcome = Outcome::Destroyed;
