@@ -3,7 +3,8 @@
 //! A server is sent to copy the master only in two cases:
 //!
 //! 1. **Proof.** The master has all of the server's history.
-//! 2. **Sentinel would do the same.** It names the same master, and has no other wait. The row has no [`Provisional`] then.
+//! 2. **Sentinel would do the same.** Its wait has ended, so the row has no [`Provisional`]. Or the former master is back in time,
+//!    and the server has no write that Sentinel's replica would lack.
 //!
 //! Any other server is *held*: it is a replica of nothing, keeps its data, and refuses writes. Numbers of keys decide nothing here.
 
@@ -13,7 +14,7 @@ use super::{AofSize, Controller, Info, MasterData, Position, Provisional, Server
 
 /// The number of earlier replication IDs in the row.
 const ANCESTORS_MAX: usize = 8;
-/// The sizes of nothing, of a `PING`, of the `REPLCONF GETACK` of a shutdown, and of both. Replicas get them, and the append-only file does not.
+/// The bytes that replicas may get beside the writes: none, a `PING`, the `REPLCONF GETACK` of a shutdown, or both.
 const CONTROL_BYTES: [u64; 4] = [0, 14, 37, 51];
 
 impl Info {
@@ -51,12 +52,21 @@ impl Topology {
 }
 
 impl AofSize {
+    /// The size in this answer.
+    pub(super) fn of(info: &Info) -> Option<AofSize> {
+        let polled = info.aof_bytes.filter(|bytes| *bytes > 0)?;
+        Some(AofSize { polled, replicated: 0, lacks_base: info.aof_base_bytes == 0 })
+    }
+
+    /// The size in a later answer, counted in the same way.
+    pub(super) fn later(&self, info: &Info) -> Option<u64> {
+        Some(info.aof_bytes?.saturating_sub(if self.lacks_base { info.aof_base_bytes } else { 0 }))
+    }
+
     fn ends_at_branch(&self, info: &Info) -> bool {
-        let Some(bytes) = info.aof_bytes else { return false };
-        // Redis 6 has no base file.
-        let sizes = [bytes, bytes.saturating_sub(if self.lacks_base { info.aof_base_bytes } else { 0 })];
-        let is_exact = |size: u64| self.replicated.checked_sub(size).is_some_and(|rest| CONTROL_BYTES.contains(&rest));
-        sizes.into_iter().any(|size| size >= self.polled && is_exact(size))
+        let rest =
+            self.later(info).filter(|size| *size >= self.polled).and_then(|size| self.replicated.checked_sub(size));
+        rest.is_some_and(|rest| CONTROL_BYTES.contains(&rest))
     }
 }
 
@@ -91,9 +101,10 @@ impl Controller {
     pub(super) fn may_copy(&self, replica: &Server, info: &Info, master: &Info) -> bool {
         let Some(provisional) = &self.topology.provisional else { return true };
         let is_intact = provisional.master_data() == MasterData::Intact;
-        // All its data have come from this master, which has lost none.
-        let is_own_replica =
-            info.follows(&self.topology.master.address) && is_intact && !provisional.has_master_restarted;
+        // All its data have come from this master, which has lost none. Another server may follow it by an unsaved role.
+        let is_own_replica = info.follows(&self.topology.master.address)
+            && is_intact
+            && !(provisional.has_master_restarted || replica.is_former_master || replica.held.is_some());
         is_own_replica
             || info.replication_id == master.replication_id
             || provisional.has_history(master, info)

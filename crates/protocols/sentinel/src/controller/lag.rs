@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::candidates::{Candidate, History};
 use super::observed::{Observed, Sample};
-use super::{Controller, Info, Position, Reason, Server};
+use super::{AofSize, Controller, Info, Position, Reason, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
@@ -23,14 +23,14 @@ pub(super) enum Kept {
     Less,
 }
 
-/// `aof_bytes` is the size of the server's append-only file before the restart.
-pub(super) fn kept(info: &Info, expected: &Position, aof_bytes: Option<u64>) -> Kept {
+/// `aof_size` is the size of the server's append-only file before the restart.
+pub(super) fn kept(info: &Info, expected: &Position, aof_size: Option<AofSize>) -> Kept {
     let all_if = |has_all| if has_all { Kept::All } else { Kept::Less };
     let has_other_history = !info.previous_replication_id.is_empty() && !expected.replication_id.is_empty();
-    match (info.offset_in(&expected.replication_id), info.aof_bytes.zip(aof_bytes)) {
+    match (info.offset_in(&expected.replication_id), aof_size.and_then(|size| Some((size.later(info)?, size.polled)))) {
         // From Redis 7 on, a master takes the offset from its RDB file.
         (Some(offset), _) => all_if(offset >= expected.offset),
-        (None, Some((bytes, before))) if before > 0 => all_if(bytes >= before),
+        (None, Some((bytes, before))) => all_if(bytes >= before),
         _ if has_other_history || (info.has_loaded_nothing && expected.keys > 0) => Kept::Less,
         // Clients write to an empty master at once, so a few keys mean nothing.
         _ if info.keys.saturating_mul(2) < expected.keys => Kept::Less,
@@ -155,6 +155,6 @@ impl Controller {
         if candidate.history != History::Current {
             expected.replication_id.clear();
         }
-        kept(master, &expected, self.master_sample().and_then(|sample| sample.info.aof_bytes))
+        kept(master, &expected, self.master_sample().and_then(|sample| AofSize::of(&sample.info)))
     }
 }

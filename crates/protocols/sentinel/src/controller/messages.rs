@@ -104,7 +104,7 @@ pub(crate) struct Info {
     pub(crate) previous_offset: u64,
     /// `aof_current_size` and `aof_buffer_length`, with `appendonly yes`.
     pub(crate) aof_bytes: Option<u64>,
-    /// `aof_base_size`. While it is 0, Redis 7 leaves the empty base file out of `aof_current_size`.
+    /// `aof_base_size`, from Redis 7 on. While it is 0, `aof_current_size` leaves out the empty base file.
     pub(crate) aof_base_bytes: u64,
     /// `repl_backlog_active:1`. Without a backlog, the writes of a master do not move its offset.
     pub(crate) has_backlog: bool,

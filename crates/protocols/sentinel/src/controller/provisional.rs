@@ -89,8 +89,8 @@ impl Controller {
         let is_back = provisional.may_return && provisional.former == master.address;
         let is_restart = master.address == self.topology.master.address;
         // A rewrite may have shrunk the file since the branch.
-        let last_size = self.master_sample().filter(|_| is_restart).and_then(|sample| sample.info.aof_bytes);
-        let kept = kept(info, &provisional.branch, last_size.or(master.aof_size.map(|size| size.polled)));
+        let last_size = self.master_sample().filter(|_| is_restart).and_then(|sample| AofSize::of(&sample.info));
+        let kept = kept(info, &provisional.branch, last_size.or(master.aof_size));
         // Clients may have filled another file up to the same size.
         if is_restart && (last_size.is_none() || kept != Kept::All) {
             master.aof_size = None;
@@ -164,7 +164,7 @@ impl Controller {
         if info.is_loading || info.write_error.is_some() || self.may_copy(former, info, master) {
             return None;
         }
-        let kept = kept(info, &provisional.branch, former.aof_size.map(|size| size.polled));
+        let kept = kept(info, &provisional.branch, former.aof_size);
         if provisional.has_history(info, master) {
             Some("the former master has all data of the new one, and more")
         } else if !provisional.may_return || kept == Kept::Less {
@@ -206,10 +206,9 @@ impl Controller {
 }
 
 fn aof_size(info: &Info, branch: &Position) -> Option<AofSize> {
-    let polled = info.aof_bytes.filter(|bytes| *bytes > 0)?;
+    let size = AofSize::of(info)?;
     let received = branch.offset.checked_sub(info.offset).filter(|_| info.replication_id == branch.replication_id);
-    let replicated = received.map_or(0, |bytes| polled.saturating_add(bytes));
-    Some(AofSize { polled, replicated, lacks_base: info.aof_base_bytes == 0 })
+    Some(AofSize { replicated: received.map_or(0, |bytes| size.polled.saturating_add(bytes)), ..size })
 }
 
 /// The keys of a server, and the ends of its histories. Eight digits tell replication IDs apart.

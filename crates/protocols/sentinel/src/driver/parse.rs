@@ -62,7 +62,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         keys: fields.numbered("db").filter_map(keys).fold(0, u64::saturating_add),
         previous_offset: number("second_repl_offset").unwrap_or(0).saturating_sub(1),
         aof_bytes: number("aof_current_size").map(|bytes| bytes + number("aof_buffer_length").unwrap_or(0)),
-        aof_base_bytes: number("aof_base_size").unwrap_or(0),
+        aof_base_bytes: number("aof_base_size").filter(|_| takes_sections(text)).unwrap_or(0),
         has_backlog: fields.is("repl_backlog_active", "1"),
         is_unchanged: number("rdb_changes_since_last_save") == Some(0) && has_never_saved,
         has_loaded_nothing: number("rdb_last_load_keys_loaded") == Some(0) && !fields.is("aof_enabled", "1"),

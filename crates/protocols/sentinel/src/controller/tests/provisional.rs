@@ -3,7 +3,8 @@
 use super::server::address;
 use super::world::World;
 use super::{milliseconds, seconds};
-use crate::controller::{AofSize, Command, Info, KeepRefusal, Provisional, Server};
+use crate::controller::lag::{Kept, kept};
+use crate::controller::{AofSize, Command, Info, KeepRefusal, Position, Provisional, Server};
 
 /// A set with append-only files, whose master is replaced at once. With `has_own_write`, no poll and no replica has seen its last write.
 fn failed_over(has_own_write: bool) -> World {
@@ -56,6 +57,15 @@ fn a_held_server_keeps_its_data_through_restarts_resets_and_new_leaders() {
     world.row.request_failover().unwrap();
     world.run(seconds(10));
     assert_eq!((world.master(), world.held(), &world.servers[0].data), (2, vec![0], &data));
+}
+
+#[test]
+fn a_held_server_whose_file_names_the_master_is_held_again_before_its_copy() {
+    let mut world = with_held_server();
+    world.servers[0].saved_upstream = Some(address(1));
+    world.restart_from_disk(0);
+    world.run(seconds(5));
+    assert!(world.held() == [0] && world.servers[0].data.contains(&0));
 }
 
 #[test]
@@ -120,6 +130,14 @@ fn a_file_ends_at_the_branch_only_with_exactly_the_replicated_bytes() {
     // A smaller file may have other writes in place of a published message.
     assert_eq!([900, 863, 901, 700, 989].map(|bytes| ends_at_branch(bytes, false)), [true, true, false, false, false]);
     assert!(ends_at_branch(989, true));
+}
+
+#[test]
+fn the_base_file_that_a_restart_adds_does_not_make_an_older_file_whole() {
+    let before = AofSize::of(&Info { aof_bytes: Some(150), ..Info::default() });
+    let restarted = |bytes| Info { aof_bytes: Some(bytes), aof_base_bytes: 89, ..Info::default() };
+    let verdicts = [238, 239].map(|bytes| kept(&restarted(bytes), &Position::default(), before));
+    assert_eq!(verdicts, [Kept::Less, Kept::All]);
 }
 
 #[test]

@@ -105,6 +105,15 @@ impl Coordinator {
         Ok(())
     }
 
+    /// The decisions of members, each on a line of its own.
+    pub(super) fn decisions(&self) -> anyhow::Result<String> {
+        let Processes::Members(ensemble) = &self.processes else { return Ok(String::new()) };
+        let why = ensemble.command("why", &["sentinel/story"])?;
+        let decisions = why["decisions"].as_array().into_iter().flatten();
+        let lines = decisions.map(|decision| format!("\n    {}: {}", decision["action"], decision["evidence"]));
+        Ok(lines.collect::<Vec<_>>().concat())
+    }
+
     /// The number of held servers, if these are members. `status` and `why` must agree on them.
     pub(super) fn held(&self) -> anyhow::Result<Option<usize>> {
         let Processes::Members(ensemble) = &self.processes else { return Ok(None) };

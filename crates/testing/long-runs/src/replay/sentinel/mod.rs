@@ -45,8 +45,8 @@ impl Story<'_> {
         Some(Story { text, persistence: persistence.split(' ').collect(), events, ends: [sentinel, conclave] })
     }
 
-    /// Returns the end, and the longest delay of an event.
-    fn replay(&self, program: &Path, options: &[&str], is_conclave: bool) -> anyhow::Result<(String, Duration)> {
+    /// Returns the end, and hints for the reader of a difference.
+    fn replay(&self, program: &Path, options: &[&str], is_conclave: bool) -> anyhow::Result<(String, String)> {
         let mut servers = Servers::start(program, &self.persistence)?;
         let mut coordinator = if is_conclave {
             let needs_three = self.text.contains("leader") || self.text.contains("quorum");
@@ -70,7 +70,8 @@ impl Story<'_> {
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
         let keys = servers.keys(coordinator.master(&servers.set)?)?;
         let end = keys.map_or("no master".to_owned(), |keys| format!("keys {keys:?}"));
-        Ok((coordinator.held()?.map_or(end.clone(), |held| format!("{end}, {held} held")), delay))
+        let hints = format!("events ended up to {delay:.1?} late{}", coordinator.decisions()?);
+        Ok((coordinator.held()?.map_or(end.clone(), |held| format!("{end}, {held} held")), hints))
     }
 }
 
@@ -132,7 +133,7 @@ fn replay_all(stories: &[Story<'_>], program: &Path, options: &[&str]) -> anyhow
                     agreed[side].fetch_add(1, Ordering::Relaxed);
                     continue;
                 }
-                Ok((end, delay)) => format!("{end}; events ended up to {delay:.1?} late"),
+                Ok((end, hints)) => format!("{end}; {hints}"),
                 Err(error) => format!("error: {error:#}"),
             };
             say(&format!("{}\n  {}: expected {expected}, found {found}", story.text, ["Sentinel", "Conclave"][side]))?;

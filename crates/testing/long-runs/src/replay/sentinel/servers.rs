@@ -129,7 +129,8 @@ impl Servers {
 
     /// It announces a port at which nothing listens.
     pub(super) fn start_outside_replica(&mut self) -> anyhow::Result<()> {
-        let (port, user) = (self.set.servers[0].port(), self.set.servers.len());
+        let port = self.set.servers[0].port();
+        let user = self.set.servers.len();
         let lines = format!("replicaof 127.0.0.1 {port}\nmasteruser s{user}\nmasterauth secret\nrepl-timeout 7200");
         self.outside = Some(Server::start_at(&self.program, Addresses::different(), &[lines])?);
         Ok(())

@@ -29,6 +29,7 @@ const PACE: Pace = Pace {
     sync_delay: Duration::from_secs(1),
     sentinel_delay: Duration::from_secs(1),
     prefers_last_server: false,
+    is_outside_replica_quick: true,
 };
 
 /// The keys of the master that clients get.
@@ -49,7 +50,8 @@ fn line(story: &Story, pace: Pace) -> String {
 }
 
 fn head() -> String {
-    let (down_after, failover_timeout) = (PACE.down_after.as_millis(), PACE.failover_timeout.as_millis());
+    let down_after = PACE.down_after.as_millis();
+    let failover_timeout = PACE.failover_timeout.as_millis();
     format!(
         "# Written by src/controller/tests/stories/sample.rs: story | milliseconds behind each event | under Sentinel | under Conclave\n\
          down-after-milliseconds {down_after} failover-timeout {failover_timeout}\n"
@@ -71,6 +73,7 @@ fn drawn(seed: u64) -> Option<String> {
             sentinel_delay: seconds(2 * (variant & 1)),
             sync_delay: Duration::from_millis(if variant & 2 == 0 { 0 } else { 2500 }),
             prefers_last_server: variant & 4 != 0,
+            is_outside_replica_quick: variant.count_ones().is_multiple_of(2),
             ..PACE
         };
         line(&story, pace) == expected

@@ -23,6 +23,7 @@ pub(super) const PACE: Pace = Pace {
     sync_delay: Duration::from_secs(1),
     sentinel_delay: Duration::ZERO,
     prefers_last_server: false,
+    is_outside_replica_quick: true,
 };
 
 /// The stories of each kind that a report shows.

@@ -36,6 +36,8 @@ pub(super) struct Pace {
     pub(super) sentinel_delay: Duration,
     /// The order of the run IDs, which decides between equal replicas.
     pub(super) prefers_last_server: bool,
+    /// The outside replica connects before the coordinator's first poll of a restarted server. A real one takes up to a second.
+    pub(super) is_outside_replica_quick: bool,
 }
 
 impl Pace {
@@ -70,7 +72,9 @@ impl Pace {
             server.write(LAST_KEY);
             server
         };
-        let outside = Model { is_dead: true, access: Access::Cut, ..self.process(persistence.len(), 0, Some(0)) };
+        let outside = self.process(persistence.len(), 0, Some(0));
+        let outside =
+            Model { is_dead: true, access: Access::Cut, cannot_link: !self.is_outside_replica_quick, ..outside };
         persistence.iter().enumerate().map(server).chain([outside]).collect()
     }
 }
@@ -246,9 +250,11 @@ impl<C: Coordinator> Side<C> {
         let saved = server.snapshot.clone().filter(|_| !server.has_append_only_file);
         server.is_changed = server.has_append_only_file && !server.data.is_empty();
         server.has_loaded_nothing = !server.has_append_only_file && keys(&server).is_empty();
-        (server.uncounted, server.backlog_start) = (server.data.len(), None);
+        server.uncounted = server.data.len();
+        server.backlog_start = None;
         if let Some((history, uncounted)) = saved.and_then(|snapshot| snapshot.history) {
-            (server.uncounted, server.backlog_start) = (uncounted, Some(server.data.len()));
+            server.uncounted = uncounted;
+            server.backlog_start = Some(server.data.len());
             if server.upstream.is_some() {
                 server.history = history;
             } else {
