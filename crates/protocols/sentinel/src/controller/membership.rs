@@ -267,7 +267,8 @@ impl Controller {
         let is_former_master = (replica.was_master || replica.is_former_master) && info.is_master();
         let has_other_replicas = !info.replicas.is_empty() && !is_former_master;
         // Clients still write to a master that restarts during its failover, so it must not wait.
-        let is_restart = !info.has_keys() || observed.process_since <= self.stage.began + CLAIM_WAIT;
+        let is_recent = self.topology.provisional.is_some() || observed.process_since <= self.stage.began + CLAIM_WAIT;
+        let is_restart = !info.has_keys() || is_recent;
         if self.has_sign_of_set(replica, info) {
             Owner::ThisSet
         } else if info.is_linked() || has_other_replicas || (replica.run_id.is_empty() && info.has_keys()) {

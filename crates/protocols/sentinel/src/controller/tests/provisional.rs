@@ -41,6 +41,15 @@ fn a_former_master_without_writes_of_its_own_stops_and_then_copies() {
 }
 
 #[test]
+fn a_former_master_stops_at_once_however_late_in_a_provisional_failover_it_returns() {
+    let mut world = failed_over(false);
+    world.configure(|options| options.down_after = seconds(30));
+    world.run(seconds(20));
+    world.restart_from_disk(0);
+    world.until(milliseconds(300), |world| world.servers[0].upstream.is_some());
+}
+
+#[test]
 fn a_held_server_keeps_its_data_through_restarts_resets_and_new_leaders() {
     let mut world = with_held_server();
     let data = world.servers[0].data.clone();

@@ -15,8 +15,8 @@ use self::coordinator::Coordinator;
 use self::servers::Servers;
 use crate::command_line::say;
 
-/// The stories that run at one time. Each mostly waits.
-const PARALLEL: usize = 48;
+/// The stories that run at one time. Each mostly waits, but more would make events late on two cores.
+const PARALLEL: usize = 32;
 /// The time between the beginnings of the first stories.
 const STAGGER: Duration = Duration::from_millis(700);
 /// The time between the last write of the setup and the first event.
