@@ -101,6 +101,7 @@ impl Supervisor {
                 data: &configuration.data_folder(),
                 ports: configuration.bind_ports(Port::of(front_end)).await?,
                 encrypted_peers: configuration.peers_tls.certificate.is_some(),
+                console: configuration.console.secure_addresses(),
             };
             (front_end.open)(opening).await.map_err(Error::from_boxed)
         });

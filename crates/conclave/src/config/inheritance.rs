@@ -31,7 +31,7 @@ impl Configuration {
         if self.peers_tls.client_authorities.is_some() {
             self.inherit_certificate("peers");
         }
-        if !self.console.listen.is_empty() {
+        if !self.console.listen.is_empty() && !self.console.is_tls_off {
             self.inherit_certificate("console");
         }
         if self.stranger_role() < admin::Role::Operator {

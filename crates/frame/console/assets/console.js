@@ -316,8 +316,10 @@ setInterval(() => {
   for (const age of document.querySelectorAll("c-ago")) if (age instanceof Age) age.tick();
 }, 1000);
 
+const offset = `${-new Date().getTimezoneOffset()}`;
+document.getElementById("login-zone")?.setAttribute("value", offset);
 const local = document.getElementById("local-time");
-local?.setAttribute("href", `${local.getAttribute("href")}${-new Date().getTimezoneOffset()}`);
+local?.setAttribute("href", local.getAttribute("href") + offset);
 local?.removeAttribute("hidden");
 
 const [badge, warning] = [document.getElementById("live"), document.getElementById("stale")];

@@ -1,4 +1,5 @@
 // Script of the pages that edit: CodeMirror in place of a text area, drafts, and a question before changes are left.
+// It also colours a shown value.
 // The text area stays the field of the form, so each page works without this script. The server puts all texts into attributes.
 
 /** The exports of `codemirror.js`. Without that file, the text area stays. */
@@ -8,6 +9,8 @@ const DRAFT = "conclave-draft ";
 const DRAFTS_MAX = 20;
 const DRAFT_MILLISECONDS = 7 * 24 * 3600 * 1000;
 const SYNTAXES = ["yaml", "yml", "json", "xml", "toml", "properties"];
+/** The pause in typing after which the server checks the syntax. */
+const CHECK_MILLISECONDS = 500;
 /** The button that saves the text of a preview. */
 const SAVE = "#save, #confirm button";
 
@@ -64,11 +67,74 @@ function syntaxOf(/** @type {HTMLElement} */ host, /** @type {HTMLFormElement | 
   return [...values("select"), host.dataset.syntax, ...endings].find((name) => SYNTAXES.includes(name ?? "")) ?? "";
 }
 
+/** A shown value with colours and line numbers. Its `pre` stays the source, because a live update changes that. */
+class Code extends HTMLElement {
+  root = this.attachShadow({ mode: "open", slotAssignment: "manual" });
+  observer = new MutationObserver(() => this.show());
+  /** @type {any} */
+  view = null;
+
+  connectedCallback() {
+    this.observer.observe(this, { attributes: true, characterData: true, childList: true, subtree: true });
+    this.show();
+  }
+
+  disconnectedCallback() {
+    this.observer.disconnect();
+    this.view?.destroy();
+  }
+
+  show() {
+    const { EditorView } = library;
+    // Only the server's markup tells an escape from the same characters in the text.
+    const source = this.querySelector("pre:not(:has(u))");
+    const rest = document.createElement("slot");
+    this.view?.destroy();
+    this.view = null;
+    this.root.replaceChildren(rest);
+    rest.assign(...[...this.children].filter((child) => child !== source));
+    if (!source) return;
+    const extensions = [
+      [library.lineNumbers(), colours(), language(this.dataset.syntax ?? ""), EditorView.theme(THEME), EditorView.lineWrapping],
+      [EditorView.editable.of(false), library.EditorState.readOnly.of(true)],
+      EditorView.contentAttributes.of({ "aria-label": this.dataset.label }),
+    ];
+    this.view = new EditorView({ doc: source.textContent, extensions, root: this.root, parent: this.root });
+    this.root.append(rest);
+    // CodeMirror then renders all lines, so the browser's search finds them.
+    this.view.viewState.printing = true;
+  }
+}
+
+/** Asks the server for the first fault after each pause in typing. `mark` gets its line, or 0. */
+function checkSyntax(/** @type {HTMLElement} */ host, /** @type {HTMLTextAreaElement} */ area, /** @type {(line: number) => void} */ mark) {
+  const note = host.nextElementSibling;
+  if (!(note instanceof HTMLElement)) return;
+  // The note keeps its room, so that no button moves away under the pointer.
+  Object.assign(note.style, { color: "var(--failure)", minHeight: "1lh", margin: "4px 0 0" });
+  let timer = 0;
+  const check = async () => {
+    const asked = timer;
+    const syntax = syntaxOf(host, area.form);
+    const request = { method: "POST", body: new URLSearchParams({ syntax, value: area.value }) };
+    // The preview checks again, so a failed request needs no notice.
+    const fault = syntax ? await fetch(host.dataset.check ?? "", request).then((answer) => answer.json()).catch(() => null) : null;
+    if (asked !== timer) return;
+    note.textContent = fault?.sentence ?? "";
+    mark(fault?.line ?? 0);
+  };
+  area.form?.addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = window.setTimeout(check, CHECK_MILLISECONDS);
+  });
+}
+
 /** Shows CodeMirror in `host`, and keeps it equal to `area`. */
 function mount(/** @type {HTMLElement} */ host, /** @type {HTMLTextAreaElement} */ area) {
   const { EditorView, EditorState, Compartment, keymap, indentMore, indentLess } = library;
   const chosen = () => syntaxOf(host, area.form);
   const slot = new Compartment();
+  const numbers = new Compartment();
   let [syntax, text] = [chosen(), area.value];
   // Tab passes through the editor until the user works in it, and again after Escape.
   let indents = false;
@@ -79,7 +145,7 @@ function mount(/** @type {HTMLElement} */ host, /** @type {HTMLTextAreaElement} 
     area.dispatchEvent(new Event("input", { bubbles: true }));
   };
   const extensions = [
-    [library.lineNumbers(), library.highlightActiveLineGutter(), library.highlightActiveLine(), library.highlightSpecialChars()],
+    [numbers.of(library.lineNumbers()), library.highlightActiveLineGutter(), library.highlightActiveLine(), library.highlightSpecialChars()],
     [library.history(), library.indentOnInput(), library.bracketMatching(), colours(), slot.of(language(syntax))],
     keymap.of([{ key: "Tab", run: tab(indentMore), shift: tab(indentLess) }, ...library.defaultKeymap, ...library.historyKeymap]),
     EditorView.theme(THEME),
@@ -105,6 +171,10 @@ function mount(/** @type {HTMLElement} */ host, /** @type {HTMLTextAreaElement} 
   area.form?.addEventListener("input", () => {
     if (area.value !== text) view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: area.value } });
     if (chosen() !== syntax) view.dispatch({ effects: slot.reconfigure(language((syntax = chosen()))) });
+  });
+  checkSyntax(host, area, (marked) => {
+    const formatNumber = (/** @type {number} */ line) => (line === marked ? `✗ ${line}` : `${line}`);
+    view.dispatch({ effects: numbers.reconfigure(library.lineNumbers({ formatNumber })) });
   });
   const faulty = Number(document.getElementById("syntax-error")?.dataset.line);
   if (faulty >= 1 && faulty <= view.state.doc.lines) {
@@ -193,6 +263,7 @@ for (const host of document.querySelectorAll("c-editor")) {
   const area = host instanceof HTMLElement && document.getElementById(host.dataset.for ?? "");
   if (library && host instanceof HTMLElement && area instanceof HTMLTextAreaElement) mount(host, area);
 }
+if (library) customElements.define("c-code", Code);
 const box = document.getElementById("draft");
 const form = box?.closest("form");
 if (box && form) keepDraft(box, form);

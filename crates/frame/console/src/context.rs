@@ -9,6 +9,7 @@
 //! | changes of members and backups | – | an operator's |
 //!
 //! A reader's session has the rights of the role reader. The protocol then checks the [`Caller`] as it would on its own port.
+//! With `console.single_login`, it leaves out that check for the reads of operators and readers.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use admin::{Admin, Role};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
 use frontend::audit::{Audit, Kind, Outcome};
-use frontend::view::browser::Caller;
+use frontend::view::browser::{BrowseError, BrowseErrorKind, Caller};
 use tracing::{info, warn};
 
 use crate::html::{self, Page, Section, Viewer};
@@ -42,6 +43,8 @@ pub(crate) struct Context {
     pub(crate) language: Language,
     pub(crate) client: Client,
     pub(crate) session: Option<Arc<Session>>,
+    /// The user that a trusted proxy names, also one without a role.
+    pub(crate) proxy_user: Option<String>,
 }
 
 impl Context {
@@ -50,9 +53,10 @@ impl Context {
         let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
         let client = Client::of(&head, &console.proxies);
         let session = console.session(&client, &head);
+        let proxy_user = console.proxy_user(&head);
         let language = Preferences::of(&query, &head.headers).language;
         let (form, Parts { headers, method, .. }) = (Query::default(), head);
-        Context { console, page, query, form, headers, method, language, client, session }
+        Context { console, page, query, form, headers, method, language, client, session, proxy_user }
     }
 
     /// A request with an operator's session, to a member that still reads its log.
@@ -131,20 +135,28 @@ impl Context {
     /// The caller for a change.
     pub(crate) fn changing_caller(&self, protocol: &str) -> Result<Caller, Refusal> {
         self.check_mode()?;
-        self.caller_if(self.has_session_for(protocol), protocol)
+        Ok(Caller { sees_all: false, ..self.caller_if(self.has_session_for(protocol), protocol)? })
     }
 
     /// The caller for a login, which needs no right.
     pub(crate) fn login_caller(&self, protocol: &str) -> Caller {
         let login = self.session.as_ref().and_then(|session| session.logins.get(protocol).cloned());
-        Caller { address: self.client.address, is_operator: self.role() == Role::Operator, login }
+        Caller { address: self.client.address, is_operator: self.role() == Role::Operator, sees_all: false, login }
+    }
+
+    /// Whether the session's role replaces the protocol's check of a read. The role of a connection proves no identity, and never does.
+    fn sees_all(&self, protocol: &str) -> bool {
+        let is_reader = self.session.as_ref().is_some_and(|session| session.role() == Role::Reader);
+        // A reader with a login to the protocol sees values, so the protocol must choose them.
+        let is_allowed = self.has_operator_session() || (is_reader && !self.may_read_values(protocol));
+        self.console.settings.has_single_login && is_allowed
     }
 
     fn caller_if(&self, is_allowed: bool, protocol: &str) -> Result<Caller, Refusal> {
         if !is_allowed {
             return Err(Refusal::LoginNeeded { protocol: Some(protocol.to_owned()), detail: String::new() });
         }
-        Ok(self.login_caller(protocol))
+        Ok(Caller { sees_all: self.sees_all(protocol), ..self.login_caller(protocol) })
     }
 
     /// Refuses a change in read-only mode.
@@ -207,9 +219,26 @@ impl Context {
         subject: &[u8],
         outcome: Result<(), &dyn Display>,
     ) {
-        let audit = self.audit(Kind::Admin).operation(action).subjects(protocol).subject(subject);
         // The error does not tell whether the change was applied.
-        audit.end(if outcome.is_ok() { Outcome::Ok } else { Outcome::Unknown });
+        self.log(action, protocol, subject, outcome, Outcome::Unknown);
+    }
+
+    /// The same for a change that a protocol has answered with an error.
+    pub(crate) fn log_failure(&self, action: &str, protocol: &str, subject: &[u8], error: &BrowseError) {
+        let failure = if error.kind == BrowseErrorKind::OutcomeUnknown { Outcome::Unknown } else { Outcome::Failed };
+        self.log(action, Some(protocol), subject, Err(error as &dyn Display), failure);
+    }
+
+    fn log(
+        &self,
+        action: &str,
+        protocol: Option<&str>,
+        subject: &[u8],
+        outcome: Result<(), &dyn Display>,
+        failure: Outcome,
+    ) {
+        let audit = self.audit(Kind::Admin).operation(action).subjects(protocol).subject(subject);
+        audit.end(if outcome.is_ok() { Outcome::Ok } else { failure });
         let (user, client) = (html::visible(self.users().join(", ")), self.client.address.ip());
         let (action, protocol, subject) = (html::visible(action), protocol.map(html::visible), html::visible(subject));
         match outcome.map_err(|error| html::visible(error.to_string())) {

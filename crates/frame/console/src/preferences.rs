@@ -16,6 +16,10 @@ pub(crate) const LANGUAGE: &str = "lang";
 pub(crate) const THEME: &str = "theme";
 /// The name of the time zone in a query.
 pub(crate) const ZONE: &str = "zone";
+/// The name of the browser's time zone in the form of a login.
+pub(crate) const LOGIN_ZONE: &str = "login_zone";
+/// The name of the cookie with the protocol of the last login.
+const LAST_LOGIN: &str = "last_login";
 /// The start of the name of a cookie. The name in the query follows.
 const COOKIE_PREFIX: &str = "conclave_";
 const COOKIE_SECONDS: u32 = 365 * 24 * 3600;
@@ -61,9 +65,21 @@ impl Preferences {
     }
 }
 
-/// The query wins over the cookie.
+/// The query wins over the cookie. Without a choice, the browser's zone at its last login counts.
 pub(crate) fn zone(query: &Query, headers: &HeaderMap) -> Zone {
-    query.text(ZONE).into_iter().chain(cookie(headers, ZONE)).find_map(Zone::parse).unwrap_or_default()
+    let choices = [query.text(ZONE), cookie(headers, ZONE), cookie(headers, LOGIN_ZONE)];
+    choices.into_iter().flatten().find_map(Zone::parse).unwrap_or_default()
+}
+
+/// The protocol of the browser's last login.
+pub(crate) fn last_login(headers: &HeaderMap) -> Option<&str> {
+    cookie(headers, LAST_LOGIN)
+}
+
+/// Adds cookies for the time zone of a login, and for the protocol that has accepted it.
+pub(crate) fn remember_login(protocol: &str, form: &Query, response: &mut HeaderMap) {
+    let zone = form.text(LOGIN_ZONE).and_then(Zone::parse).map(Zone::code);
+    set_cookies(&[(LAST_LOGIN, Some(protocol)), (LOGIN_ZONE, zone.as_deref())], response);
 }
 
 /// Adds a cookie to a response for each choice in the query. It has no `Path`, so it holds behind a proxy at any path.
@@ -74,6 +90,10 @@ pub(crate) fn remember(query: &Query, response: &mut HeaderMap) {
         (THEME, query.text(THEME).and_then(theme).map(Theme::code)),
         (ZONE, zone.as_deref()),
     ];
+    set_cookies(&choices, response);
+}
+
+fn set_cookies(choices: &[(&str, Option<&str>)], response: &mut HeaderMap) {
     for (name, code) in choices {
         let Some(code) = code else { continue };
         let cookie = format!("{COOKIE_PREFIX}{name}={code}; Max-Age={COOKIE_SECONDS}; HttpOnly; SameSite=Lax");

@@ -21,6 +21,11 @@ pub(crate) enum Refusal {
         protocol: Option<String>,
         detail: String,
     },
+    /// The user has logged in, and lacks a right that another login may have.
+    NoPermission {
+        protocol: Option<String>,
+        detail: String,
+    },
     /// `console.mode` allows no change.
     ReadOnly,
     /// The request lacks the parameter of this name.
@@ -57,13 +62,19 @@ impl Refusal {
     pub(crate) fn respond(self, context: &Context) -> Response {
         let language = context.language;
         let error = |status, sentence: &str| Page::error(status, language.of(title(status)), sentence);
+        let with_login = |heading: Text, protocol: Option<&str>, sentence: &str| {
+            let link = context.login_link(protocol);
+            Page::error(StatusCode::FORBIDDEN, language.of(heading), sentence)
+                .append(html! { p { a #login-link .button href=(link) { (language.of(words::LOG_IN)) } } })
+        };
         let page = match self {
             Refusal::LoginNeeded { protocol, detail } => {
                 let usual = if protocol.is_some() { words::NEEDS_LOGIN } else { words::NEEDS_OPERATOR };
                 let sentence = if detail.is_empty() { language.of(usual) } else { &detail };
-                let link = context.login_link(protocol.as_deref());
-                Page::error(StatusCode::FORBIDDEN, language.of(words::LOGIN_REQUIRED), sentence)
-                    .append(html! { p { a #login-link .button href=(link) { (language.of(words::LOG_IN)) } } })
+                with_login(words::LOGIN_REQUIRED, protocol.as_deref(), sentence)
+            }
+            Refusal::NoPermission { protocol, detail } => {
+                with_login(words::NO_PERMISSION, protocol.as_deref(), &detail)
             }
             Refusal::ReadOnly => error(StatusCode::FORBIDDEN, language.of(words::READ_ONLY)),
             Refusal::Missing(name) => error(StatusCode::BAD_REQUEST, &words::missing_parameter(language, name)),

@@ -40,6 +40,10 @@ pub struct Settings {
     pub listen: Vec<String>,
     /// The certificate of these addresses.
     pub tls: TlsFiles,
+    /// These addresses do not inherit the certificate of `[tls]`.
+    pub is_tls_off: bool,
+    /// Operators and readers see the data of all protocols without a login to them.
+    pub has_single_login: bool,
     /// IP addresses and networks of reverse proxies, separated by commas.
     pub trusted_proxies: Option<String>,
     /// The header in which such a proxy names the user whom it has logged in.
@@ -54,7 +58,7 @@ pub struct Settings {
     pub sessions: usize,
     /// The lifetime of a session.
     pub session_timeout: Duration,
-    /// The most failed logins of one address in one `login_interval`.
+    /// The failed logins of one address in one `login_interval`, after which its logins are slowed.
     pub login_attempts: usize,
     /// The time for which failed logins count.
     pub login_interval: Duration,
@@ -72,6 +76,8 @@ impl Default for Settings {
             mode: Mode::Change,
             listen: Vec::new(),
             tls: TlsFiles::default(),
+            is_tls_off: false,
+            has_single_login: false,
             trusted_proxies: None,
             proxy_user_header: None,
             proxy_groups_header: None,
@@ -101,6 +107,10 @@ impl Settings {
         if self.tls.certificate.is_some() && self.listen.is_empty() {
             found.push("console.tls_certificate requires console.listen: the admin address does not use it".to_owned());
         }
+        if self.is_tls_off && self.tls.certificate.is_some() {
+            found
+                .push("console.tls_mode is \"off\", but console.tls_certificate is set: remove one of them".to_owned());
+        }
         found.extend(self.proxies().err());
         found.extend(crate::login::check_proxy_login(self));
         found
@@ -110,6 +120,12 @@ impl Settings {
     #[must_use]
     pub fn addresses(&self) -> &[String] {
         if self.mode == Mode::Off { &[] } else { &self.listen }
+    }
+
+    /// The same addresses, if they have TLS.
+    #[must_use]
+    pub fn secure_addresses(&self) -> &[String] {
+        if self.tls.certificate.is_some() { self.addresses() } else { &[] }
     }
 
     /// The largest form of a change. A browser sends a line end as six bytes, and a preview carries a file in Base64.

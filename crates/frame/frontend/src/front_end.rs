@@ -128,6 +128,8 @@ pub struct OpenContext<'a> {
     pub ports: Vec<Port>,
     /// Whether the members encrypt what they say to each other.
     pub encrypted_peers: bool,
+    /// The listen addresses of the web console that have TLS.
+    pub console: &'a [String],
 }
 
 impl OpenContext<'_> {

@@ -76,7 +76,7 @@ async fn open(context: OpenContext<'_>) -> OpenResult {
     let settings = context.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, context.base, &["h2", "http/1.1"])?;
     let auth = Auth::open(&settings.auth, context.base)?;
-    let advice = PortAdvice::new(&context.ports);
+    let advice = PortAdvice::new(&context.ports, context.console);
     context.serve_with(options, |incoming, member, shutdown| start(settings, auth, advice, incoming, member, shutdown))
 }
 

@@ -50,7 +50,8 @@ impl Plan {
                 for (port, address) in planned.front_end.ports.iter().zip(&planned.addresses) {
                     ports.push(bind(&Listen::at(address)).await.expect("the port is free").named(port.name));
                 }
-                let opening = OpenContext { settings: &planned.settings, base, data: base, ports, encrypted_peers };
+                let opening =
+                    OpenContext { settings: &planned.settings, base, data: base, ports, encrypted_peers, console: &[] };
                 opened.push((planned.front_end.open)(opening).await.expect("the settings are valid"));
             }
             let running = node::start(self.options.clone(), self.protocols.clone()).await.expect("the member starts");

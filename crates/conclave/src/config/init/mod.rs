@@ -124,6 +124,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     plan.set("admin.anonymous_role", "monitor");
     plan.set("admin.operators_file", "operators");
     plan.set("admin.readers_file", "readers");
+    plan.set("console.single_login", "true");
     let account = format!("{operator}:{}\n", password()?);
     plan.files.insert(Path::new(CLIENTS).join("operator.credentials"), account.clone());
     plan.files.insert(Path::new(CLIENTS).join("members-ca.pem"), authority.own().certificate);

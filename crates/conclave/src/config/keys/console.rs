@@ -7,16 +7,28 @@ use super::Configuration;
 
 const DAY: u64 = 86_400;
 
-pub(super) const MODE: &[SettingKey<Configuration>] = &[key(
-    "console.mode",
-    Kind::Choice(
-        |c| c.console.mode.name(),
-        |c, word| c.console.mode = Mode::ALL.into_iter().find(|mode| mode.name() == word).unwrap_or(Mode::Off),
-        &["off", "see", "change"],
+pub(super) const MODE: &[SettingKey<Configuration>] = &[
+    key(
+        "console.mode",
+        Kind::Choice(
+            |c| c.console.mode.name(),
+            |c, word| c.console.mode = Mode::ALL.into_iter().find(|mode| mode.name() == word).unwrap_or(Mode::Off),
+            &["off", "see", "change"],
+        ),
+        Presence::Default,
+        "Web console at `/console/` of the admin address. With `see`, it refuses all changes. With `change`, a change needs a login.",
     ),
-    Presence::Default,
-    "Web console at `/console/` of the admin address. With `see`, it refuses all changes. With `change`, a change needs a login.",
-)];
+    key(
+        "console.tls_mode",
+        Kind::Choice(
+            |c| if c.console.is_tls_off { "off" } else { "auto" },
+            |c, word| c.console.is_tls_off = word == "off",
+            &["auto", "off"],
+        ),
+        Presence::Default,
+        "With `off`, `console.listen` serves plain HTTP and inherits no certificate from `[tls]`. Use it behind a proxy on the same machine.",
+    ),
+];
 
 pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// Further addresses that serve only the console. Their clients have the role `monitor` until they log in.
@@ -38,11 +50,14 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     "console.operator_groups": console.operator_groups => OptionalText;
     /// Groups whose users are readers, separated by commas.
     "console.reader_groups": console.reader_groups => OptionalText;
+    /// Logged-in readers see the names in all protocols, and operators also the values, without a login to the protocol.
+    /// A change still needs the rights of the protocol's user.
+    "console.single_login": console.has_single_login => Flag;
     /// Maximum number of logged-in browsers. Beyond it the least recently used session ends: the same user's first, an operator's last.
     "console.sessions": console.sessions => Count(1, 65_536);
     /// Time after which a login ends. A restart of the member ends it too.
     "console.session_timeout": console.session_timeout => Time(seconds(60), seconds(30 * DAY));
-    /// Maximum number of failed logins of one client address in `console.login_interval`. Further logins are refused.
+    /// Number of failed logins of one client address in `console.login_interval`, after which it gets one login a second.
     "console.login_attempts": console.login_attempts => Count(1, 1_000_000);
     /// Time for which failed logins count.
     "console.login_interval": console.login_interval => Time(seconds(1), seconds(DAY));

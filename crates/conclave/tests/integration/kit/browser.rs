@@ -29,6 +29,7 @@ const KEY: &str = "browsed";
 const CALLER: Caller = Caller {
     address: SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0),
     is_operator: true,
+    sees_all: false,
     login: None,
 };
 

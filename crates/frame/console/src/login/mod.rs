@@ -6,9 +6,11 @@
 //! | `open_sessions` | their list for an operator, and the end of one |
 //! | `link` | the link of `conclave console`, which opens an operator's session |
 //! | `page` | the login with a password, and the logout |
+//! | `guesses` | the limit on wrong passwords |
 //! | `proxy` | the user that a trusted proxy names |
 //! | `secret` | random secrets and their digests |
 
+mod guesses;
 mod link;
 mod open_sessions;
 mod page;
@@ -23,7 +25,6 @@ use admin::Admin;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
-use frontend::credentials::Attempts;
 
 pub(crate) use link::link_route;
 pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
@@ -32,6 +33,7 @@ pub(crate) use page::{give_back_attempt, take_attempt};
 pub(crate) use proxy::check as check_proxy_login;
 pub(crate) use sessions::{Session, Staff};
 
+use self::guesses::Guesses;
 use self::link::Codes;
 use self::sessions::Sessions;
 use crate::query::Link;
@@ -52,7 +54,7 @@ pub(crate) struct Logins {
     cookie: String,
     sessions: Mutex<Sessions>,
     codes: Mutex<Codes>,
-    attempts: Mutex<Attempts>,
+    guesses: Guesses,
     /// The form token of a user of a proxy follows from this secret.
     proxy_secret: String,
 }
@@ -64,7 +66,7 @@ impl Logins {
             sessions: Mutex::new(Sessions::new(settings.sessions)),
             codes: Mutex::default(),
             proxy_secret: secret::generate(),
-            attempts: Mutex::new(Attempts::new(settings.login_attempts, settings.login_interval)),
+            guesses: Guesses::new(settings),
         }
     }
 
@@ -92,6 +94,11 @@ impl Logins {
 }
 
 impl Console {
+    /// The user that a trusted proxy names, also one without a role.
+    pub(crate) fn proxy_user(&self, head: &Parts) -> Option<String> {
+        proxy::name(&self.settings, &self.proxies, head)
+    }
+
     /// The session of a request: that of its cookie, with the role that a proxy gives its user.
     pub(crate) fn session(&self, client: &Client, head: &Parts) -> Option<Arc<Session>> {
         let (logins, now) = (&self.logins, Instant::now());
@@ -100,6 +107,11 @@ impl Console {
             |staff: &Staff| staff.account.as_ref().is_some_and(|account| !self.admin.accounts().is_valid(account));
         if let Some(revoked) = stored.take_if(|session| session.staff.as_ref().is_some_and(is_revoked)) {
             lock(&logins.sessions).close(&revoked);
+        }
+        // The next user of a browser must not get the logins of the one before.
+        let proxy_user = self.proxy_user(head);
+        if let Some(foreign) = stored.take_if(|session| proxy_user.is_some() && session.proxy_user != proxy_user) {
+            lock(&logins.sessions).close(&foreign);
         }
         let named = proxy::user(&self.settings, &self.proxies, head);
         let Some((name, role)) = named.filter(|(_, role)| stored.as_ref().is_none_or(|stored| stored.role() < *role))
@@ -114,6 +126,7 @@ impl Console {
 /// Opens `session` in place of the request's, and sends the browser to `next`. A secret from before the login is worthless then.
 fn open(context: &Context, mut session: Session, next: &Link) -> Answer {
     session.address = Some(context.client.address.ip());
+    session.proxy_user.clone_from(&context.proxy_user);
     let (logins, limit) = (&context.console.logins, context.console.settings.sessions);
     let secret = lock(&logins.sessions).open(session, context.session.as_ref(), Instant::now());
     let full = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, words::too_many_sessions(context.language, limit));

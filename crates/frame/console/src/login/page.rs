@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use admin::Account;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
 use frontend::audit::{Kind, Outcome};
-use frontend::view::browser::{BrowseErrorKind, Login};
+use frontend::view::browser::{BrowseErrorKind, Login, secure_console_url};
 use maud::{Markup, html};
 use tracing::{info, warn};
 
@@ -14,7 +14,7 @@ use crate::html::{self, Page, Section, Tone};
 use crate::query::{Link, Query};
 use crate::router::check_token;
 use crate::words::login as words;
-use crate::{Answer, Context, Refusal, redirect};
+use crate::{Answer, Context, Refusal, preferences, redirect};
 
 /// The choice in the form for named operators and readers.
 const ACCOUNTS: &str = "conclave";
@@ -31,6 +31,7 @@ pub(super) async fn log_in(context: Context) -> Answer {
     let (before, ends) = (context.session.as_deref(), Instant::now() + context.console.settings.session_timeout);
     let checked = match protocol {
         ACCOUNTS => check_account(&context)
+            .await
             .map(|account| (account.name.clone(), Session::of_staff(before, account.into(), ends))),
         _ => (check_password(&context, protocol).await)
             .map(|login| (login.user.clone(), Session::with_login(before, protocol, login, ends))),
@@ -44,7 +45,14 @@ pub(super) async fn log_in(context: Context) -> Answer {
     };
     info!(user = html::visible(&user), client = %context.client.address.ip(), protocol, "console login");
     context.audit(Kind::Login).user(&user).operation("login").subject(protocol).end(Outcome::Ok);
-    open(&context, session, &next_page(&context.query))
+    let mut next = next_page(&context.query);
+    // The user of a protocol comes for its data.
+    if protocol != ACCOUNTS && next.page() == Link::default().page() {
+        next = Link::to("data").with("protocol", protocol);
+    }
+    let mut response = open(&context, session, &next)?;
+    preferences::remember_login(protocol, &context.form, response.headers_mut());
+    Ok(response)
 }
 
 pub(super) async fn log_out(context: Context) -> Answer {
@@ -70,16 +78,16 @@ fn credentials(context: &Context) -> Result<(String, String), Refusal> {
     Ok((user, password))
 }
 
-/// Counts a guess of a password against `console.login_attempts`.
-pub(crate) fn take_attempt(context: &Context) -> Result<(), Refusal> {
-    lock(&context.console.logins.attempts).take(context.client.address.ip(), Instant::now()).map_err(|wait| {
+/// Counts a guess of a password against `console.login_attempts`, and waits for its turn.
+pub(crate) async fn take_attempt(context: &Context) -> Result<(), Refusal> {
+    context.console.logins.guesses.take(context.client.address.ip()).await.map_err(|wait| {
         Refusal::new(StatusCode::TOO_MANY_REQUESTS, words::too_many_attempts(context.language, wait.as_secs() + 1))
     })
 }
 
 /// The attempt was no wrong guess.
 pub(crate) fn give_back_attempt(context: &Context) {
-    lock(&context.console.logins.attempts).give_back(context.client.address.ip());
+    context.console.logins.guesses.give_back(context.client.address.ip());
 }
 
 /// A protocol does not tell whether its user exists, so the line names only accounts.
@@ -92,9 +100,9 @@ fn note_failure(context: &Context, protocol: &str, known_user: Option<&str>) {
         .end(Outcome::Denied);
 }
 
-fn check_account(context: &Context) -> Result<Account, Refusal> {
+async fn check_account(context: &Context) -> Result<Account, Refusal> {
     let ((user, password), accounts) = (credentials(context)?, context.admin().accounts());
-    take_attempt(context)?;
+    take_attempt(context).await?;
     let Some(account) = accounts.find(&user, &password) else {
         note_failure(context, ACCOUNTS, accounts.known(&user));
         return Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::WRONG_ACCOUNT)));
@@ -108,7 +116,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
     let (user, password) = credentials(context)?;
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
-    take_attempt(context)?;
+    take_attempt(context).await?;
     let caller = context.login_caller(protocol);
     match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
         Ok(login) if login.is_verified => {
@@ -129,7 +137,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
                 _ => StatusCode::SERVICE_UNAVAILABLE,
             };
             if status == StatusCode::SERVICE_UNAVAILABLE {
-                // The password was not judged. Retries during an outage must not lock the user out afterwards.
+                // The password was not judged. Retries during an outage must not slow the user down afterwards.
                 give_back_attempt(context);
             } else {
                 warn!(%client, protocol, error = html::visible(&error.message), "console login failed");
@@ -169,6 +177,10 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
         html::empty(language.of(words::NO_LOGINS))
     } else if context.client.is_confidential {
         html! { p { (language.of(words::AS_USER_ABOUT)) } (form(context, &protocols)) }
+    } else if let Some(url) = secure_url(context) {
+        let target = format!("{url}{}", Link::of("login", context.query.clone()));
+        let sentence = html! { (language.of(words::LOG_IN_THERE)) " " a id="secure-login" href=(target) { (url) } };
+        html::notice(Tone::Warning, sentence)
     } else {
         html::notice(Tone::Warning, html! { (language.of(words::NOT_ENCRYPTED)) })
     };
@@ -191,6 +203,11 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
     Page::new(Section::Other, language.of(words::LOG_IN), body)
 }
 
+/// The URL of this console with TLS.
+fn secure_url(context: &Context) -> Option<String> {
+    secure_console_url(context.console.settings.secure_addresses(), context.headers.get(header::HOST)?.to_str().ok()?)
+}
+
 /// A browser sends no cookie with a link from another site. So a user with a session may arrive here from a refusal.
 fn logged_in(context: &Context) -> Markup {
     let language = context.language;
@@ -202,6 +219,7 @@ fn logged_in(context: &Context) -> Markup {
 fn form(context: &Context, protocols: &[(&str, &str)]) -> Markup {
     let language = context.language;
     let chosen = context.form.text("protocol").or_else(|| context.query.text("protocol"));
+    let chosen = chosen.or_else(|| preferences::last_login(&context.headers));
     let user =
         context.form.text("user").filter(|user| user.len() <= TEXT_BYTES_MAX && !user.contains(char::is_control));
     let protocol = html! {
@@ -218,6 +236,8 @@ fn form(context: &Context, protocols: &[(&str, &str)]) -> Markup {
         (html::field(language.of(words::PROTOCOL), protocol))
         (html::field(language.of(words::USER), user))
         (html::field(language.of(words::PASSWORD), password))
+        // The script fills in the browser's offset.
+        input id="login-zone" type="hidden" name=(preferences::LOGIN_ZONE);
         (html::button(language.of(words::LOG_IN)))
     };
     html::form(&context.viewer(), &Link::to("login").with("next", next_page(&context.query).to_string()), fields)

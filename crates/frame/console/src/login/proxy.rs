@@ -10,24 +10,32 @@ use crate::Settings;
 /// The longest name of a user.
 const NAME_BYTES_MAX: usize = 256;
 
-/// The name and the role of the user. Only the console's own addresses take them, because a proxy must pass each request there.
-pub(super) fn user(settings: &Settings, proxies: &Proxies, head: &Parts) -> Option<(String, Role)> {
-    let (user_header, groups_header) =
-        settings.proxy_user_header.as_deref().zip(settings.proxy_groups_header.as_deref())?;
+/// The name of the user. Only the console's own addresses take it, because a proxy must pass each request there.
+pub(super) fn name(settings: &Settings, proxies: &Proxies, head: &Parts) -> Option<String> {
     head.extensions.get::<OwnAddress>()?;
     head.extensions.get::<Connection>().filter(|connection| proxies.contain(connection.address.ip()))?;
-    // With two such headers, the proxy has appended its own to that of the browser.
-    let only = |name: &str| head.headers.get(name).filter(|_| head.headers.get_all(name).iter().count() == 1);
-    let name = only(user_header).filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))?;
-    let groups: Vec<&[u8]> =
-        only(groups_header)?.as_bytes().split(|byte| *byte == b',').map(<[u8]>::trim_ascii).collect();
+    let sent = only(head, settings.proxy_user_header.as_deref()?)?;
+    (1..=NAME_BYTES_MAX).contains(&sent.len()).then(|| String::from_utf8_lossy(sent).into_owned())
+}
+
+/// The value of a header that comes once. With two, the proxy has appended its own to that of the browser.
+fn only<'a>(head: &'a Parts, header: &str) -> Option<&'a [u8]> {
+    let value = head.headers.get(header)?.as_bytes();
+    (head.headers.get_all(header).iter().count() == 1).then_some(value)
+}
+
+/// The name and the role of a user whose groups have a role.
+pub(super) fn user(settings: &Settings, proxies: &Proxies, head: &Parts) -> Option<(String, Role)> {
+    let name = name(settings, proxies, head)?;
+    let groups = only(head, settings.proxy_groups_header.as_deref()?)?;
+    let groups: Vec<&[u8]> = groups.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).collect();
     let has = |wanted: &Option<String>| {
         let mut wanted = wanted.iter().flat_map(|list| list.split(',')).map(str::trim);
         wanted.any(|group| !group.is_empty() && groups.contains(&group.as_bytes()))
     };
     let roles = [(Role::Operator, &settings.operator_groups), (Role::Reader, &settings.reader_groups)];
     let (role, _) = roles.into_iter().find(|(_, wanted)| has(wanted))?;
-    Some((String::from_utf8_lossy(name.as_bytes()).into_owned(), role))
+    Some((name, role))
 }
 
 /// The keys that are invalid, or missing beside the others.

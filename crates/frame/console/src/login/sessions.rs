@@ -45,6 +45,8 @@ pub(crate) struct Session {
     pub(crate) form_token: String,
     /// The address of its last login.
     pub(super) address: Option<IpAddr>,
+    /// The user that a proxy named at that login.
+    pub(super) proxy_user: Option<String>,
     ends: Instant,
 }
 
@@ -52,7 +54,15 @@ impl Session {
     /// A session of an operator or a reader, with the logins of the one before.
     pub(crate) fn of_staff(before: Option<&Session>, staff: Staff, ends: Instant) -> Session {
         let logins = before.map(|before| before.logins.clone()).unwrap_or_default();
-        Session { staff: Some(staff), is_by_proxy: false, logins, form_token: secret::generate(), address: None, ends }
+        Session {
+            staff: Some(staff),
+            is_by_proxy: false,
+            logins,
+            form_token: secret::generate(),
+            address: None,
+            proxy_user: None,
+            ends,
+        }
     }
 
     /// The session of one request through a proxy, with the logins of its cookie. Without one, its forms have `form_token`.
@@ -67,7 +77,15 @@ impl Session {
         logins.insert(protocol.to_owned(), login);
         let staff = before.filter(|before| !before.is_by_proxy).and_then(|before| before.staff.clone());
         let ends = before.map_or(ends, |before| before.ends);
-        Session { staff, is_by_proxy: false, logins, form_token: secret::generate(), address: None, ends }
+        Session {
+            staff,
+            is_by_proxy: false,
+            logins,
+            form_token: secret::generate(),
+            address: None,
+            proxy_user: None,
+            ends,
+        }
     }
 
     /// Its role for the cluster.

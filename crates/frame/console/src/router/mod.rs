@@ -150,8 +150,12 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
         Err(refusal) => Err(refusal),
     };
     // A login has its own line.
-    let is_denied =
-        matches!(answer, Err(Refusal::LoginNeeded { .. } | Refusal::Failed { status: StatusCode::FORBIDDEN, .. }));
+    let is_denied = matches!(
+        answer,
+        Err(Refusal::LoginNeeded { .. }
+            | Refusal::NoPermission { .. }
+            | Refusal::Failed { status: StatusCode::FORBIDDEN, .. })
+    );
     if is_denied && route.need != Need::Nothing {
         context
             .audit(audit::Kind::Refusal)
@@ -172,7 +176,11 @@ fn admit(context: &Context, need: Need) -> Result<(), Refusal> {
         return Ok(());
     }
     let detail = if need == Need::Data { words::NEEDS_ANY_LOGIN } else { words::NEEDS_OPERATOR };
-    Err(Refusal::LoginNeeded { protocol: None, detail: context.language.of(detail).to_owned() })
+    let detail = context.language.of(detail).to_owned();
+    if context.is_logged_in() {
+        return Err(Refusal::NoPermission { protocol: None, detail });
+    }
+    Err(Refusal::LoginNeeded { protocol: None, detail })
 }
 
 /// The form of a change, if the mode, the session and the form's token allow one.

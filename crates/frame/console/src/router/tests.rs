@@ -7,7 +7,7 @@ use frontend::view::browser::Login;
 use tower_service::Service as _;
 
 use super::*;
-use crate::login::Session;
+use crate::login::{Session, Staff};
 use crate::words::Language;
 use crate::{LINK_PATH, LinkReport, Mode, Settings};
 
@@ -267,4 +267,36 @@ fn a_login_gives_rights_only_to_its_protocol_and_only_if_it_is_verified() {
     assert_eq!(rights(&with(Role::Reader, Some(false)), "one"), "+--+-");
     assert_eq!(rights(&with(Role::Operator, Some(false)), "one"), "++-+-");
     assert_eq!(rights(&operator, "one"), "+++++");
+}
+
+#[test]
+fn a_single_login_opens_no_change_and_no_value_for_a_reader() {
+    let before = Context::for_test(Language::English);
+    let console = Console::for_test(Settings { has_single_login: true, ..Settings::default() });
+    let operator = Context { console, ..before.clone() };
+    // Names, values and changes.
+    let sees_all = |context: &Context| {
+        let callers = [context.caller("one"), context.value_caller("one"), context.changing_caller("one")];
+        callers.map(|caller| caller.is_ok_and(|caller| caller.sees_all))
+    };
+    assert_eq!(sees_all(&before), [false; 3]);
+    assert_eq!(sees_all(&operator), [true, true, false]);
+
+    let ends = std::time::Instant::now();
+    let reader = Session::of_staff(None, Staff { role: Role::Reader, ..Staff::operator() }, ends);
+    let login = Login { user: "u".to_owned(), token: Vec::new(), is_verified: true };
+    let with_login = Session::with_login(Some(&reader), "one", login, ends);
+    let with = |session| Context { session: Some(Arc::new(session)), ..operator.clone() };
+    assert_eq!(sees_all(&with(reader)), [true, false, false]);
+    assert_eq!(sees_all(&with(with_login)), [false; 3]);
+    let client = Client { role: Role::Operator, ..operator.client };
+    assert_eq!(sees_all(&Context { session: None, client, ..operator }), [false; 3]);
+}
+
+#[test]
+fn a_console_without_tls_takes_no_certificate() {
+    let mut settings = Settings { listen: vec!["127.0.0.1:7282".to_owned()], is_tls_off: true, ..Settings::default() };
+    assert_eq!(settings.check(), [""; 0]);
+    settings.tls.certificate = Some("console.pem".to_owned());
+    assert!(settings.check().iter().any(|found| found.starts_with("console.tls_mode")));
 }

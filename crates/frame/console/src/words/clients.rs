@@ -16,7 +16,7 @@ super::words! {
     REFUSALS: "Refusals", "拒绝次数";
     WATCHES: "Watches", "监听数";
     SLOWEST: "Slowest", "最慢请求";
-    THREAD_TIME: "CPU cores", "CPU 核数";
+    THREAD_TIME: "CPU use (cores)", "CPU 用量（核）";
     LEADER_WORK: "Leader's work/s", "领导者工作量/秒";
     MEMORY: "Memory", "内存";
     QUOTA: "Quota", "配额";

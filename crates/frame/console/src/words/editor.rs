@@ -23,6 +23,8 @@ super::words! {
     too_deep(limit): "The nesting is deeper than {limit} levels.", "嵌套超过 {limit} 层。";
     expands(limit): "Aliases or entities expand to more than {limit} nodes.", "别名或实体展开后超过 {limit} 个节点。";
     TAB: "A tab is not allowed here. Use spaces.", "此处不允许使用制表符，请改用空格。";
+    wide_space(code): "The line is indented with {code}, which counts as text. Use plain spaces.",
+        "此行用 {code} 缩进，该字符会被当作文本。请改用半角空格。";
     duplicate_key(key): "Duplicate key \"{key}\".", "键“{key}”重复。";
     UNKNOWN_ALIAS: "The alias has no complete anchor before it in this document.", "本文档中，此别名之前没有完整的锚点。";
     unknown_tag(tag): "Unknown tag {tag}. Put a text that starts with ! in quotes.", "未知标签 {tag}。以 ! 开头的文本须加引号。";

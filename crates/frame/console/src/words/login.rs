@@ -16,6 +16,8 @@ super::words! {
     NOT_ENCRYPTED: "This connection is not encrypted, so the console takes no password. Set console.listen and \
         console.tls_certificate, or name your proxy in console.trusted_proxies.",
         "此连接未加密，控制台不接受密码。请设置 console.listen 和 console.tls_certificate，或在 console.trusted_proxies 中指定代理。";
+    LOG_IN_THERE: "This connection is not encrypted, so the console takes no password. Log in at this address:",
+        "此连接未加密，控制台不接受密码。请在以下地址登录：";
     UNVERIFIED: "The user and the password match no account of this protocol. To use them for access control lists, log in as \
         an operator first.",
         "用户名和密码与该协议的任何账号都不匹配。若要将其用于访问控制列表，请先以运维人员的身份登录。";
@@ -32,6 +34,7 @@ super::words! {
         "会话过多：console.sessions 为 {limit}。请稍后重试。";
 
     LOGIN_REQUIRED: "Login required", "需要登录";
+    NO_PERMISSION: "No permission", "没有权限";
     INVALID: "Invalid request", "请求无效";
     NOT_ALLOWED: "Not allowed", "没有权限";
     NOT_FOUND: "Not found", "未找到";

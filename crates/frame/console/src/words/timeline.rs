@@ -28,6 +28,7 @@ super::words! {
     more_subjects(count): "and {count} more", "及另外 {count} 项";
     PARTIAL: "partly done", "部分成功";
     FAILED: "failed", "失败";
+    NOT_SAVED: "not saved", "未保存";
     UNKNOWN: "outcome unknown", "结果未知";
 
     LIMITS: "Limits of this list", "此列表的局限";

@@ -83,7 +83,7 @@ impl Password {
     /// The port has a password, and the caller has not logged in with it.
     pub fn admit(&self, caller: &Caller) -> BrowseResult<()> {
         let is_right = |login: &browser::Login| self.accepts(login.user.as_bytes(), &login.token);
-        if !self.is_required() || caller.login.as_ref().is_some_and(is_right) {
+        if !self.is_required() || caller.sees_all || caller.login.as_ref().is_some_and(is_right) {
             return Ok(());
         }
         let message = "the port has a password: log in. The user is `default`, unless the configuration names another";

@@ -4,6 +4,7 @@
 //! So names, fields, tables and errors hold no values and no secrets.
 
 pub mod accounts;
+mod address;
 mod clients;
 mod entry;
 mod error;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 
 use node::{Failure, Handle, Reason, View};
 
+pub use address::secure_console_url;
 pub use clients::{ItemClient, ItemClients};
 pub use entry::{Action, Entry, History, HistoryQuery, Table, Version};
 pub use error::{BrowseError, BrowseErrorKind, BrowseResult};
@@ -40,7 +42,7 @@ use crate::BoxFuture;
 ///
 /// The plain methods run on blocking threads of the protocol's runtime. They read one [`readable_state`] and need no leader.
 /// The futures run on that runtime. Every argument comes from a client: an unknown collection is [`BrowseErrorKind::NotFound`].
-/// Each method with a caller checks it as the protocol's own port would.
+/// Each method with a caller checks it as the protocol's own port would, unless it has [`Caller::sees_all`].
 pub trait Browser: Send + Sync {
     /// Its collections, the most used one first.
     fn collections(&self) -> &'static [Collection];
@@ -249,6 +251,8 @@ pub struct Caller {
     pub address: SocketAddr,
     /// The caller has the admin role `operator`. That replaces a client certificate, but never a protocol's login.
     pub is_operator: bool,
+    /// The caller reads as the protocol's administrator, whatever its login is. The console never sets this for a change or a login.
+    pub sees_all: bool,
     /// The caller's last login to this protocol.
     pub login: Option<Login>,
 }
@@ -259,7 +263,8 @@ impl Caller {
     /// # Errors
     /// The port demands them, and the caller is no operator and has no verified login.
     pub fn check_certificate(&self, is_demanded: bool) -> BrowseResult<()> {
-        if !is_demanded || self.is_operator || self.login.as_ref().is_some_and(|login| login.is_verified) {
+        let is_verified = self.login.as_ref().is_some_and(|login| login.is_verified);
+        if !is_demanded || self.is_operator || self.sees_all || is_verified {
             return Ok(());
         }
         let message =

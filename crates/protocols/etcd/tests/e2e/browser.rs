@@ -53,7 +53,7 @@ impl User {
     /// An operator without a login.
     async fn of(server: &TestServer) -> User {
         within(server.member.handle().until_caught_up()).await;
-        let caller = Caller { address: ([127, 0, 0, 1], 7).into(), is_operator: true, login: None };
+        let caller = Caller { address: ([127, 0, 0, 1], 7).into(), is_operator: true, sees_all: false, login: None };
         User { browser: server.view.browser().unwrap(), caller }
     }
 

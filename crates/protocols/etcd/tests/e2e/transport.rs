@@ -33,7 +33,7 @@ fn described(stated: &[(&str, &str)]) -> Section {
 }
 
 fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> OpenContext<'a> {
-    OpenContext { settings, base, data: base, ports, encrypted_peers: false }
+    OpenContext { settings, base, data: base, ports, encrypted_peers: false, console: &[] }
 }
 
 /// Serves the member a second time, as the program does it.

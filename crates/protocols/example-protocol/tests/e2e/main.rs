@@ -146,7 +146,7 @@ async fn the_view_shows_counters_and_the_clients_of_both_ports() {
 }
 
 fn caller(is_operator: bool) -> Caller {
-    Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, login: None }
+    Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, sees_all: false, login: None }
 }
 
 #[tokio::test(flavor = "multi_thread")]

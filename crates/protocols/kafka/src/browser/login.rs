@@ -29,6 +29,9 @@ pub(super) fn log_in(shared: &Shared, user: String, password: &str) -> BrowseRes
 
 /// The rights of the caller, if the port would serve it.
 pub(super) fn rights<'s>(shared: &'s Shared, tables: Tables<'s>, caller: &Caller) -> BrowseResult<Rights<'s>> {
+    if caller.sees_all {
+        return Ok(Rights::unlimited());
+    }
     let settings = &shared.settings;
     let user = if settings.has_sasl() {
         let is_valid = |login: &&Login| {

@@ -17,7 +17,8 @@ async fn an_operator_sees_the_moves_of_a_drain_and_no_other_user_may_order_it() 
     first.start_broker(1, member.address).await;
     assert_eq!(first.forward("ada", &creation("orders", 4), 7).await.unwrap().topics[0].error_code, 0);
     let browser = member.running.views[0].browser().unwrap();
-    let operator = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
+    let operator =
+        Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, sees_all: false, login: None };
     let request = |task, broker: &str| TaskRequest { task, names: vec![broker.into()], ..TaskRequest::default() };
     let preview =
         |task, broker| browser.preview(&operator, "brokers", &request(task, broker)).map_err(|error| error.kind);

@@ -180,7 +180,8 @@ async fn the_console_takes_the_users_of_the_port_and_applies_their_acls() {
     add_carol(&mut broker).await;
 
     let browser = member.running.views[0].browser().unwrap();
-    let operator = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
+    let operator =
+        Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, sees_all: false, login: None };
     let refusal = |caller: &Caller| browser.list(caller, "brokers", &Query::default()).err().map(|error| error.kind);
     assert_eq!(refusal(&operator), Some(LoginNeeded));
     for (user, password) in [("broker", "guess"), ("broker", ""), ("carol", "secret"), ("nobody", "")] {

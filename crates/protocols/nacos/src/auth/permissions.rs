@@ -55,10 +55,11 @@ fn or<'a>(text: &'a str, default: &'a str) -> &'a str {
 }
 
 pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resource<'_>) -> bool {
-    let Some(user) = accounts::user(state, name) else { return false };
+    // The console reads under this name also before the first login has created that user.
     if name == ADMINISTRATOR {
         return true;
     }
+    let Some(user) = accounts::user(state, name) else { return false };
     let Some(parts) = resource.parts() else { return matches!(resource, Resource::Any) };
     let letter = if action == Action::Read { 'r' } else { 'w' };
     let mut permissions = user.roles.iter().flat_map(|role| accounts::role(state, role).permissions);

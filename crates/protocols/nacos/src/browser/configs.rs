@@ -34,7 +34,13 @@ pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
     };
     let id = namespaces::resolve(view, typed);
     let mut listing = list_by_id(view, user, &Query { folder: format!("{id}/{rest}").into(), ..query.clone() });
+    let rights = ReadRights::for_writing(view, user);
     for row in &mut listing.rows {
+        row.can_put = row.kind == RowKind::Item
+            && split(&row.name).is_some_and(|[namespace, group, data_id]| {
+                let key = ConfigKey::new(namespace, group, data_id);
+                rights.allows(Resource::Config { namespace: &key.namespace, group: &key.group, name: &key.data_id })
+            });
         row.name = [typed.as_bytes(), &row.name[id.len()..]].concat();
     }
     listing
@@ -57,6 +63,7 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
             if !query.is_for_view {
                 let details = config.as_ref().map(|config| &config.details);
                 let row = row
+                    .field("group", split(found.name).map(|[_, group, _]| group))
                     .field("description", details.and_then(|details| optional(&details.description)))
                     .field("tags", details.and_then(|details| optional(&details.config_tags)));
                 let variants = Some(others(&checksums).count()).filter(|count| *count > 0);

@@ -50,6 +50,7 @@ frontend::labels! {
         ephemeral: "Ephemeral", "临时实例";
         ephemeral_instances: "Ephemeral instances", "临时实例数";
         fencing_token: "Fencing token", "防护令牌";
+        group: "Group", "分组";
         healthy: "Healthy", "健康状态";
         healthy_instances: "Healthy instances", "健康实例数";
         held_by: "Kept alive by", "保活方式";
@@ -60,6 +61,7 @@ frontend::labels! {
         may_read: "May read", "可读";
         may_write: "May write", "可写";
         md5: "MD5", "MD5";
+        metadata: "Metadata", "元数据";
         modified_unix_milliseconds: "Changed", "修改时间";
         module: "Module", "模块";
         namespace_name: "Namespace", "命名空间";

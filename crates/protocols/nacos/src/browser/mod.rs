@@ -28,6 +28,7 @@ use crate::auth;
 use crate::error::Error;
 use crate::serve::{Caller, Shared};
 use crate::tables::PROTOCOL;
+use crate::tables::accounts::ADMINISTRATOR;
 
 const CONFIGURATIONS: &str = "configurations";
 const SERVICES: &str = "services";
@@ -299,6 +300,9 @@ fn identify(shared: &Shared, caller: &browser::Caller) -> BrowseResult<Caller> {
         let without_login = browser::Caller { login: None, ..*caller };
         without_login.check_certificate(shared.settings.listener.demands_certificates())?;
         return Ok(anonymous(shared, caller));
+    }
+    if caller.sees_all {
+        return Ok(Caller { user: Some(ADMINISTRATOR.into()), ..anonymous(shared, caller) });
     }
     let login = caller.login.as_ref().ok_or_else(|| login_needed("authentication is on: log in as a user of Nacos"))?;
     let user = auth::user_of_own_token(shared, &String::from_utf8_lossy(&login.token));

@@ -227,6 +227,8 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
     let instances = all.iter().map(|listed| {
         let own = address_name(&listed.instance.address);
         let row = instance_row(Row::new(&own), listed).link(INSTANCES, format!("{service}/{own}"));
+        let pairs: Vec<_> = listed.instance.metadata.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let row = row.value_field("metadata", optional(&pairs.join(", ")));
         if may_write { row.action(switch(&listed.instance)).task(&EDIT_INSTANCE, &own) } else { row }
     });
     let entry = Entry::of(service_row(Row::new(name), &all))

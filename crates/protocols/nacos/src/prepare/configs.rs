@@ -104,7 +104,8 @@ pub(super) fn remove(context: &Context, transaction: &mut Transaction<'_>, remov
             transaction.delete(IDS, &old.id.to_be_bytes());
         }
         set_checksum(transaction, key, &remove.variant, None);
-        record(context, transaction, key, "was removed", &remove.author, &old);
+        let action = if old.variant.is_empty() { "was removed" } else { "had its gray content removed" };
+        record(context, transaction, key, action, &remove.author, &old);
         history::add(transaction, key, "D", &remove.author, old, remove.retention);
     }
     Verdict::Done

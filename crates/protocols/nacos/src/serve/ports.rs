@@ -6,6 +6,7 @@ use std::time::Instant;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, HOST};
 use axum::response::{Html, IntoResponse as _, Response};
+use frontend::view::browser::secure_console_url;
 use frontend::{CLIENT_PORT, Port};
 use node::LogThrottle;
 use settings::translation::Address;
@@ -27,6 +28,8 @@ const SHARED: &str = "this connection has had a stream already. \
 pub(crate) struct PortAdvice {
     pub(super) main: u16,
     grpc: u16,
+    /// The listen addresses of the web console that have TLS.
+    console: Vec<String>,
     wrong_port_lines: LogThrottle,
     missing_port_lines: LogThrottle,
     split_lines: LogThrottle,
@@ -34,7 +37,7 @@ pub(crate) struct PortAdvice {
 }
 
 impl PortAdvice {
-    pub(crate) fn new(ports: &[Port]) -> PortAdvice {
+    pub(crate) fn new(ports: &[Port], console: &[String]) -> PortAdvice {
         let number = |name: &str| {
             let port = ports.iter().find(|port| port.name() == name);
             port.and_then(|port| port.local_addr().ok()).map_or(0, |address| address.port())
@@ -42,6 +45,7 @@ impl PortAdvice {
         PortAdvice {
             main: number(CLIENT_PORT),
             grpc: number(GRPC_PORT),
+            console: console.to_vec(),
             wrong_port_lines: LogThrottle::default(),
             missing_port_lines: LogThrottle::default(),
             split_lines: LogThrottle::default(),
@@ -98,12 +102,15 @@ pub(super) fn note_split_connection(transport: &Transport) -> Error {
     Error::Unregistered(format!("Connection is unregistered. Cause: {SPLIT}."))
 }
 
-/// The URL of the web console of the member with this admin address. `asked` is the header `Host`.
-fn console_url(admin: &str, asked: &str) -> Option<String> {
+/// The URL of the web console of the member with this admin address. `asked` is the header `Host`. A `secure` address comes first.
+fn console_url(secure: &[String], admin: &str, asked: &str) -> Option<String> {
     let mut address = Address::read(admin)?;
     // A single member may know itself only by loopback.
     if let Some(asked) = Address::read(asked).filter(|_| address.is_loopback()) {
         address.host = asked.host;
+    }
+    if let Some(url) = secure_console_url(secure, &address.to_string()) {
+        return Some(url);
     }
     let is_plain = address.host.chars().all(|sign| sign.is_ascii_alphanumeric() || "-_.:[]".contains(sign));
     is_plain.then(|| format!("http://{address}/console/"))
@@ -114,11 +121,13 @@ pub(super) fn page(transport: &Transport, headers: &HeaderMap) -> Response {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let status = transport.shared.member.status();
     let admin = status.members.iter().find(|member| member.id == status.id).and_then(|own| own.client.get("admin"));
-    let (url, text) = (admin.and_then(|admin| console_url(admin, header(HOST))), advice_text(transport));
+    let url = admin.and_then(|admin| console_url(&transport.shared.advice.console, admin, header(HOST)));
+    let text = advice_text(transport);
     match url {
         Some(url) if header(ACCEPT).contains("text/html") => {
+            let start = if crate::auth::is_enabled(&transport.shared) { "login?protocol=nacos" } else { "" };
             let paragraphs = text.replace('\n', "<p>");
-            Html(format!("<!doctype html><title>Conclave</title><p>The web console is at <a href=\"{url}\">{url}</a><p>{paragraphs}")).into_response()
+            Html(format!("<!doctype html><title>Conclave</title><p>The web console is at <a href=\"{url}{start}\">{url}</a><p>{paragraphs}")).into_response()
         }
         Some(url) => format!("The web console is at {url}\n{text}").into_response(),
         None => text.into_response(),
@@ -146,9 +155,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_link_leads_to_the_console_with_tls_if_the_browser_reaches_it() {
+        let url = |listen: &str| console_url(&[listen.to_owned()], "10.0.0.1:7281", "balancer:8848").unwrap();
+        assert_eq!(url("0.0.0.0:7282"), "https://10.0.0.1:7282/console/");
+        assert_eq!(url("10.1.0.1:7282"), "https://10.1.0.1:7282/console/");
+        assert_eq!(url("127.0.0.1:7282"), "http://10.0.0.1:7281/console/");
+    }
+
+    #[test]
     fn the_link_to_the_console_names_a_host_that_the_browser_reaches_and_has_no_markup() {
-        assert_eq!(console_url("10.0.0.1:7281", "balancer:8848").unwrap(), "http://10.0.0.1:7281/console/");
-        assert_eq!(console_url("127.0.0.1:7281", "nacos.example:8848").unwrap(), "http://nacos.example:7281/console/");
-        assert!(console_url("127.0.0.1:7281", "\"><b>:8848").is_none_or(|url| !url.contains('<')));
+        assert_eq!(console_url(&[], "10.0.0.1:7281", "balancer:8848").unwrap(), "http://10.0.0.1:7281/console/");
+        assert_eq!(
+            console_url(&[], "127.0.0.1:7281", "nacos.example:8848").unwrap(),
+            "http://nacos.example:7281/console/"
+        );
+        assert!(console_url(&[], "127.0.0.1:7281", "\"><b>:8848").is_none_or(|url| !url.contains('<')));
     }
 }

@@ -58,7 +58,8 @@ fn search(wanted: &str, in_values: bool) -> Query {
 
 impl Console {
     fn operator(member: &Member) -> Console {
-        let caller = Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, login: None };
+        let caller =
+            Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, sees_all: false, login: None };
         Console { browser: member.view.browser().unwrap(), caller }
     }
 
@@ -298,7 +299,9 @@ async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
         list["hosts"].as_array().unwrap().iter().map(|host| host["port"].as_u64().unwrap()).collect::<Vec<_>>()
     };
     let entry = console.read("services", service).unwrap();
-    assert!(!format!("{entry:?}").contains("secret"), "metadata are values");
+    let instance = &entry.tables[0].rows[0];
+    assert!(format!("{:?}", instance.value_field).contains("key=secret"));
+    assert!(!format!("{:?} {:?}", entry.fields, instance.fields).contains("secret"), "metadata are values");
     assert_labels(&console.browser.clients_of("services", service.as_bytes()).first[0].fields);
     let offline = &rows(&entry, "instances")[0].actions[0];
     console.act("services", service, offline.name, &offline.argument).await.unwrap();

@@ -9,7 +9,7 @@ use crate::eventually;
 use crate::member::Member;
 
 pub(crate) fn operator() -> Caller {
-    Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, login: None }
+    Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, sees_all: false, login: None }
 }
 
 pub(crate) fn why(member: &Member, key: &str) -> Result<String, UnknownSubject> {

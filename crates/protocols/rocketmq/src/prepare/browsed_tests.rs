@@ -14,7 +14,7 @@ use crate::labels::LABELS;
 use crate::settings::RocketMqSettings;
 
 fn caller(is_operator: bool) -> Caller {
-    Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator, login: None }
+    Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator, sees_all: false, login: None }
 }
 
 /// The controller alone knows the set `b`. The sets `a` and `a/x` share the topic `U`.

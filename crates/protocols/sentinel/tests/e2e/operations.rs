@@ -11,7 +11,7 @@ use crate::client::columns;
 use crate::member::{Member, PASSWORD};
 
 fn operator() -> Caller {
-    Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, login: None }
+    Caller { address: "127.0.0.9:0".parse().unwrap(), is_operator: true, sees_all: false, login: None }
 }
 
 fn why(member: &Member, name: &str) -> Result<String, UnknownSubject> {

@@ -49,6 +49,9 @@ pub(super) fn log_in(shared: &Shared, caller: &Caller, user: &str, password: &st
 
 /// The identities of the caller, if the client port would serve a client that has them.
 pub(super) fn identities(shared: &Shared, caller: &Caller) -> BrowseResult<Vec<Identity>> {
+    if caller.sees_all {
+        return Ok(vec![Identity::new(auth::SUPER, "")]);
+    }
     caller.check_certificate(shared.options.listener.demands_certificates())?;
     let identities = all(shared, caller, &proven(caller));
     if !is_accepted(shared, caller, &identities) {

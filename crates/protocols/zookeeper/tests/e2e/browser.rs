@@ -33,7 +33,8 @@ struct User {
 impl User {
     async fn operator(member: &Member) -> User {
         member.running.handle().caught_up().await.unwrap();
-        let caller = Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, login: None };
+        let caller =
+            Caller { address: "127.0.0.1:4000".parse().unwrap(), is_operator: true, sees_all: false, login: None };
         User { browser: member.view.browser().unwrap(), caller }
     }
 

@@ -32,7 +32,7 @@ async fn open_among(
     base: &Path,
     ports: Vec<Port>,
 ) -> Result<Box<dyn OpenedFrontEnd>, String> {
-    let opening = OpenContext { settings, base, data: base, ports, encrypted_peers };
+    let opening = OpenContext { settings, base, data: base, ports, encrypted_peers, console: &[] };
     (FRONT_END.open)(opening).await.map_err(|error| error.to_string())
 }
 

@@ -5,6 +5,7 @@ mod actions;
 mod configurations;
 mod editor;
 mod every_page;
+mod first_visit;
 mod jobs;
 mod lists;
 mod night;

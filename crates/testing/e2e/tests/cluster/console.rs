@@ -150,7 +150,7 @@ fn each_member_has_its_own_links_and_sessions_also_without_a_leader() {
 }
 
 #[test]
-fn a_protocols_login_gives_its_users_rights_and_guesses_are_limited() {
+fn a_protocols_login_gives_its_users_rights_and_guesses_lock_nobody_out() {
     let settings = [
         "admin.anonymous_role=monitor",
         "console.login_attempts=3",
@@ -193,7 +193,7 @@ fn a_protocols_login_gives_its_users_rights_and_guesses_are_limited() {
     let guesser = Visitor::of(&ensemble, "m1");
     assert_eq!(
         [guesser.log_in("etcd", "root", "wrong-password"), guesser.log_in("etcd", "root", "root-password")],
-        [403, 429]
+        [403, 303]
     );
     let log = logged(&ensemble, &["console login failed", "etcd"]);
     assert!(!log.contains("-password"), "{log}");

@@ -6,6 +6,7 @@ use axum::http::Method;
 use maud::{Markup, html};
 
 use super::place::Place;
+use super::syntax::Syntax;
 use crate::assets::{CODEMIRROR, EDITOR};
 use crate::html::{self, Tone};
 use crate::query::{Link, Query};
@@ -24,9 +25,23 @@ pub(super) fn area(place: &Place, label: &str, id: &str, name: &str, text: &str,
     html! {
         (html::field(label, area))
         div.editor hidden {
-            c-editor data-for=(id) data-syntax=[value_type] data-label=(label) data-control=(place.say(words::CONTROL_CHARACTER)) {}
+            c-editor data-for=(id) data-syntax=[value_type] data-label=(label) data-check=(place.link("syntax"))
+                data-control=(place.say(words::CONTROL_CHARACTER)) {}
+            p.fault role="status" {}
             p.note { (place.say(words::KEYS)) }
         }
+        (scripts())
+    }
+}
+
+/// A shown value, which gets colours and line numbers if its type is a known syntax.
+pub(super) fn coloured(value_type: Option<&str>, block: Markup) -> Markup {
+    let Some((name, title)) = value_type.and_then(Syntax::named).map(Syntax::texts) else { return block };
+    html! { c-code data-syntax=(name) data-label=(title) { (block) } (scripts()) }
+}
+
+fn scripts() -> Markup {
+    html! {
         script defer src=(CODEMIRROR.link()) {}
         script type="module" src=(EDITOR.link()) {}
     }

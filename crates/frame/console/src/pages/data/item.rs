@@ -153,7 +153,12 @@ pub(super) fn row_name(place: &Place, row: &Row) -> Markup {
 pub(super) fn related(place: &Place, table: &Table, links: impl Fn(&Row) -> Markup) -> Markup {
     let (language, first) = (place.language(), |row: &Row| row_name(place, row));
     let id = format!("rows-{}", table.name);
-    let shown = rows::table(&place.protocol, &id, &table.rows, first, links);
+    let with_value = |row: &Row| match row.value_field.as_deref() {
+        Some((name, value)) if place.may_read_values() => row.clone().field(name, value.clone()),
+        _ => row.clone(),
+    };
+    let all: Vec<Row> = table.rows.iter().map(with_value).collect();
+    let shown = rows::table(&place.protocol, &id, &all, first, links);
     let body = html! {
         @if shown.is_empty() { p.quiet { (place.say(words::NONE)) } } @else { (shown) }
         @if table.is_cut { p.note { (words::first_rows(language, table.rows.len())) } }

@@ -249,7 +249,8 @@ impl<'a> List<'a> {
     fn table(&self, listing: &Listing, offers: &Folder) -> Markup {
         let (place, tasks) = (self.place, choices::tasks(self.place, offers, true));
         let name = |row: &Row| html! { @if !tasks.is_empty() { (choices::pick(place, row)) } (self.name(row)) };
-        let table = rows::table(&place.protocol, "rows", &listing.rows, name, |row| self.children(row));
+        let links = |row: &Row| html! { (self.children(row)) (self.edit(row)) };
+        let table = rows::table(&place.protocol, "rows", &listing.rows, name, links);
         html! { @if tasks.is_empty() { (table) } @else { (choices::selection(place, self.folder, &tasks, &table)) } }
     }
 
@@ -281,6 +282,16 @@ impl<'a> List<'a> {
         let folder = self.place.folder_of_children(&row.name).filter(|_| row.kind == RowKind::Parent);
         let Some(folder) = folder else { return html! {} };
         html! { a.children href=(self.folder_link(&folder)) { (self.place.say(words::CHILDREN)) } }
+    }
+
+    /// The link to the editor of an item.
+    fn edit(&self, row: &Row) -> Markup {
+        let place = self.place;
+        html! {
+            @if row.can_put && place.may_change() && row.name.len() <= NAME_BYTES_MAX {
+                a.edit.nowrap href=(place.item_link("edit", &row.name)) { (place.say(words::EDIT)) }
+            }
+        }
     }
 
     /// The text in place of a table without rows.

@@ -48,6 +48,7 @@ pub(crate) fn routes(routes: &mut Routes) {
 
     routes.page("edit", Need::Data, edit::edit);
     routes.page("create", Need::Data, edit::create);
+    routes.question("syntax", Need::Data, syntax::first_fault);
     routes.change("preview", Need::Data, edit::preview);
     routes.change("save", Need::Data, edit::save);
 

@@ -1,6 +1,5 @@
 //! Collection of a request: links to its items and folders, calls of its browser, and their errors as pages.
 
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -299,8 +298,11 @@ impl Place {
         let (protocol, collection) = (self.protocol.name(), self.collection.name);
         let outcome =
             self.run(|browser, collection| async move { browser.change(&caller, collection, change).await }).await;
-        let logged = outcome.as_ref().copied().map_err(|error| error as &dyn Display);
-        self.context().log_change(action, Some(protocol), &[collection.as_bytes(), b" ", subject].concat(), logged);
+        let subject = [collection.as_bytes(), b" ", subject].concat();
+        match &outcome {
+            Ok(()) => self.context().log_change(action, Some(protocol), &subject, Ok(())),
+            Err(error) => self.context().log_failure(action, protocol, &subject, error),
+        }
         outcome
     }
 
@@ -319,6 +321,9 @@ impl Place {
     pub(super) fn refusal(&self, error: &BrowseError) -> Refusal {
         if self.needs_login(error) {
             let protocol = Some(self.protocol.base().name.to_owned());
+            if error.kind == BrowseErrorKind::NotAllowed {
+                return Refusal::NoPermission { protocol, detail: error.message.clone() };
+            }
             return Refusal::LoginNeeded { protocol, detail: error.message.clone() };
         }
         Refusal::new(meaning(error.kind).0, self.sentence(error))

@@ -49,7 +49,8 @@ impl Protocol {
 
     /// The lists that the user may open.
     pub(super) fn open_lists(&self, browser: &dyn Browser) -> Vec<&'static Collection> {
-        let caller = self.context.login_caller(self.base().name);
+        let base = self.base().name;
+        let caller = self.context.caller(base).unwrap_or_else(|_| self.context.login_caller(base));
         browser.collections().iter().filter(|list| browser.may_open(&caller, list.name)).collect()
     }
 

@@ -4,6 +4,7 @@ use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult};
 use maud::{Markup, html};
 
 use super::diff::{Diff, Line, character_start};
+use super::editor::coloured;
 use super::encoding::{Format, as_text};
 use super::notation::{hex_dump, indented_json};
 use super::place::Place;
@@ -65,12 +66,12 @@ pub(super) fn show(place: &Place, value: &[u8], value_type: Option<&str>, here: 
         // A hex dump scrolls on a narrow screen, so the keyboard must reach it.
         div id="value" data-as=(notation.texts().0) tabindex=[(notation == Notation::Hex).then_some(0)] {
             @match (notation, &json) {
-                (Notation::Json, Some(json)) => { (html::block(json)) }
+                (Notation::Json, Some(json)) => { (coloured(value_type, html::block(json))) }
                 (Notation::Hex, _) => {
                     (html::block(hex_dump(&value[..value.len().min(DUMPED_BYTES_MAX)])))
                     (cut_note(language, value, DUMPED_BYTES_MAX))
                 }
-                _ => { (text(language, value)) }
+                _ => { (coloured(value_type, text(language, value))) }
             }
         }
     }

@@ -251,6 +251,9 @@ fn audit_line(language: Language, member: &str, line: &AdminLine, folders: &TopF
     let outcome = match line.outcome.as_str() {
         "ok" => None,
         "partial" => Some(words::PARTIAL),
+        "failed" if line.protocol == "console" && matches!(line.operation.as_str(), "edit" | "create") => {
+            Some(words::NOT_SAVED)
+        }
         "failed" => Some(words::FAILED),
         _ => Some(words::UNKNOWN),
     };

@@ -135,6 +135,10 @@ pub struct Row {
     pub tasks: Vec<Offer>,
     /// Two items of the collection. A row of a preview has a link to the difference of their values.
     pub comparison: Option<Box<[Vec<u8>; 2]>>,
+    /// A list offers the editor of this item: see [`super::Entry::can_put`].
+    pub can_put: bool,
+    /// A further field of a row of a table, which only callers with the right to values see.
+    pub value_field: Option<Box<(&'static str, Value)>>,
 }
 
 /// An item of the same protocol.
@@ -161,6 +165,8 @@ impl Row {
             actions: Vec::new(),
             tasks: Vec::new(),
             comparison: None,
+            can_put: false,
+            value_field: None,
         }
     }
 
@@ -175,6 +181,12 @@ impl Row {
     pub fn field(mut self, name: &'static str, value: impl Into<Value>) -> Row {
         self.fields.push(name, value.into());
         self
+    }
+
+    /// Sets the field that counts as a value.
+    #[must_use]
+    pub fn value_field(self, name: &'static str, value: impl Into<Value>) -> Row {
+        Row { value_field: Some(Box::new((name, value.into()))), ..self }
     }
 
     /// Sets its severity.

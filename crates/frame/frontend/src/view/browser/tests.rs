@@ -138,7 +138,9 @@ fn tables_and_histories_are_cut() {
 fn only_an_operator_or_a_verified_login_replaces_a_certificate() {
     let passes = |is_operator, is_verified: Option<bool>| {
         let login = is_verified.map(|is_verified| Login { user: String::new(), token: Vec::new(), is_verified });
-        Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, login }.check_certificate(true).is_ok()
+        Caller { address: ([127, 0, 0, 1], 0).into(), is_operator, sees_all: false, login }
+            .check_certificate(true)
+            .is_ok()
     };
     assert!(passes(true, None) && passes(false, Some(true)));
     assert!(!passes(false, None) && !passes(false, Some(false)));

@@ -83,7 +83,7 @@ fn choose_local_time(jobs: &Jobs) {
     let shown =
         || jobs.browser.run("return Date.parse(document.querySelector('#timeline time').textContent + 'Z')", &[]);
     jobs.browser.devtools("Emulation.setTimezoneOverride", &json!({ "timezoneId": "Asia/Shanghai" })).unwrap();
-    jobs.open("timeline?source=eureka&find=orders-7f9c+removed");
+    jobs.open("timeline?source=eureka&find=orders-7f9c+removed&zone=0");
     let utc = shown().unwrap().as_u64().unwrap();
     jobs.follow("#local-time");
     assert_eq!(shown().unwrap(), utc + 8 * 3_600_000);

@@ -1,11 +1,13 @@
 //! The console beside each protocol's own port: logins, client certificates, and a state that no leader has confirmed.
 
+use std::path::Path;
+
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
 use test_kit::wait_until;
 
-use super::{Visitor, etcd, logged};
+use super::{KEYS, Visitor, etcd, logged};
 
 const PROTOCOLS: [&str; 8] = ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka", "sentinel", "redis"];
 const UNCONFIRMED: &str = "no leader has confirmed";
@@ -29,12 +31,11 @@ impl Visitor {
     }
 }
 
-#[test]
-fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
-    let (folder, [address]) = (tempfile::tempdir().unwrap(), free_addresses());
+/// One member on which each protocol but RocketMQ needs a login. Its console also listens at `address`.
+fn start_with_logins(folder: &Path, address: &str, further: &[&str]) -> Ensemble {
     let file = |key: &str, text: &str| {
-        std::fs::write(folder.path().join(key), text).unwrap();
-        format!("{key}={}", folder.path().join(key).display())
+        std::fs::write(folder.join(key), text).unwrap();
+        format!("{key}={}", folder.join(key).display())
     };
     let settings: [&str; 13] = [
         &file("zookeeper.digest_users", "app:zookeeper-password"),
@@ -51,10 +52,48 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
         "nacos.password_cost=4",
         "console.login_attempts=100",
     ];
-    let ensemble = Ensemble::start_with(1, &settings).unwrap();
+    let ensemble = Ensemble::start_with(1, &[&settings[..], further].concat()).unwrap();
     for command in ["user add root:etcd-password", "auth enable"] {
         etcd(&ensemble, command);
     }
+    ensemble
+}
+
+#[test]
+fn a_single_login_shows_all_protocols_and_changes_none() {
+    let folder = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let settings = [
+        "console.single_login=true",
+        "console.trusted_proxies=127.0.0.1",
+        "console.proxy_user_header=X-User",
+        "console.proxy_groups_header=X-Groups",
+        "console.operator_groups=sre",
+        "console.reader_groups=support",
+    ];
+    let ensemble = start_with_logins(folder.path(), &address, &settings);
+    etcd(&ensemble, "--user root:etcd-password put /key secret-value");
+    let of = |groups: &str| Visitor::at(format!("http://{address}/console/"), &["-H", "X-User: ada", "-H", groups]);
+    let operator = of("X-Groups: sre");
+    let reader = of("X-Groups: support");
+    assert_eq!(operator.opened_protocols(), PROTOCOLS);
+    assert_eq!(reader.opened_protocols(), PROTOCOLS);
+    assert!(of("X-Groups: guests").opened_protocols().is_empty());
+    let key = format!("item?{KEYS}&name=/key");
+    assert!(operator.sees(&key, "secret-value"));
+    assert!(reader.sees(&key, "value-hidden") && !reader.sees(&key, "secret-value"));
+    for item in ["protocol=etcd&name=/app", "protocol=zookeeper&name=/app", "protocol=nacos&name=public/G/app"] {
+        assert_ne!(operator.save(item, "value").0, 303, "{item}");
+        assert_eq!(operator.get(&format!("item?{item}")).0, 404, "{item}");
+    }
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let ensemble = start_with_logins(folder.path(), &address, &[]);
     let visitor = || Visitor::at(format!("http://{address}/console/"), &[]);
     let operator = visitor();
     assert_eq!(operator.open(ensemble.fact("console").unwrap()), 303);
@@ -110,8 +149,8 @@ fn ports_that_require_client_certificates_show_nothing_to_a_reader() {
 
 /// Its last snapshot may lack the users and permissions of its log.
 #[test]
-fn a_restarted_member_shows_no_data_and_counts_no_failed_login_until_it_has_a_leader() {
-    let settings = ["nacos.authentication=true", "console.login_attempts=1", "console.login_interval=24h"];
+fn a_restarted_member_shows_no_data_and_judges_no_password_until_it_has_a_leader() {
+    let settings = ["nacos.authentication=true"];
     let mut ensemble = Ensemble::start_with(3, &settings).unwrap();
     for member in ["m1", "m2", "m3"] {
         ensemble.kill(member).unwrap();
@@ -125,6 +164,6 @@ fn a_restarted_member_shows_no_data_and_counts_no_failed_login_until_it_has_a_le
 
     ensemble.restart("m2").unwrap();
     assert_eq!(visitor.opened_protocols(), ["etcd", "zookeeper", "kafka", "rocketmq", "eureka", "sentinel", "redis"]);
-    assert_eq!([visitor.log_in("nacos", "app", "old"), visitor.log_in("nacos", "app", "old")], [403, 429]);
+    assert_eq!([visitor.log_in("nacos", "app", "old"), visitor.log_in("nacos", "app", "old")], [403; 2]);
     ensemble.stop().unwrap();
 }

@@ -9,6 +9,8 @@ mod yaml;
 
 use std::fmt::Display;
 
+use axum::Json;
+use axum::response::IntoResponse as _;
 use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult};
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
@@ -18,6 +20,7 @@ use super::diff::character_start;
 use super::place::Place;
 use crate::html::{self, Tone};
 use crate::words::{Language, editor as words};
+use crate::{Answer, Context};
 
 /// A larger value gets a warning without a check.
 const BYTES_MAX: usize = 3 << 20;
@@ -58,6 +61,7 @@ enum Fault {
     TooDeep(usize),
     Expands(usize),
     Tab,
+    WideSpace(char),
     DuplicateKey(String),
     UnknownAlias,
     UnknownTag(String),
@@ -105,6 +109,9 @@ impl Syntax {
         }
         let text = str::from_utf8(value).map_err(|error| Finding::at(value, error.valid_up_to(), Fault::NotUtf8))?;
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        if matches!(self, Syntax::Yaml | Syntax::Properties) {
+            check_indentation(text)?;
+        }
         let check = match self {
             Syntax::Yaml => yaml::check,
             Syntax::Json => check_json,
@@ -141,6 +148,7 @@ impl Fault {
             Fault::TooDeep(limit) => words::too_deep(language, limit),
             Fault::Expands(limit) => words::expands(language, html::count(*limit as u64)),
             Fault::Tab => say(words::TAB),
+            Fault::WideSpace(space) => words::wide_space(language, format!("U+{:04X}", u32::from(*space))),
             Fault::DuplicateKey(key) => words::duplicate_key(language, html::visible(key)),
             Fault::UnknownAlias => say(words::UNKNOWN_ALIAS),
             Fault::UnknownTag(tag) => words::unknown_tag(language, html::visible(tag)),
@@ -168,6 +176,24 @@ pub(super) async fn warning(place: &Place, syntax: Option<Syntax>, value: &[u8])
     checked.await.map_err(|error| BrowseError::new(BrowseErrorKind::Unavailable, error))
 }
 
+/// The line and the sentence of a text's first fault, or `null`, as JSON. The editor asks while the user types.
+pub(super) async fn first_fault(context: Context) -> Answer {
+    let place = Place::of(context)?;
+    place.changing_caller()?;
+    let language = place.language();
+    let syntax = place.context().form.text("syntax").and_then(Syntax::named);
+    let value = place.context().form.required("value")?.to_vec();
+    let turn = place.turn().await.map_err(|error| place.refusal(&error))?;
+    let checked = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        let syntax = syntax?;
+        let Finding { line, fault } = syntax.check(&value).err().filter(|found| found.fault != Fault::Unchecked)?;
+        let sentence = format!("{} {}", words::invalid(language, syntax.texts().1, line), fault.sentence(language));
+        Some(serde_json::json!({ "line": line, "sentence": sentence }))
+    });
+    Ok(Json(checked.await.map_err(admin::Unavailable::from)?).into_response())
+}
+
 fn notice(language: Language, syntax: Syntax, value: &[u8], Finding { line, fault }: &Finding) -> Markup {
     let excerpt = value.split(|byte| *byte == b'\n').nth(line.saturating_sub(1)).unwrap_or_default().trim_ascii_end();
     let excerpt = &excerpt[..character_start(excerpt, excerpt.len().min(EXCERPT_BYTES_MAX))];
@@ -186,6 +212,24 @@ fn notice(language: Language, syntax: Syntax, value: &[u8], Finding { line, faul
 fn refuse_characters(text: &str, is_allowed: impl Fn(char) -> bool) -> Result<(), Finding> {
     let found = text.char_indices().find(|(_, character)| !is_allowed(*character));
     found.map_or(Ok(()), |(at, character)| Err(Finding::at(text, at, Fault::Character(character))))
+}
+
+/// Input methods and web pages bring spaces such as U+3000 and U+00A0. A parser accepts them as the start of a key.
+fn check_indentation(text: &str) -> Result<(), Finding> {
+    // The indentation of the line that opens a block of text. A Chinese paragraph in it may begin with such spaces.
+    let mut block = None;
+    for (line, content) in (1..).zip(text.lines()) {
+        let first = content.trim_ascii_start().chars().next();
+        let indentation = content.len() - content.trim_ascii_start().len();
+        if block.is_some_and(|parent| indentation > parent || first.is_none()) {
+            continue;
+        }
+        block = content.trim_ascii_end().trim_end_matches(['-', '+']).ends_with(['|', '>']).then_some(indentation);
+        if let Some(space @ ('\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{3000}')) = first {
+            return Err(Finding { line, fault: Fault::WideSpace(space) });
+        }
+    }
+    Ok(())
 }
 
 fn check_json(text: &str) -> Result<(), Finding> {

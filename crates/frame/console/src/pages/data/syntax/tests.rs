@@ -194,3 +194,11 @@ fn no_cut_or_doubled_text_makes_a_check_panic() {
         }
     }
 }
+
+#[test]
+fn indentation_by_a_wide_space_is_a_fault() {
+    for syntax in [Syntax::Yaml, Syntax::Properties] {
+        assert_lines(syntax, &[("a:\n\u{3000}b: 1\n", 2), ("a:\n \u{a0}b: 1\n", 2), ("a: b\u{3000}c\n", 0)]);
+    }
+    assert_lines(Syntax::Yaml, &[("a: |\n  \u{3000}text\n", 0), ("a: |\n  text\nb:\n \u{3000}c: 1\n", 4)]);
+}

@@ -117,7 +117,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     }
     let is_guess = step.inputs.iter().any(|input| input.name == CURRENT_PASSWORD);
     if is_guess {
-        take_attempt(place.context())?;
+        take_attempt(place.context()).await?;
     }
     let (caller, request) = (step.caller.clone(), TaskRequest { token: preview.token, ..step.request.clone() });
     let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
@@ -283,7 +283,10 @@ impl<'a> Step<'a> {
         parts.retain(|part| !part.is_empty());
         let failure = result.map_or_else(Some, |result| result.failure.as_ref());
         let outcome = failure.map_or(Ok(()), |error| Err(error as &dyn Display));
-        context.log_change(request.task, Some(protocol), &parts.join(&b' '), outcome);
+        match result {
+            Ok(_) => context.log_change(request.task, Some(protocol), &parts.join(&b' '), outcome),
+            Err(error) => context.log_failure(request.task, protocol, &parts.join(&b' '), error),
+        }
 
         // A download changes nothing, so its lines name the selection.
         let is_exported = !changes(self.task) && self.task.scope != Scope::Item;

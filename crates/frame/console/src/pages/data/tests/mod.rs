@@ -2,6 +2,7 @@
 
 mod editor;
 mod grid;
+mod login;
 mod store;
 mod tasks;
 mod visitor;

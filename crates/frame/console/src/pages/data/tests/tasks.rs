@@ -168,7 +168,10 @@ async fn wrong_current_passwords_count_as_failed_logins() {
         assert_eq!(guess("right").await.status, 303);
         assert_shows(&guess("wrong").await, "refusal");
     }
-    assert_eq!(guess("right").await.status, 429);
+    let start = std::time::Instant::now();
+    assert_shows(&guess("wrong").await, "refusal");
+    assert_eq!(guess("right").await.status, 303, "the address is not locked out");
+    assert!(start.elapsed().as_secs() >= 1, "the address is slowed");
 }
 
 #[tokio::test]

@@ -22,6 +22,8 @@ pub(super) struct Visitor {
     pub(super) role: Role,
     pub(super) cookie: String,
     pub(super) address: [u8; 4],
+    /// The user that a proxy names at the console's own address.
+    pub(super) proxy_user: Option<&'static str>,
     mount: Arc<dyn Mount>,
     _registration: Registration,
 }
@@ -51,6 +53,7 @@ impl Visitor {
             role: Role::Reader,
             cookie: String::new(),
             address: [127, 0, 0, 1],
+            proxy_user: None,
             mount,
             _registration: registration,
         };
@@ -65,7 +68,10 @@ impl Visitor {
 
     async fn send(&self, mut router: axum::Router, head: request::Builder, body: String) -> Reply {
         let connection = Connection { address: (self.address, 5).into(), role: self.role, is_encrypted: false };
-        let head = head.extension(connection).header("host", "127.0.0.1").header("cookie", &self.cookie);
+        let mut head = head.extension(connection).header("host", "127.0.0.1:7281").header("cookie", &self.cookie);
+        if let Some(user) = self.proxy_user {
+            head = head.extension(admin::OwnAddress).header("x-user", user);
+        }
         let Ok(response) = router.call(head.body(Body::from(body)).unwrap()).await;
         let (head, body) = response.into_parts();
         let body = to_bytes(body, usize::MAX).await.unwrap().to_vec();
