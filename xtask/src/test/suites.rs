@@ -387,6 +387,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     "STYLE.md",
     "bench/",
     "clippy.toml",
+    "crates/base/reload/",
     "crates/base/tls/",
     "crates/conclave/",
     "crates/frame/settings/",

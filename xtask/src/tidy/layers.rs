@@ -25,7 +25,7 @@ const CONSOLE: &str = "frame/console";
 /// A crate that several protocols share belongs to `frame`. No protocol depends on another one: a crate that is built
 /// on a protocol belongs to `services`.
 const LAYERS: [Layer; 8] = [
-    Layer { folder: "base", may_use: &[] },
+    Layer { folder: "base", may_use: &["base/reload"] },
     Layer { folder: "core", may_use: &["base", "core"] },
     Layer { folder: "frame", may_use: &["base", "frame", "core/node", "core/state", "core/backup"] },
     Layer { folder: "formats", may_use: &["base"] },

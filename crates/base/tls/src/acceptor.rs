@@ -1,29 +1,27 @@
 //! Encrypts the connections of clients with the certificate of the day. It knows connections, no file.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::{self, CertificateError, ServerConfig};
 
+use crate::expiry;
 use crate::files::{Settings, TlsError};
 use crate::peer::Peer;
-use crate::reload::{RELOAD_INTERVAL, Reloading};
+use crate::reloading::Reloading;
 
 /// An encrypted connection.
 pub type Encrypted<S> = tokio_rustls::server::TlsStream<S>;
 
-/// Encrypts accepted connections. Files that changed are taken up by the next connection, within a second; connections
-/// that stand are not disturbed. Files that do not fit together, as in the middle of a renewal, leave what was good in
-/// place, with a warning that names them.
-pub struct Acceptor(Reloading<Arc<ServerConfig>>);
-
-impl std::fmt::Debug for Acceptor {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Acceptor").field("settings", self.0.settings()).finish_non_exhaustive()
-    }
+/// Encrypts accepted connections. New connections use changed files within a second, and open ones stay.
+#[derive(Debug)]
+pub struct Acceptor {
+    config: Reloading<ServerConfig>,
+    /// The task that warns of certificates that expire.
+    _warnings: JoinSet<()>,
 }
 
 impl Acceptor {
@@ -32,13 +30,13 @@ impl Acceptor {
     /// # Errors
     /// [`TlsError`], if they are not there or do not fit together.
     pub fn new(settings: Settings) -> Result<Acceptor, TlsError> {
-        Acceptor::looking_every(settings, RELOAD_INTERVAL)
+        Acceptor::looking_every(settings, reload::INTERVAL)
     }
 
-    pub(crate) fn looking_every(settings: Settings, pause: Duration) -> Result<Acceptor, TlsError> {
-        Reloading::new(settings, pause, |settings| settings.load().map(Arc::new))
-            .map(Reloading::with_warnings)
-            .map(Acceptor)
+    pub(crate) fn looking_every(settings: Settings, interval: Duration) -> Result<Acceptor, TlsError> {
+        let warnings = expiry::warn_daily(&settings);
+        let config = Reloading::new(settings.certificate_files(), interval, move || settings.load())?;
+        Ok(Acceptor { config, _warnings: warnings })
     }
 
     /// Performs the handshake. How long it may take is the caller's to limit.
@@ -46,7 +44,7 @@ impl Acceptor {
     /// # Errors
     /// The peer speaks no TLS, offers nothing acceptable, or cannot show the certificate that is asked for.
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, connection: S) -> io::Result<Encrypted<S>> {
-        TlsAcceptor::from(self.0.get()).accept(connection).await
+        TlsAcceptor::from(self.config.get()).accept(connection).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! TLS towards the servers of other systems, with or without a client certificate. It knows files and connections, no protocol.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
@@ -12,12 +12,13 @@ use tokio_rustls::rustls::{ClientConfig, Error};
 use crate::authorities::Authorities;
 use crate::files::{AUTHORITY, TlsError, certificates, no_authority, private_key};
 use crate::mutual::MaybeTls;
+use crate::reloading::Reloading;
 use crate::servers::ServerVerifier;
 use crate::signatures::provider;
 
-/// The client's side of TLS. It reads its files once: make a new one to use renewed files.
+/// The client's side of TLS. New connections use changed files within a second.
 #[derive(Clone, Debug)]
-pub struct Connector(Arc<ClientConfig>);
+pub struct Connector(Reloading<ClientConfig>);
 
 impl Connector {
     /// Trusts the CA certificates in `authorities`. `identity` names the client certificate and its key. All files are PEM.
@@ -37,27 +38,11 @@ impl Connector {
         identity: Option<(&Path, &Path)>,
         verifies_names: bool,
     ) -> Result<Connector, TlsError> {
-        let all = certificates(authorities, AUTHORITY)?;
-        // A system's file may hold some certificates that rustls cannot read.
-        let is_readable = |one| Authorities::new(std::iter::once(one)).is_ok();
-        let has_readable = all.iter().any(is_readable);
-        let trusted = Authorities::new(all.iter().filter(|one| !has_readable || is_readable(one)));
-        let authorities = trusted.map_err(|error| no_authority(authorities, &error))?;
-        let provider = Arc::new(provider());
-        let servers =
-            ServerVerifier { authorities, algorithms: provider.signature_verification_algorithms, verifies_names };
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(servers));
-        let config = match identity {
-            None => builder.with_no_client_auth(),
-            Some((certificate, key)) => builder
-                .with_client_auth_cert(certificates(certificate, "certificate")?, private_key(key)?)
-                .map_err(|error| TlsError::Unfit { certificate: certificate.to_owned(), reason: error.to_string() })?,
-        };
-        Ok(Connector(Arc::new(config)))
+        let authorities = authorities.to_owned();
+        let identity = identity.map(|(certificate, key)| (certificate.to_owned(), key.to_owned()));
+        let files = identity.iter().map(|(certificate, _)| certificate).chain([&authorities]).cloned().collect();
+        Reloading::new(files, reload::INTERVAL, move || load(&authorities, identity.as_ref(), verifies_names))
+            .map(Connector)
     }
 
     /// The handshake with a server whose certificate must name `host`. The caller limits its time.
@@ -70,9 +55,37 @@ impl Connector {
             // No certificate can have such a name.
             Err(_) => ServerName::IpAddress(connection.peer_addr()?.ip().into()),
         };
-        let connected = TlsConnector::from(Arc::clone(&self.0)).connect(name, connection).await?;
+        let connected = TlsConnector::from(self.0.get()).connect(name, connection).await?;
         Ok(MaybeTls::Encrypted(Box::new(connected.into())))
     }
+}
+
+fn load(
+    authorities: &Path,
+    identity: Option<&(PathBuf, PathBuf)>,
+    verifies_names: bool,
+) -> Result<ClientConfig, TlsError> {
+    let all = certificates(authorities, AUTHORITY)?;
+    // A system's file may hold some certificates that rustls cannot read.
+    let is_readable = |one| Authorities::new(std::iter::once(one)).is_ok();
+    let has_readable = all.iter().any(is_readable);
+    let trusted = Authorities::new(all.iter().filter(|one| !has_readable || is_readable(one)));
+    let authorities = trusted.map_err(|error| no_authority(authorities, &error))?;
+    let provider = Arc::new(provider());
+    let servers =
+        ServerVerifier { authorities, algorithms: provider.signature_verification_algorithms, verifies_names };
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(servers));
+    let config = match identity {
+        None => builder.with_no_client_auth(),
+        Some((certificate, key)) => builder
+            .with_client_auth_cert(certificates(certificate, "certificate")?, private_key(key)?)
+            .map_err(|error| TlsError::Unfit { certificate: certificate.to_owned(), reason: error.to_string() })?,
+    };
+    Ok(config)
 }
 
 /// Whether TLS itself has failed, such as by a refused certificate. A closed connection is no such error.

@@ -66,6 +66,11 @@ pub(crate) fn subject_onwards(certificate: &[u8]) -> Option<&[u8]> {
     Some(element(validity_onwards(certificate)?)?.rest)
 }
 
+/// The subject of a certificate, in the form of [`issuer_of`].
+pub(crate) fn subject_of(certificate: &[u8]) -> Option<&[u8]> {
+    Some(element(subject_onwards(certificate)?)?.content)
+}
+
 /// The public key of a certificate, as a `SubjectPublicKeyInfo`.
 pub(crate) fn key_of(certificate: &[u8]) -> Option<&[u8]> {
     let (key, _) = whole(element(subject_onwards(certificate)?)?.rest)?;

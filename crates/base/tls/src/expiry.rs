@@ -10,8 +10,9 @@ use tracing::warn;
 use x509_parser::certificate::Validity;
 use x509_parser::prelude::FromDer as _;
 
+use crate::bundle::Bundle;
 use crate::der;
-use crate::files::{AUTHORITY, Settings, TlsError, certificates};
+use crate::files::{AUTHORITY, Settings, TlsError};
 use crate::peer::Peer;
 
 const DAY_SECONDS: u64 = 86_400;
@@ -44,21 +45,12 @@ impl ValidityPeriod {
         (self.begin_seconds..=self.end_seconds).contains(&now.as_secs())
     }
 
-    /// The dates of the certificates in a PEM file. A certificate is left out if a renewed one continues it without a gap: one with
-    /// the same subject and the same key.
+    /// The [`Bundle::periods`] of a PEM file.
     ///
     /// # Errors
     /// The file cannot be read, or holds no certificate.
     pub fn in_file(file: &Path) -> Result<Vec<ValidityPeriod>, TlsError> {
-        let certificates = certificates(file, "certificate")?;
-        let all: Vec<_> =
-            certificates.iter().filter_map(|der| Some((ValidityPeriod::of(der)?, der::key_of(der)?))).collect();
-        let is_renewed = |old: &ValidityPeriod, old_key: &[u8]| {
-            let continues =
-                |new: &ValidityPeriod| new.begin_seconds <= old.end_seconds && old.end_seconds < new.end_seconds;
-            all.iter().any(|(new, key)| new.subject == old.subject && *key == old_key && continues(new))
-        };
-        Ok(all.iter().filter(|(dates, key)| !is_renewed(dates, key)).map(|(dates, _)| dates.clone()).collect())
+        Ok(Bundle::read(file)?.periods())
     }
 }
 
@@ -80,7 +72,7 @@ pub(crate) fn warnings(settings: &Settings, now: UnixTime) -> Vec<String> {
 }
 
 /// Logs the warnings of this moment.
-pub(crate) fn warn_now(settings: &Settings) {
+fn warn_now(settings: &Settings) {
     for warning in warnings(settings, UnixTime::now()) {
         warn!("{warning}");
     }

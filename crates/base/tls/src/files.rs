@@ -1,9 +1,7 @@
 //! From files to the configuration of either end. It knows names of files and their content, no connection.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -73,18 +71,10 @@ pub enum TlsError {
     },
 }
 
-/// What tells one content of a file from another without reading it.
-pub(crate) type Stamp = Option<(SystemTime, u64)>;
-
 impl Settings {
-    /// What the files look like at present, in the order certificate, key, authorities.
-    pub(crate) fn stamps(&self) -> Vec<Stamp> {
-        let files = [Some(&self.certificate), Some(&self.key), self.client_authorities.as_ref()];
-        let stamp = |file: &PathBuf| {
-            let metadata = fs::metadata(file).ok()?;
-            Some((metadata.modified().ok()?, metadata.len()))
-        };
-        files.into_iter().flatten().map(stamp).collect()
+    /// The files that hold certificates.
+    pub(crate) fn certificate_files(&self) -> Vec<PathBuf> {
+        std::iter::once(&self.certificate).chain(&self.client_authorities).cloned().collect()
     }
 
     /// Reads the files, for who is dialled.

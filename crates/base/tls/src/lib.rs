@@ -5,12 +5,14 @@
 //! - [`MutualTls`] does that for both ends, which trust the same authorities.
 //! - [`Connector`] connects to the servers of other systems.
 //! - [`Peer`] is what a client's certificate says of the client.
+//! - [`Bundle`] holds the certificates of one file.
 //! - [`ValidityPeriod`] are the times at which certificates begin and expire.
 //!
 //! It knows files and connections; it may not know a protocol, a port, or what an identity may do.
 
 mod acceptor;
 mod authorities;
+mod bundle;
 mod chain;
 mod clients;
 mod connector;
@@ -19,13 +21,14 @@ mod expiry;
 mod files;
 mod mutual;
 mod peer;
-mod reload;
+mod reloading;
 mod servers;
 mod signatures;
 #[cfg(test)]
 mod tests;
 
 pub use acceptor::{Acceptor, Encrypted, certificate_refusal, peer_of};
+pub use bundle::{Bundle, fingerprint};
 pub use connector::{Connector, is_refusal};
 pub use expiry::{ValidityPeriod, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};

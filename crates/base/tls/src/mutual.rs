@@ -7,26 +7,25 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Connection, ServerConfig, version};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
+use crate::expiry;
 use crate::files::{Settings, TlsError};
 use crate::peer::Peer;
-use crate::reload::{RELOAD_INTERVAL, Reloading};
+use crate::reloading::Reloading;
 use crate::signatures::provider;
 
 /// Both ends of encrypted connections. Files that changed are taken up as by [`Acceptor`](crate::Acceptor).
+#[derive(Debug)]
 pub struct MutualTls {
-    accepting: Reloading<Arc<ServerConfig>>,
-    connecting: Reloading<Arc<ClientConfig>>,
-}
-
-impl std::fmt::Debug for MutualTls {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Mutual").field("settings", self.accepting.settings()).finish_non_exhaustive()
-    }
+    accepting: Reloading<ServerConfig>,
+    connecting: Reloading<ClientConfig>,
+    /// The task that warns of certificates that expire.
+    _warnings: JoinSet<()>,
 }
 
 impl MutualTls {
@@ -35,16 +34,18 @@ impl MutualTls {
     /// # Errors
     /// [`TlsError`], if they are not there or do not fit together.
     pub fn new(settings: Settings) -> Result<MutualTls, TlsError> {
-        let accepting = Reloading::new(settings.clone(), RELOAD_INTERVAL, |settings| {
-            let mut config = settings.load()?;
-            // Whoever only listens says nothing, not even this.
+        let warnings = expiry::warn_daily(&settings);
+        let own = settings.clone();
+        let accepting = Reloading::new(own.certificate_files(), reload::INTERVAL, move || {
+            let mut config = own.load()?;
+            // The end that dials never reads, so it gets no session tickets.
             config.send_tls13_tickets = 0;
-            Ok(Arc::new(config))
+            Ok(config)
         })?;
-        let connecting = Reloading::new(settings, RELOAD_INTERVAL, |settings| {
-            settings.load_connecting(endless(), &[&version::TLS13]).map(Arc::new)
+        let connecting = Reloading::new(settings.certificate_files(), reload::INTERVAL, move || {
+            settings.load_connecting(endless(), &[&version::TLS13])
         })?;
-        Ok(MutualTls { accepting: accepting.with_warnings(), connecting })
+        Ok(MutualTls { accepting, connecting, _warnings: warnings })
     }
 
     /// The handshake of who was dialled. How long it may take is the caller's to limit.

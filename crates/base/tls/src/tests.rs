@@ -14,7 +14,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::{Acceptor, ClientCertificates, Peer, Settings, TlsError, peer_of};
+use crate::{Acceptor, Bundle, ClientCertificates, Peer, Settings, TlsError, peer_of};
 
 mod dates;
 
@@ -147,6 +147,37 @@ async fn a_renewed_certificate_is_taken_up_and_a_broken_one_is_not() {
     assert_eq!(met().await, "CN=first");
     authority.sign("server", &[(DnType::CommonName, "the second")]);
     assert_eq!(met().await, "CN=the second");
+}
+
+/// As after `chmod`, the repaired file keeps its time and its size.
+#[tokio::test]
+async fn a_failed_reload_is_tried_again_and_reported_with_the_certificate_in_use() {
+    let authority = Authority::new();
+    let settings = authority.settings(ClientCertificates::Ignored);
+    authority.sign("server", &[(DnType::CommonName, "first")]);
+    let acceptor = Acceptor::looking_every(settings.clone(), Duration::ZERO).unwrap();
+    authority.sign("server", &[(DnType::CommonName, "second")]);
+    let key = fs::read(&settings.key).unwrap();
+    for (content, subject, fails) in [(vec![b' '; key.len()], "CN=first", true), (key, "CN=second", false)] {
+        fs::write(&settings.key, content).unwrap();
+        fs::File::open(&settings.key).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        assert_eq!(authority.meet(&acceptor, None).await.unwrap().1.subject, subject);
+        assert_eq!(Bundle::in_use(&settings.certificate).unwrap().periods()[0].subject, subject);
+        let mut failures = reload::statuses().into_iter().filter_map(|status| status.failure);
+        assert_eq!(failures.any(|failure| Path::new(&failure.file) == settings.key), fails);
+    }
+}
+
+#[test]
+fn a_file_is_trusted_by_one_that_has_its_ca_or_its_issuer() {
+    let authority = Authority::new();
+    let other = Authority::new();
+    authority.sign("signed", &[(DnType::CommonName, "signed")]);
+    let read = |owner: &Authority, name: &str| Bundle::read(&owner.path().join(name)).unwrap();
+    let root = read(&authority, "authority.pem");
+    let signed = read(&authority, "signed.pem");
+    assert!(root.is_trusted_by(&root) && signed.is_trusted_by(&root));
+    assert!(!root.is_trusted_by(&signed) && !read(&other, "authority.pem").is_trusted_by(&root));
 }
 
 #[test]

@@ -183,3 +183,20 @@ fn a_member_tells_its_own_zone_and_the_others_tell_that_of_a_silent_one() {
     assert!(shown.contains("MEMBER  ZONE") && shown.contains("m3      a") && !shown.contains('\x1b'), "{shown}");
     assert!(!screen(&[older(1, &[1, 2]), leader, silent(3)]).contains("takes the quorum"));
 }
+
+#[test]
+fn accounts_and_cas_that_differ_are_a_problem_and_own_certificates_are_not() {
+    let member = |id: u64, accounts: &str, authority: &str| {
+        let fingerprints = [("tls.certificate", id.to_string()), ("tls.client_authorities", authority.to_owned())];
+        let host = Some(admin::HostReport {
+            account_checksums: [("admin.operators_file".to_owned(), accounts.to_owned())].into(),
+            certificate_fingerprints: fingerprints.map(|(key, value)| (key.to_owned(), value)).into(),
+            ..admin::HostReport::default()
+        });
+        Answer { report: Ok(Report { host, ..report(id, &[1, 2, 3]) }), ..older(id, &[1, 2, 3]) }
+    };
+    let equal = screen(&[member(1, "A", "X"), member(2, "A", "X"), older(3, &[1, 2, 3])]);
+    assert!(equal.contains("1970-01-01  m1, m2\n") && equal.contains("No open problems"), "{equal}");
+    let shown = screen(&[member(1, "A", "Y"), member(2, "A", "X"), member(3, "B", "X")]);
+    assert!(shown.contains("2 (admin.operators_file: m1 = m2 ≠ m3, tls.client_authorities: m1 ≠ m2 = m3)"), "{shown}");
+}

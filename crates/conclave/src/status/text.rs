@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
-use admin::{ProtocolState, shell_word, size};
+use admin::{CertificateRow, ProtocolState, shell_word, size, time_format};
 use frontend::view::Severity;
 
 use crate::terminal::{Paint, Style, printable, table};
@@ -25,6 +25,10 @@ pub(super) fn screen(overview: &Overview, style: Style) -> String {
     text += "\n";
     if !overview.ports.is_empty() {
         let _ = writeln!(text, "{}", crate::config::access_table(&overview.ports, style));
+    }
+    if !overview.certificates.is_empty() {
+        let head = ["CERTIFICATE IN USE", "SHA-256", "EXPIRES", "MEMBERS"];
+        let _ = writeln!(text, "{}", table(head, overview.certificates.iter().map(certificate), style));
     }
     if overview.problems.is_empty() {
         // A member without summaries may have problems of its protocols.
@@ -69,6 +73,11 @@ fn members(rows: &[MemberRow], style: Style) -> String {
 fn member(row: &MemberRow) -> [String; 6] {
     let (behind, data) = (cell(row.entries_behind), cell(row.state_bytes.map(size)));
     [row.name.clone(), row.role.clone(), behind, data, cell(row.version.as_ref()), row.admin.clone()]
+}
+
+fn certificate(row: &CertificateRow) -> [String; 4] {
+    let fingerprint = format!("{:.16}", row.fingerprint);
+    [row.key.clone(), fingerprint, time_format::date(row.end_unix_milliseconds), row.members.join(", ")]
 }
 
 /// The holders of memory and disk. Members of an older version do not tell them.

@@ -107,6 +107,15 @@ impl Accounts {
         AccountsReport { member: member.to_owned(), files: files.collect() }
     }
 
+    /// A short checksum of each file, by its configuration key. Anonymous clients see it, so it covers no password.
+    pub(crate) fn checksums(&self) -> BTreeMap<String, String> {
+        let checksum = |file: AccountFileReport| {
+            let lines: String = file.users.iter().map(|(name, passwords)| format!("{name}:{passwords}\n")).collect();
+            (format!("admin.{}s_file", file.role), format!("{:.6}", tls::fingerprint(lines.as_bytes())))
+        };
+        self.report("").files.into_iter().map(checksum).collect()
+    }
+
     /// Whether the files still give the account its role.
     #[must_use]
     pub fn is_valid(&self, account: &Account) -> bool {

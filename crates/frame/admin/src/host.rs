@@ -10,12 +10,11 @@ use std::time::{Duration, Instant};
 
 use node::{Diary, Handle, Histogram};
 use serde::{Deserialize, Serialize};
-use tls::ValidityPeriod;
 use tokio::task::spawn_blocking;
 
 use crate::source::Source;
 use crate::take_over::{Cluster, TakeOverReport};
-use crate::{Admin, MemoryReport, Report, Template, time_format};
+use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -42,17 +41,6 @@ pub struct HostOptions {
     pub template: Option<Arc<dyn Template>>,
 }
 
-/// A PEM file that the configuration names.
-#[derive(Clone, Debug)]
-pub struct CertificateFile {
-    /// Its configuration key.
-    pub key: String,
-    /// Its path.
-    pub path: PathBuf,
-    /// It holds authorities, of which one valid one is enough. A chain ends with its first certificate that ends.
-    pub has_authorities: bool,
-}
-
 /// The part `host` of `/status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -72,8 +60,14 @@ pub struct HostReport {
     /// Why the member has too little memory, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
-    /// The end of each certificate, by its configuration key.
+    /// The end of each certificate in use, by its configuration key.
     pub certificate_ends_unix_milliseconds: BTreeMap<String, u64>,
+    /// The SHA-256 fingerprint of each. A file with several CAs has one for all of them.
+    pub certificate_fingerprints: BTreeMap<String, String>,
+    /// The keys of the certificates that have expired or expire soon.
+    pub expiring_certificates: Vec<String>,
+    /// A checksum of each file of accounts, by its configuration key. It covers the names and their numbers of passwords.
+    pub account_checksums: BTreeMap<String, String>,
     /// The zones that the member's configuration names, by member.
     pub zones: BTreeMap<String, String>,
     /// As in `/members`, once the member knows it.
@@ -175,26 +169,24 @@ impl Host {
     }
 
     /// Waits for the disk. A figure that cannot be read is left out.
-    fn read_files(&self) {
+    fn read_files(&self, accounts: &Accounts) {
         // At the first start, the data folder does not exist yet.
         let mut folders = self.options.data.ancestors().chain([Path::new(".")]);
         let disk = folders.find_map(|folder| rustix::fs::statvfs(folder).ok());
-        let end = |file: &CertificateFile| {
-            let ends = ValidityPeriod::in_file(&file.path).ok()?.into_iter().map(|period| period.end_seconds);
-            let seconds = if file.has_authorities { ends.max() } else { ends.min() }?;
-            Some((file.key.clone(), seconds.saturating_mul(1000)))
-        };
         let memory_shortage = crate::container::shortage(self.options.memory_bytes);
         if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
             tracing::warn!("{shortage}");
         }
-        let files = HostReport {
+        let mut files = HostReport {
             memory_shortage,
             disk_free_bytes: disk.as_ref().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
             disk_bytes: disk.as_ref().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize)),
-            certificate_ends_unix_milliseconds: self.options.certificates.iter().filter_map(end).collect(),
+            account_checksums: accounts.checksums(),
             ..HostReport::default()
         };
+        for file in &self.options.certificates {
+            file.report_to(&mut files, time_format::now());
+        }
         self.measured().files = files;
     }
 }
@@ -204,7 +196,7 @@ pub(crate) async fn measure(admin: Arc<Admin>) -> Infallible {
     loop {
         let reader = Arc::clone(&admin);
         // After a panic, the figures before stay.
-        let _ = spawn_blocking(move || reader.host.read_files()).await;
+        let _ = spawn_blocking(move || reader.host.read_files(&reader.access.accounts)).await;
         if let Some(member) = admin.handle() {
             admin.host.keep(Reading::of(member));
         }
@@ -302,7 +294,7 @@ mod tests {
         let file =
             CertificateFile { key: "a.tls_certificate".to_owned(), path: missing.clone(), has_authorities: false };
         let host = Host::new(HostOptions { data: missing, certificates: vec![file], ..HostOptions::default() });
-        host.read_files();
+        host.read_files(&Accounts::default());
         let report = host.report(&Reading::default());
         assert!(report.disk_free_bytes.is_some() && report.disk_bytes.is_some());
         assert!(report.certificate_ends_unix_milliseconds.is_empty());

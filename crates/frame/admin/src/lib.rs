@@ -5,6 +5,7 @@
 //! | `connections` | accepts connections, with limits on their number, time and memory |
 //! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
 //! | `accounts`, `caller` | named operators and readers; the caller of a request |
+//! | `certificates` | the certificates and accounts in use, and their differences between members |
 //! | `ports` | the rights of a stranger on each port of the member |
 //! | `routes` | the table of all routes, by role, and the index |
 //! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
@@ -32,6 +33,7 @@ pub mod activity;
 pub mod archive;
 mod audit;
 mod caller;
+mod certificates;
 pub mod client;
 mod clients;
 mod connections;
@@ -89,10 +91,11 @@ pub use access::Role;
 pub use accounts::{Account, AccountFileReport, AccountFiles, Accounts, AccountsReport};
 pub use audit::AuditReport;
 pub use caller::Caller;
+pub use certificates::{CertificateFile, CertificateRow};
 pub use findings::FindingReport;
 pub use footprint::{MemoryReport, size};
 use host::Host;
-pub use host::{CertificateFile, HostOptions, HostReport};
+pub use host::{HostOptions, HostReport};
 use host_check::Hosts;
 pub use import::ImportLine;
 pub use item_clients::ItemClientsReport;

@@ -52,6 +52,8 @@ pub struct Overview {
     pub protocols: Vec<ProtocolRow>,
     /// The ports of the most current member that tells them, with the rights of a stranger.
     pub ports: Vec<crate::PortAccess>,
+    /// The certificates that the members have in use.
+    pub certificates: Vec<crate::CertificateRow>,
     /// The most urgent first.
     pub problems: Vec<OpenProblem>,
 }
@@ -177,14 +179,19 @@ impl Overview {
                     Some(answer.view.as_ref().ok()?.ports.clone()).filter(|ports| !ports.is_empty())
                 })
                 .unwrap_or_default(),
+            certificates: crate::certificates::rows(&reports(&ranked)),
             problems: problems(current, &ranked, &outsiders, &members),
             members,
         })
     }
 }
 
+fn reports<'a>(ranked: &[(&'a Report, &Answer)]) -> Vec<&'a Report> {
+    ranked.iter().map(|(report, _)| *report).collect()
+}
+
 fn members(current: &Report, answers: &[Answer], ranked: &[(&Report, &Answer)]) -> Vec<MemberRow> {
-    let reports: Vec<&Report> = ranked.iter().map(|(report, _)| *report).collect();
+    let reports = reports(ranked);
     let row = |member: &MemberReport| {
         let named = answers.iter().filter(|answer| answer.source.name == member.name);
         let answer = named.max_by_key(|answer| answer.report.is_ok());
@@ -294,6 +301,7 @@ fn problems(
     open.0.retain(|open| open.protocol.is_some() || !STALLS_OF_LINKS.contains(&&*open.problem.kind));
     let mut found = crate::findings::problems(findings.filter(|finding| !is_explained(finding)));
     found.extend(broken_links(ranked));
+    found.extend(crate::certificates::differences(&reports(ranked)));
     let zones = members.iter().zip(&current.members).map(|(row, member)| (row.zone.as_deref(), member.voter));
     found.extend(crate::zones::quorum_in_one_zone(&zones.collect::<Vec<_>>()));
     open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
@@ -305,7 +313,7 @@ fn problems(
 /// Pairs of members that both run, and have no connection. No single member can tell that from a stopped peer.
 fn broken_links(ranked: &[(&Report, &Answer)]) -> Option<Problem> {
     let mut broken = Problem::warning("broken_links", "broken links between running members", "Check the network.");
-    let mut reports: Vec<&Report> = ranked.iter().map(|(report, _)| *report).collect();
+    let mut reports = reports(ranked);
     reports.retain(|report| report.obstacle.is_none() && !report.is_refused());
     reports.sort_by_key(|report| report.id);
     let misses = |one: &Report, other: &Report| one.members.iter().any(|peer| peer.id == other.id && !peer.connected);

@@ -69,6 +69,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.push(split_brain(report));
+    problems.push(crate::certificates::expiring(report));
     problems.retain(|problem| problem.count > 0);
     problems
 }

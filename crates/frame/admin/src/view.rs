@@ -117,15 +117,17 @@ impl ViewReport {
         // The last snapshot may lack the users that switch a login on.
         let ports =
             admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
-        let of_access = [open_beside_guarded(&ports), credentials::reload_problem(), audit::problem()];
-        problems.extend(of_access.into_iter().filter(|problem| problem.count > 0));
+        let of_access = [open_beside_guarded(&ports), audit::problem()];
+        problems
+            .extend(of_access.into_iter().chain(credentials::reload_problems()).filter(|problem| problem.count > 0));
         ViewReport { member: status.name.clone(), problems, protocols, ports }
     }
 
     /// The same with the problems of a newer status of its member.
     #[must_use]
     pub fn with_problems_of(mut self, report: &Report) -> ViewReport {
-        let kept = [MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, credentials::NOT_RELOADED, audit::FAILING];
+        let kept =
+            [&[MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, audit::FAILING][..], &credentials::NOT_RELOADED].concat();
         self.problems.retain(|problem| kept.contains(&problem.kind.as_str()));
         self.problems.splice(..0, member_problems(report));
         self

@@ -109,8 +109,7 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
     let settings = opening.settings.values::<Settings>().clone();
     let options = settings.listener.open(FRONT_END.name, opening.base, &[])?;
     let auth = AuthConfig::read(&settings, opening.base)?;
-    let asks_brokers = BrokerClient::read(&settings.broker_client, opening.base)?.is_some();
-    let balance = Balancing::new(opening.base.to_owned(), asks_brokers);
+    let balance = Balancing::new(BrokerClient::read(&settings.broker_client, opening.base)?);
     Ok(Box::new(Service::new(opening.ports, options, settings, auth, balance)))
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
@@ -142,9 +144,18 @@ fn finished(builder: ClientBuilder) -> io::Result<Connector> {
 }
 
 fn authorities(checked: &Checked) -> io::Result<Vec<Certificate>> {
-    let Some(path) = &checked.options.authorities else { return Ok(Vec::new()) };
-    let text = read_text(path).map_err(|error| io::Error::other(format!("backup.s3_authorities: {error}")))?;
-    let certificates = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
-    certificates
-        .ok_or_else(|| io::Error::other(format!("backup.s3_authorities: {} has no PEM certificate", path.display())))
+    let pem = authorities_pem(checked)?.unwrap_or_default();
+    Certificate::from_pem_bundle(pem.as_bytes()).map_err(io::Error::other)
+}
+
+/// The last valid content of `backup.s3_authorities`.
+pub(super) fn authorities_pem(checked: &Checked) -> io::Result<Option<Arc<String>>> {
+    let read = |path: &Path| {
+        let text = read_text(path).map_err(|error| format!("backup.s3_authorities: {error}"))?;
+        let is_valid = Certificate::from_pem_bundle(text.as_bytes()).is_ok_and(|found| !found.is_empty());
+        is_valid
+            .then_some(text)
+            .ok_or_else(|| format!("backup.s3_authorities: {} has no PEM certificate", path.display()))
+    };
+    checked.authorities.as_ref().map(|file| file.get(read)).transpose().map_err(io::Error::other)
 }

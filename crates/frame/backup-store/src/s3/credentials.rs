@@ -5,7 +5,7 @@
 //! that role, and no metadata address unless the source is `instance`.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential
 use object_store::{CredentialProvider, StaticCredentialProvider};
 
 use super::client::{Connector, Environment, retries};
+use super::lazy_file::LazyFile;
 use super::{failure, key_file};
 use crate::InvalidOption;
 
@@ -20,7 +21,7 @@ const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
 const FULL_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 
 pub(super) enum Source {
-    File(PathBuf),
+    File(Arc<LazyFile<AwsCredential>>),
     Environment,
     Role(Role),
 }
@@ -36,7 +37,9 @@ pub(super) enum Role {
 impl Source {
     pub(super) fn parse(text: &str) -> Result<Source, InvalidOption> {
         match (text, text.strip_prefix("file:")) {
-            (_, Some(path)) if !path.is_empty() => Ok(Source::File(path.into())),
+            (_, Some(path)) if !path.is_empty() => {
+                Ok(Source::File(Arc::new(LazyFile::new(reload::Kind::Passwords, "backup.s3_credentials", path.into()))))
+            }
             ("environment", _) => Ok(Source::Environment),
             ("web-identity", _) => Ok(Source::Role(Role::WebIdentity)),
             ("container", _) => Ok(Source::Role(Role::Container)),
@@ -57,7 +60,7 @@ impl Source {
     ) -> io::Result<AwsCredentialProvider> {
         let refusal = |problem: String| io::Error::other(without_keys(&problem));
         match self {
-            Source::File(path) => Ok(Arc::new(Provider::File(path.clone(), environment.get("AWS_PROFILE")))),
+            Source::File(file) => Ok(Arc::new(Provider::File(Arc::clone(file), environment.get("AWS_PROFILE")))),
             Source::Environment => {
                 let credential = key_file::credential(key_file::VARIABLES.map(|name| environment.get(name)));
                 let credential = credential.map_err(|problem| refusal(format!("the variable {problem}")))?;
@@ -118,8 +121,8 @@ fn without_keys(problem: &str) -> String {
 /// A source that is asked for every request. Its errors cannot be taken for those of S3.
 #[derive(Debug)]
 enum Provider {
-    /// A path and a profile.
-    File(PathBuf, Option<String>),
+    /// A file and a profile.
+    File(Arc<LazyFile<AwsCredential>>, Option<String>),
     /// It keeps its keys until shortly before they expire.
     Role(AwsCredentialProvider),
 }
@@ -127,11 +130,13 @@ enum Provider {
 impl Provider {
     async fn keys(&self) -> Result<Arc<AwsCredential>, String> {
         match self {
-            Provider::File(path, profile) => {
-                let (path, profile) = (path.clone(), profile.clone());
+            Provider::File(file, profile) => {
+                let file = Arc::clone(file);
+                let profile = profile.clone();
+                let read =
+                    move |path: &Path| key_file::read(path, profile.as_deref()).map_err(|error| error.to_string());
                 // On another thread, so that the timeout of the request also covers a file system that hangs.
-                let read = tokio::task::spawn_blocking(move || key_file::read(&path, profile.as_deref())).await;
-                read.map_err(|error| error.to_string())?.map(Arc::new).map_err(|error| error.to_string())
+                tokio::task::spawn_blocking(move || file.get(read)).await.map_err(|error| error.to_string())?
             }
             Provider::Role(provider) => provider.get_credential().await.map_err(|error| failure::reason(&error)),
         }

@@ -5,6 +5,7 @@ mod client;
 mod credentials;
 mod failure;
 pub(crate) mod key_file;
+mod lazy_file;
 mod options;
 mod retry;
 pub(crate) mod store;
@@ -38,9 +39,15 @@ struct Shared {
     checked: Checked,
     environment: Environment,
     timeout: Duration,
-    client: Mutex<Option<AmazonS3>>,
+    client: Mutex<Option<Client>>,
     /// A request has succeeded, so the address and the certificate are right.
     has_answered: AtomicBool,
+}
+
+struct Client {
+    store: AmazonS3,
+    /// The CAs with which it was built.
+    authorities: Option<Arc<String>>,
 }
 
 impl S3 {
@@ -79,16 +86,18 @@ impl S3 {
 }
 
 impl Shared {
-    fn slot(&self) -> MutexGuard<'_, Option<AmazonS3>> {
+    fn slot(&self) -> MutexGuard<'_, Option<Client>> {
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn client(&self) -> io::Result<AmazonS3> {
+        let authorities = client::authorities_pem(&self.checked)?;
         let mut slot = self.slot();
-        match &*slot {
-            Some(client) => Ok(client.clone()),
-            None => Ok(slot.insert(client::build(&self.checked, &self.environment)?).clone()),
+        if let Some(client) = slot.as_ref().filter(|client| client.authorities == authorities) {
+            return Ok(client.store.clone());
         }
+        let store = client::build(&self.checked, &self.environment)?;
+        Ok(slot.insert(Client { store, authorities }).store.clone())
     }
 
     /// Waits for a request, which is cancelled at the timeout.
@@ -112,7 +121,7 @@ impl Shared {
         };
         let is_refusal = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied);
         if !is_refusal {
-            // The next client has new connections, and reads the authorities again.
+            // The next client has new connections.
             *self.slot() = None;
         }
         let may_pass = status.map_or_else(|| self.has_answered.load(Ordering::Relaxed), retry::is_temporary);

@@ -6,6 +6,7 @@ use object_store::path::Path;
 use reqwest::Url;
 
 use super::credentials::Source;
+use super::lazy_file::LazyFile;
 use crate::InvalidOption;
 
 /// In an endpoint, this stands for the name of the bucket.
@@ -34,6 +35,7 @@ pub(super) struct Checked {
     /// Empty, or with a `/` at its end.
     pub(super) prefix: String,
     pub(super) source: Source,
+    pub(super) authorities: Option<LazyFile<String>>,
     pub(super) options: S3Options,
 }
 
@@ -51,7 +53,11 @@ impl S3Options {
         if self.kms_key.as_deref().is_some_and(|key| !fits_header(key)) {
             return Err(InvalidOption::new("backup.s3_kms_key", "use the ID, the ARN or the alias of a key"));
         }
-        Ok(Checked { bucket, prefix, source, options: self })
+        let authorities = self
+            .authorities
+            .clone()
+            .map(|path| LazyFile::new(reload::Kind::Certificates, "backup.s3_authorities", path));
+        Ok(Checked { bucket, prefix, source, authorities, options: self })
     }
 }
 

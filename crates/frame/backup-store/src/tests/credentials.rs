@@ -94,7 +94,7 @@ fn a_file_of_keys_is_read_in_the_usual_forms_and_again_after_a_change() {
         let id = format!("key{at}");
         fs::write(&file, text.replace("OURS", &id)).unwrap();
         assert_eq!(crate::s3::key_file::read(&file, None).unwrap().secret_key, "a/b+c=", "{text}");
-        assert_eq!(signer(&server, &client), id, "{text}");
+        test_kit::wait_until(text, || signer(&server, &client) == id);
     }
     for (text, words) in [
         ("", "AWS_ACCESS_KEY_ID is missing"),
@@ -104,8 +104,16 @@ fn a_file_of_keys_is_read_in_the_usual_forms_and_again_after_a_change() {
         (profiles, "no profile [default]"),
     ] {
         fs::write(&file, text).unwrap();
-        assert_says(&client.store("").list().unwrap_err(), words);
+        assert_says(&server.client(&source, &[]).store("").list().unwrap_err(), words);
     }
+    let is_reported = || {
+        reload::statuses()
+            .iter()
+            .flat_map(|status| &status.failure)
+            .any(|failure| failure.file == "backup.s3_credentials")
+    };
+    test_kit::wait_until("the invalid file is reported", is_reported);
+    assert_eq!(signer(&server, &client), "key5");
     assert_eq!(signer(&server, &server.client(&source, &[("AWS_PROFILE", "third")])), "third");
 
     fs::write(folder.path().join("AWS_ACCESS_KEY_ID"), "mounted\n").unwrap();

@@ -143,6 +143,14 @@ super::words! {
     not_reloaded(keys): "These password files cannot be read: {keys}.", "无法读取这些密码文件：{keys}。";
     NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then the old passwords stay in use.",
         "请修正这些文件，原因见节点日志。在此之前，旧密码仍然有效。";
+    certificates_not_reloaded(members, files):
+        "These certificate, key or CA files cannot be loaded on {members}: {files}.",
+        "{members} 无法加载这些证书、私钥或 CA 文件：{files}。";
+    CERTIFICATES_NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then a removed CA stays trusted.",
+        "请修正这些文件，原因见节点日志。在此之前，已移除的 CA 仍受信任。";
+    files_differ(files): "Files of accounts or CAs differ between members: {files}.", "各节点的账号或 CA 文件不一致：{files}。";
+    FILES_DIFFER_ADVICE: "Copy the right file to all members. A removed account or CA still works at each member that has it.",
+        "请将正确的文件复制到所有节点。已移除的账号或 CA 在仍保留它的节点上依然有效。";
     audit_failing(members): "The audit log of {members} cannot be written.", "无法写入 {members} 的审计日志。";
     AUDIT_ADVICE: "Check the disk and the permissions of audit.file.", "请检查 audit.file 所在的磁盘及其权限。";
     open_admin(address):

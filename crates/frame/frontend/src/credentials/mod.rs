@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `hasher` | bcrypt on a bounded number of threads |
 //! | `password`, `users` | the only user of a port, and files with several users |
-//! | `reloaded` | the rotation of these files |
+//! | `reloaded` | the problems of files that cannot be reloaded |
 //! | `login`, `attempts` | the limit on failed logins, and their lines in the audit log |
 //! | `network` | networks in CIDR notation, and the client behind trusted proxies |
 
@@ -16,6 +16,7 @@ mod password;
 mod reloaded;
 mod users;
 
+pub use reload::Reloaded;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use subtle::ConstantTimeEq as _;
 
@@ -24,7 +25,7 @@ pub use self::hasher::{HashCounts, HashError, Hasher};
 pub use self::login::{Login, LoginLimit, Sent};
 pub use self::network::{Network, Proxies};
 pub use self::password::{DEFAULT_USER, Password};
-pub use self::reloaded::{NOT_RELOADED, Reloaded, reload_problem};
+pub use self::reloaded::{NOT_RELOADED, reload_problems};
 pub use self::users::{Passwords, UserFile};
 
 /// Compares two secrets. The time depends only on their lengths.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use super::{Reloaded, is_one_of};
 
@@ -9,7 +10,15 @@ use super::{Reloaded, is_one_of};
 pub type Passwords = BTreeMap<String, Vec<String>>;
 
 /// Such a file.
-pub type UserFile = Reloaded<Passwords>;
+#[derive(Clone, Debug, Default)]
+pub struct UserFile(Reloaded<Passwords>);
+
+/// Users that never change.
+impl From<Passwords> for UserFile {
+    fn from(passwords: Passwords) -> UserFile {
+        UserFile(passwords.into())
+    }
+}
 
 impl UserFile {
     /// Reads the file that `key` names.
@@ -19,6 +28,13 @@ impl UserFile {
     pub fn read(key: &'static str, file: &Path) -> Result<UserFile, String> {
         let file = file.to_owned();
         Reloaded::open(key, move || settings::users::passwords(key, &file).map_err(|error| error.to_string()))
+            .map(UserFile)
+    }
+
+    /// The present content.
+    #[must_use]
+    pub fn get(&self) -> Arc<Passwords> {
+        self.0.get()
     }
 
     /// Whether this is a password of the user.

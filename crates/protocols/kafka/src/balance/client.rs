@@ -6,6 +6,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use frontend::credentials::Reloaded;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
@@ -25,6 +26,8 @@ use crate::records::{Endpoint, RegisterBrokerRecord};
 use crate::settings::BrokerClientSettings;
 use crate::wire::decode;
 
+const USER_KEY: &str = "kafka.broker_sasl_user_file";
+
 /// The largest response. A replica takes 22 bytes, and a topic its name and 3 more.
 const RESPONSE_BYTES: u32 = 16 << 20;
 
@@ -38,10 +41,11 @@ const SECURITY_PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SA
 pub(crate) struct BrokerClient {
     listener: String,
     tls: Option<Connector>,
-    login: Option<Login>,
+    login: Option<Reloaded<Login>>,
 }
 
 /// Deliberately without `Debug`: nothing prints the password.
+#[derive(PartialEq)]
 struct Login {
     mechanism: (&'static str, Mechanism),
     user: String,
@@ -60,7 +64,9 @@ impl BrokerClient {
         let identity = certificate.as_deref().zip(key.as_deref());
         let tls = path(&settings.tls_authorities).map(|authorities| Connector::new(&authorities, identity));
         let tls = tls.transpose().map_err(|error| format!("kafka.broker_tls_*: {error}"))?;
-        let login = path(&settings.sasl_user_file).map(|file| Login::read(settings.sasl_mechanism, &file));
+        let mechanism = settings.sasl_mechanism;
+        let login =
+            path(&settings.sasl_user_file).map(|file| Reloaded::open(USER_KEY, move || Login::read(mechanism, &file)));
         Ok(Some(BrokerClient { listener, tls, login: login.transpose()? }))
     }
 
@@ -83,7 +89,7 @@ impl BrokerClient {
             None => MaybeTls::Plain(socket),
         };
         if let Some(login) = &self.login {
-            login.authenticate(&mut stream).await.context("SASL authentication failed")?;
+            login.get().authenticate(&mut stream).await.context("SASL authentication failed")?;
         }
         Ok(stream)
     }
@@ -129,13 +135,12 @@ impl BrokerClient {
 
 impl Login {
     fn read(mechanism: &str, file: &Path) -> Result<Login, String> {
-        const KEY: &str = "kafka.broker_sasl_user_file";
-        let mut users = settings::users::passwords(KEY, file).map_err(|error| error.to_string())?;
+        let mut users = settings::users::passwords(USER_KEY, file).map_err(|error| error.to_string())?;
         let count: usize = users.values().map(Vec::len).sum();
         let Some((user, password)) =
             users.pop_first().filter(|_| count == 1).map(|(user, passwords)| (user, passwords.concat()))
         else {
-            return Err(format!("{KEY} has {count} users: {} needs one line `user:password`", file.display()));
+            return Err(format!("{USER_KEY} has {count} users: {} needs one line `user:password`", file.display()));
         };
         let mechanism = MECHANISMS.into_iter().find(|(name, _)| *name == mechanism);
         Ok(Login { mechanism: mechanism.expect("the key takes only known mechanisms"), user, password })

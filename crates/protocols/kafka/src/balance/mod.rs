@@ -27,7 +27,6 @@ pub(crate) mod tasks;
 mod tests;
 mod text;
 
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -49,8 +48,8 @@ const PARALLEL_SCANS: usize = 2;
 
 /// The part of balancing that is in the memory of one member.
 pub(crate) struct Balancing {
-    /// The folder to which files in the settings are relative.
-    pub(crate) base: PathBuf,
+    /// The client of `kafka.broker_listener`.
+    pub(crate) client: Option<Arc<BrokerClient>>,
     /// A point in time, and its Unix time. Delays then do not jump with the system's clock.
     started: (Instant, Duration),
     observed: Mutex<Observed>,
@@ -82,11 +81,11 @@ impl Observed {
 }
 
 impl Balancing {
-    /// `asks_brokers`: the member asks for sizes while it is the active controller.
-    pub(crate) fn new(base: PathBuf, asks_brokers: bool) -> Balancing {
-        let observed = Observed { sizes: Arc::new(Sizes::new(asks_brokers)), ..Observed::default() };
+    /// With a client, the member asks for sizes while it is the active controller.
+    pub(crate) fn new(client: Option<BrokerClient>) -> Balancing {
+        let observed = Observed { sizes: Arc::new(Sizes::new(client.is_some())), ..Observed::default() };
         Balancing {
-            base,
+            client: client.map(Arc::new),
             started: (Instant::now(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()),
             observed: Mutex::new(observed),
             scans: Arc::new(Semaphore::new(PARALLEL_SCANS)),

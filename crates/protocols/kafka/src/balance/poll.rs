@@ -9,7 +9,6 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::client::BrokerClient;
 use super::sizes::{LogDirs, Sizes};
 use super::status::moves_under_way;
 use crate::records::RegisterBrokerRecord;
@@ -55,17 +54,10 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
 }
 
 async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BTreeMap<i32, Result<LogDirs, String>> {
-    // Each round reads the files again, so renewed certificates and passwords need no restart.
-    let reading = Arc::clone(shared);
-    let client = spawn_blocking(move || BrokerClient::read(&reading.settings.broker_client, &reading.balance.base));
-    let client = match client.await.map_err(|error| error.to_string()).flatten() {
-        Ok(Some(client)) => Arc::new(client),
-        Ok(None) => return BTreeMap::new(),
-        Err(error) => return brokers.iter().map(|broker| (broker.broker_id, Err(error.clone()))).collect(),
-    };
+    let Some(client) = &shared.balance.client else { return BTreeMap::new() };
     let (permits, mut requests) = (Arc::new(Semaphore::new(PARALLEL_REQUESTS)), JoinSet::new());
     for broker in brokers {
-        let (shared, client, permits) = (Arc::clone(shared), Arc::clone(&client), Arc::clone(&permits));
+        let (shared, client, permits) = (Arc::clone(shared), Arc::clone(client), Arc::clone(&permits));
         requests.spawn(async move {
             let _permit = permits.acquire().await;
             let (id, before) = (broker.broker_id, shared.member.view());

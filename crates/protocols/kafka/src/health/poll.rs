@@ -9,7 +9,7 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use tls::MaybeTls;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tracing::info;
 
@@ -115,8 +115,6 @@ async fn ask(
 }
 
 async fn connect(shared: &Arc<Shared>, broker: &RegisterBrokerRecord) -> anyhow::Result<MaybeTls> {
-    let reading = Arc::clone(shared);
-    let configured = spawn_blocking(move || BrokerClient::read(&reading.settings.broker_client, &reading.balance.base));
-    let client = configured.await?.map_err(anyhow::Error::msg)?.or_else(|| BrokerClient::anonymous(broker));
+    let client = shared.balance.client.clone().or_else(|| BrokerClient::anonymous(broker).map(Arc::new));
     client.context("it has no PLAINTEXT listener: set kafka.broker_listener")?.connect(broker).await
 }

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::DriverSettings;
 use super::connection::{Connection, LinkError};
-use super::encryption::Encryption;
+use super::encryption::connector;
 use crate::controller::Address;
 
 /// The most lookups of names under way. Each holds a thread until the system answers, even after its timeout.
@@ -34,7 +34,7 @@ const TOO_MANY_FILES: [i32; 2] = [23, 24];
 /// The member's means to connect to servers. Clones share the limits.
 #[derive(Clone)]
 pub(crate) struct Dialer {
-    encryption: Option<Arc<Encryption>>,
+    encryption: Option<tls::Connector>,
     connections: Arc<Semaphore>,
     connections_max: usize,
     reply_bytes: usize,
@@ -54,7 +54,7 @@ impl Dialer {
     pub(crate) fn open(settings: &DriverSettings, base: &Path) -> Result<Dialer, String> {
         let connections_max = settings.connections;
         Ok(Dialer {
-            encryption: Encryption::open(settings, base)?.map(Arc::new),
+            encryption: connector(settings, base)?,
             connections: Arc::new(Semaphore::new(connections_max)),
             connections_max,
             reply_bytes: settings.reply_bytes,

@@ -62,11 +62,12 @@ pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
     tasks
 }
 
-/// `None` for the kinds that [`absent_members`] tells member by member.
+/// `None` for the kinds that [`absent_members`] and [`certificates`] tell member by member.
 fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
     let (language, problem) = (input.language, &open.problem);
-    let is_absence = ["disconnected_members", "unreachable_members"].contains(&problem.kind.as_str());
-    if is_absence && open.protocol.is_none() {
+    let is_by_member =
+        ["disconnected_members", "unreachable_members", "certificates_expiring"].contains(&problem.kind.as_str());
+    if is_by_member && open.protocol.is_none() {
         return None;
     }
     let mut task = of_frame(language, open).unwrap_or_else(|| of_protocol(input, open));
@@ -115,6 +116,10 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("not_caught_up", None) => task(words::not_caught_up(language, members), words::NOT_CAUGHT_UP_ADVICE),
         ("open_ports", None) => task(words::open_ports(language, subjects), words::OPEN_PORTS_ADVICE),
         ("passwords_not_reloaded", None) => task(words::not_reloaded(language, subjects), words::NOT_RELOADED_ADVICE),
+        ("certificates_not_reloaded", None) => {
+            task(words::certificates_not_reloaded(language, members, subjects), words::CERTIFICATES_NOT_RELOADED_ADVICE)
+        }
+        ("access_files_differ", None) => task(words::files_differ(language, subjects), words::FILES_DIFFER_ADVICE),
         ("audit_failing", None) => task(words::audit_failing(language, members), words::AUDIT_ADVICE),
         ("summary_unavailable", Some(_)) => task(words::no_summary(language, members), words::NO_SUMMARY_ADVICE),
         ("ports_closed", Some(_)) => task(words::ports_closed(language, members), words::PORTS_CLOSED_ADVICE),

@@ -117,13 +117,17 @@ impl PeerSettings {
         let file = |name: &Option<String>| name.as_ref().map(|name| base.join(name));
         let read = |file: PathBuf| Reloaded::open("eureka.peer_credentials_file", move || read_credentials(&file));
         let authorization = file(&self.credentials_file).filter(|_| !urls.is_empty()).map(read).transpose()?;
+        let authorities =
+            file(&self.tls_authorities).unwrap_or_else(|| settings::translation::system_authorities().into());
+        let certificate = file(&self.tls_certificate);
+        let key = file(&self.tls_key);
+        let connector = || {
+            Connector::new(&authorities, certificate.as_deref().zip(key.as_deref())).map_err(|error| {
+                format!("{error}: check eureka.peer_tls_authorities, and the certificate and key beside it")
+            })
+        };
         let link = |url: Uri| {
-            let tls = (url.scheme_str() == Some("https")).then(|| TlsFiles {
-                authorities: file(&self.tls_authorities)
-                    .unwrap_or_else(|| settings::translation::system_authorities().into()),
-                identity: file(&self.tls_certificate).zip(file(&self.tls_key)),
-            });
-            tls.as_ref().map(TlsFiles::connector).transpose()?;
+            let tls = (url.scheme_str() == Some("https")).then(connector).transpose()?;
             Ok(Link { url, tls, authorization: authorization.clone() })
         };
         urls.into_iter().map(link).collect()
@@ -139,25 +143,10 @@ fn read_credentials(file: &Path) -> Result<String, String> {
     header.map_err(|cause| format!("eureka.peer_credentials_file = {}: {cause}", file.display()))
 }
 
-struct TlsFiles {
-    authorities: PathBuf,
-    identity: Option<(PathBuf, PathBuf)>,
-}
-
-impl TlsFiles {
-    /// Each connection reads the files, so that it uses renewed ones.
-    fn connector(&self) -> Result<Connector, String> {
-        let identity = self.identity.as_ref().map(|(certificate, key)| (certificate.as_path(), key.as_path()));
-        Connector::new(&self.authorities, identity).map_err(|error| {
-            format!("{error}: check eureka.peer_tls_authorities, and the certificate and key beside it")
-        })
-    }
-}
-
 /// The way to one server.
 pub(super) struct Link {
     url: Uri,
-    tls: Option<TlsFiles>,
+    tls: Option<Connector>,
     authorization: Option<Reloaded<String>>,
 }
 
@@ -172,7 +161,7 @@ impl Link {
         let port = self.url.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
         let socket = TcpStream::connect((host, port)).await?;
         socket.set_nodelay(true)?;
-        match self.tls.as_ref().map(TlsFiles::connector).transpose()? {
+        match &self.tls {
             Some(tls) => handshake(tls.connect(host, socket).await?).await,
             None => handshake(socket).await,
         }
