@@ -5,12 +5,15 @@
 mod tests;
 mod text;
 
+use admin::ViewReport;
 use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
 use admin::overview::{self, Answer, Overview};
 use admin::source::Source;
 use anyhow::bail;
+use frontend::view::Problem;
 use hyper::StatusCode;
+use tokio::time::error::Elapsed;
 
 use crate::cluster::Cluster;
 use crate::protocols::FRONT_ENDS;
@@ -59,17 +62,28 @@ async fn ask_all(sources: Vec<Source>, credentials: Option<&Credentials>) -> any
 async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
     let report = source.status().await.map_err(|error| format!("{error:#}"));
     let view = match &report {
-        Ok(_) => {
-            get_json_slow(&source.admin, source.authentication(credentials.as_ref()), "/view").await.map_err(|error| {
-                let is_missing =
-                    error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
-                if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
-            })
-        }
+        Ok(_) => view(&source, credentials.as_ref()).await.map_err(|error| {
+            let is_missing =
+                error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
+            if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
+        }),
         Err(reason) => Err(reason.clone()),
     };
     if let Ok(report) = &report {
         source.name.clone_from(&report.name);
     }
     Answer { source, report, view }
+}
+
+/// If the credentials do not work, the view of an anonymous client still has all problems, and gets one more.
+async fn view(source: &Source, credentials: Option<&Credentials>) -> anyhow::Result<ViewReport> {
+    let error = match get_json_slow(&source.admin, source.authentication(credentials), "/view").await {
+        Err(error) if credentials.is_some() && !error.is::<Elapsed>() => error,
+        answer => return answer,
+    };
+    let mut view: ViewReport = get_json_slow(&source.admin, None, "/view").await?;
+    let problem =
+        Problem::warning("login_failed", "members at which this command cannot log in", &format!("{error:#}"));
+    view.problems.push(problem.with_count(1).local());
+    Ok(view)
 }

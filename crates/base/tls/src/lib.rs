@@ -21,6 +21,7 @@ mod expiry;
 mod files;
 mod mutual;
 mod peer;
+mod probe;
 mod reloading;
 mod servers;
 mod signatures;
@@ -34,6 +35,7 @@ pub use expiry::{ValidityPeriod, WARNING_SECONDS};
 pub use files::{ClientCertificates, Settings, TlsError};
 pub use mutual::{Decryptor, Encryptor, MaybeTls, MutualTls};
 pub use peer::Peer;
+pub use probe::is_offered;
 
 /// The first byte of every TLS connection: a handshake record. No length of a sane frame and no letter begins so.
 const FIRST_BYTE: u8 = 0x16;

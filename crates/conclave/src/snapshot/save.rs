@@ -117,7 +117,14 @@ impl Saving<'_> {
         let mut problems = Vec::new();
         for candidate in candidates {
             match self.ask_one(candidate).await {
-                Ok((backup, bytes)) => return Ok((candidate.source.name.clone(), backup, bytes)),
+                Ok((backup, bytes)) => {
+                    for problem in &problems {
+                        crate::terminal::print_note(&crate::terminal::printable(&format!(
+                            "skipped a member: {problem}"
+                        )));
+                    }
+                    return Ok((candidate.source.name.clone(), backup, bytes));
+                }
                 Err(problem) => problems.push(format!("{problem:#}")),
             }
         }

@@ -84,8 +84,8 @@ async fn guard(State(needed): State<Role>, Extension(role): Extension<Role>, req
         }
         None => format!(
             "client certificate required, or an account: use `--config FILE` on the machine of a member, `--credentials FILE` with a line \
-             of its admin.operators_file, or HTTPS with its peers.tls_certificate. The request needs the role {}, and \
-             admin.anonymous_role gives {}\n",
+             of its admin.operators_file (and `--admin-ca FILE` if it has TLS), or HTTPS with its peers.tls_certificate. \
+             The request needs the role {}, and admin.anonymous_role gives {}\n",
             needed.name(),
             role.name()
         ),

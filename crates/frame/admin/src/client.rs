@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -19,6 +19,8 @@ use serde::de::DeserializeOwned;
 use tls::MaybeTls;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::caller::is_local;
 
 /// A member that does not answer in this time is taken for silent.
 pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(2);
@@ -156,6 +158,13 @@ async fn connect(address: &str, authentication: Option<Authentication<'_>>) -> a
     let Some(Authentication { credentials, listed }) = authentication else {
         return Ok(MaybeTls::Plain(dial(address).await?));
     };
+    if matches!(credentials, Credentials::Account(_, None)) {
+        let socket = dial(address).await?;
+        if is_local(socket.local_addr()?.ip(), socket.peer_addr()?.ip()) {
+            return Ok(MaybeTls::Plain(socket));
+        }
+        return without_tls(address, socket).await.map(MaybeTls::Plain);
+    }
     if let Some(listed) = listed
         && let Ok(wire) = handshake(credentials, listed, dial(address).await?).await
     {
@@ -164,6 +173,20 @@ async fn connect(address: &str, authentication: Option<Authentication<'_>>) -> a
     handshake(credentials, address, dial(address).await?)
         .await
         .with_context(|| format!("TLS handshake with {address} failed"))
+}
+
+/// A connection for a password in plain text. It fails unless a probe on `socket` shows that the member has no TLS.
+async fn without_tls(address: &str, socket: TcpStream) -> anyhow::Result<TcpStream> {
+    // A name may lead to another member the next time.
+    let probed = socket.peer_addr()?.to_string();
+    let has_tls = tls::is_offered(socket).await;
+    let has_tls =
+        has_tls.with_context(|| format!("cannot tell whether {address} has TLS, so the password was not sent"))?;
+    ensure!(
+        !has_tls,
+        "{address} has TLS, so the password was not sent: name the CA of its certificate with --admin-ca FILE or CONCLAVE_ADMIN_CA"
+    );
+    dial(&probed).await
 }
 
 /// The member's certificate must name the host of `address`.
@@ -228,6 +251,17 @@ mod tests {
         let address = served().await;
         assert_eq!(get_json::<String>(&address, "/number").await.unwrap(), "HTTP/1.0");
         assert_eq!(order::<Vec<u64>>(&address, None, "/double", &7).await.unwrap(), [7, 7]);
+    }
+
+    #[tokio::test]
+    async fn a_password_needs_a_reply_that_shows_a_member_without_tls() {
+        let plain = served().await;
+        assert!(without_tls(&plain, dial(&plain).await.unwrap()).await.is_ok());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let silent = listener.local_addr().unwrap().to_string();
+        let socket = dial(&silent).await.unwrap();
+        drop(listener.accept().await.unwrap());
+        assert!(without_tls(&silent, socket).await.unwrap_err().to_string().contains("the password was not sent"));
     }
 
     #[tokio::test]

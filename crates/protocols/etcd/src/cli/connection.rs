@@ -127,6 +127,13 @@ impl Access {
         let Some((_, endpoint, channel)) = best else {
             bail!("no endpoint reachable. Nothing was written. {}", reasons.join("; "))
         };
+        let has_secret = self.user.is_some() || self.auth_jwt_token.is_some();
+        if has_secret && !url(endpoint, tls.is_some()).starts_with("https://") {
+            ensure!(
+                replies(&channel).await,
+                "{endpoint} does not reply without TLS, so no password or token was sent. If it has TLS, set --cacert FILE. Nothing was written"
+            );
+        }
         let token = self.token(endpoint, &channel).await?;
         Ok(Member { endpoint: endpoint.clone(), channel, token })
     }
@@ -234,6 +241,19 @@ async fn probe(channel: &Channel) -> Health {
         // The status can need a login. The refusal is an answer too.
         Ok(_) => Health::Serving,
     }
+}
+
+/// Whether the server replies to a call that holds no secret. A client of HTTP/2 sends its first call without waiting for the server,
+/// also to a port that expects TLS.
+async fn replies(channel: &Channel) -> bool {
+    let mut client = tonic::client::Grpc::new(channel.clone());
+    if client.ready().await.is_err() {
+        return false;
+    }
+    let path = "/grpc.health.v1.Health/Check".parse().expect("the path is valid");
+    let reply = client.unary(Request::new(()), path, tonic_prost::ProstCodec::<(), ()>::default()).await;
+    // Only an error of the transport has a source. A refusal is a reply too.
+    reply.err().is_none_or(|status| std::error::Error::source(&status).is_none())
 }
 
 /// The certificates of a PEM file that are valid now. rustls does not check the dates of an authority.

@@ -67,6 +67,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
         the_admin_address_tells_strangers_no_data(&machines, host);
         ports_with_passwords_refuse_strangers(&machines, host);
     }
+    a_command_without_the_ca_sends_no_password(&machines);
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
@@ -85,6 +86,19 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
         machines.succeeds(&format!("until curl --fail --silent http://{host}:7281/health; do sleep 0.1; done"));
     }
     etcd_applies_roles(machines);
+}
+
+/// The trace has all that the command writes to its sockets.
+fn a_command_without_the_ca_sends_no_password(machines: &Machines) {
+    let account = "--admin 10.0.0.1:7281 --credentials operator.credentials";
+    let commands = ["status", "snapshot save leaked", "member remove m9", "why etcd", "console", "upgrade finish"];
+    for command in commands {
+        let printed = machines.succeeds(&format!(
+            "strace -f -s 4096 -e trace=write,writev,sendto,sendmsg -o trace conclave {command} {account} 2>&1 || true; cat trace"
+        ));
+        shows(&printed, &["GET /status", "has TLS, so the password was not sent", "--admin-ca"]);
+        assert!(!printed.contains("Basic "), "{command}:\n{printed}");
+    }
 }
 
 fn install_tools(machines: &Machines) {
