@@ -9,6 +9,9 @@ use crate::text;
 /// A login checks all passwords of its user.
 const PASSWORDS_MAX: usize = 4;
 
+/// The length of the shortest hash, that of `htpasswd -s`.
+const HASH_BYTES_MIN: usize = 33;
+
 /// One line of such a file. Deliberately without `Debug`: nothing prints it.
 pub struct UserLine {
     /// The number of the line, from 1.
@@ -97,9 +100,21 @@ fn split(line: &str) -> Result<(&str, &str), &'static str> {
                 "has a blank and `#` in its password: put the password in quotes, or the comment on its own line",
             );
         }
+        None if is_hash(password) => {
+            return Err(
+                "has a hash, and this file takes plain passwords: write the password itself. If this is one, put it in quotes",
+            );
+        }
         quoted => quoted.unwrap_or(password),
     };
     if name.is_empty() || password.is_empty() { Err(invalid) } else { Ok((name, password)) }
+}
+
+/// Whether this is a hash of `htpasswd` or `mkpasswd`. Taken as a password, it would let in everybody who has seen the hash.
+fn is_hash(password: &str) -> bool {
+    const PREFIXES: [&str; 11] =
+        ["$2a$", "$2b$", "$2y$", "$apr1$", "$1$", "$5$", "$6$", "$y$", "$argon2", "{SHA}", "{bcrypt}"];
+    password.len() >= HASH_BYTES_MIN && PREFIXES.iter().any(|prefix| password.starts_with(prefix))
 }
 
 /// The text between quotes, if no more than a comment follows them.
@@ -117,6 +132,16 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
         passwords("x.users", file.path()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_hash_is_no_password_unless_it_is_quoted() {
+        for hash in [format!("$2y$05${}", "x".repeat(53)), format!("{{SHA}}{}=", "x".repeat(27))] {
+            let error = read(format!("ada:one\nhans:{hash}").as_bytes()).unwrap_err();
+            assert!(error.contains("line 2 has a hash") && !error.contains(&hash), "{error}");
+            assert_eq!(read(format!("hans:'{hash}'").as_bytes()).unwrap()["hans"], [hash]);
+        }
+        assert_eq!(read(b"hans:$1$ort").unwrap()["hans"], ["$1$ort"]);
     }
 
     #[test]
