@@ -51,14 +51,26 @@ impl Configuration {
             ports.extend(exposures.into_iter().map(|exposure| line(front_end.name, addresses.join(","), exposure)));
         }
         ports.push(line(ADMIN, listened(ADMIN), self.admin_exposure()));
-        let console = match self.console.tls.client_authorities {
+        ports.extend(self.console.addresses().iter().map(|address| self.console_access(address)));
+        for port in &mut ports {
+            let warnings = self.wide_access(port);
+            port.warnings.extend(warnings);
+        }
+        ports
+    }
+
+    fn console_access(&self, address: &str) -> PortAccess {
+        let exposure = match self.console.tls.client_authorities {
             Some(_) => Exposure::CERTIFICATE,
             None => Exposure::new(Protection::Partial, "read the status, and try passwords"),
         };
-        ports.extend(
-            self.console.addresses().iter().map(|address| line("console.listen", address.clone(), console.clone())),
-        );
-        ports
+        let mut port = line("console.listen", address.to_owned(), exposure);
+        if let Some(proxies) = self.login_proxies() {
+            let role = if self.console.operator_groups.is_some() { "an operator" } else { "a reader" };
+            let condition = if port.is_guarded { "with one, and " } else { "" };
+            port.stranger_can += &format!("; {condition}from {proxies}, be {role} by two headers");
+        }
+        port
     }
 
     fn admin_exposure(&self) -> Exposure {
@@ -86,15 +98,17 @@ fn line(name: &str, addresses: String, exposure: Exposure) -> PortAccess {
         stranger_can: exposure.rights.to_owned(),
         is_open: exposure.protection == Protection::Open && !is_local,
         is_guarded: exposure.protection == Protection::Guarded,
+        warnings: exposure.warning.map(str::to_owned).into_iter().collect(),
     }
 }
 
-/// The warning about open ports beside guarded ones.
-pub(crate) fn warning(configuration: &Configuration) -> Option<String> {
+/// The warning about open ports beside guarded ones, and those of each port.
+pub(crate) fn warnings(configuration: &Configuration) -> Vec<String> {
     let ports = configuration.port_access(None);
     let (problem, open) = (admin::open_beside_guarded(&ports), ports.iter().filter(|port| port.is_open));
     let open: Vec<&str> = open.map(|port| port.port.as_str()).collect();
-    (problem.count > 0).then(|| format!("{}: {}. {}", problem.text, open.join(", "), problem.advice))
+    let of_open = (problem.count > 0).then(|| format!("{}: {}. {}", problem.text, open.join(", "), problem.advice));
+    of_open.into_iter().chain(ports.into_iter().flat_map(|port| port.warnings)).collect()
 }
 
 /// The ports as a table for people.

@@ -168,7 +168,7 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));
     found.extend(bypassed_logins(configuration));
-    found.extend(super::access_warning(configuration));
+    found.extend(super::access_warnings(configuration));
     // Who votes, a member that joins is told by the others.
     if configuration.members.len().is_multiple_of(2) && !configuration.join {
         let count = configuration.members.len();

@@ -15,18 +15,19 @@ mod reference;
 mod sizing;
 #[cfg(test)]
 mod tests;
+mod wide_access;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub(crate) use access::{table as access_table, warning as access_warning};
+pub(crate) use access::{table as access_table, warnings as access_warnings};
 pub(crate) use admin::{ADMIN, PEER};
 pub(crate) use frontend::Listen;
 use frontend::{FrontEnd, TlsFiles};
 pub(crate) use keys::{Keyed, clamped, common, settable_on_all, written};
-pub(crate) use named_files::{invalid_files, unreadable_files};
+pub(crate) use named_files::{invalid_files, unreadable_files, unusable_certificates};
 pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};
 use settings::{Addresses, Section};

@@ -1,11 +1,22 @@
-//! The files that a configuration names, and whether they can be read. Knows no file's content.
+//! The files that a configuration names, and whether the member can use them.
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use tls::{Acceptor, ClientCertificates};
 
 use super::{Configuration, Keyed as _, section_of};
 use crate::protocols::FRONT_ENDS;
+
+impl Configuration {
+    /// The file that a key names or inherits. `None` also for an unknown key.
+    pub(super) fn file_of(&self, key: &str) -> Option<PathBuf> {
+        let is_set = self.stated.contains(key) || self.inherited.contains(key);
+        let file = is_set.then(|| self.show(key)).filter(|file| *file != Configuration::default().show(key))?;
+        Some(self.base.join(file))
+    }
+}
 
 /// Each key with a file that this member needs and this user cannot read, with a sentence about it.
 pub(crate) fn unreadable_files(configuration: &Configuration) -> Vec<(&'static str, String)> {
@@ -41,6 +52,38 @@ pub(crate) fn invalid_files(configuration: &Configuration, unreadable: &[(&str, 
         .flat_map(|&front_end| configuration.protocols.of(front_end).check_files(&configuration.base))
         .chain(accounts)
         .collect()
+}
+
+/// A sentence for each port whose certificate, key and CAs can be read, but not loaded.
+pub(crate) fn unusable_certificates(configuration: &Configuration) -> Vec<String> {
+    let served =
+        FRONT_ENDS.iter().map(|front_end| front_end.name).filter(|name| configuration.listen_on(name).is_some());
+    let problem = |section: &str| {
+        let file = |ending: &str| configuration.file_of(&format!("{section}.tls_{ending}"));
+        let certificate = file("certificate")?;
+        let key = file("key")?;
+        let client_authorities = file("client_authorities").or_else(|| file("authorities"));
+        [&certificate, &key]
+            .into_iter()
+            .chain(&client_authorities)
+            .try_for_each(|file| try_to_read(file).map(drop))
+            .ok()?;
+        let clients =
+            if client_authorities.is_some() { ClientCertificates::Required } else { ClientCertificates::Ignored };
+        let error = Acceptor::new(tls::Settings {
+            certificate,
+            key,
+            client_authorities,
+            clients,
+            application_protocols: Vec::new(),
+        })
+        .err()?;
+        Some(format!("{error}. The member needs it to start"))
+    };
+    let mut problems: Vec<String> = served.chain(["peers", "console"]).filter_map(problem).collect();
+    // Most ports share their certificate.
+    problems.dedup();
+    problems
 }
 
 /// A folder can be opened as well, so a byte is read.

@@ -126,7 +126,7 @@ fn probes(configuration: &Arc<Configuration>) -> Vec<Probe> {
         Probe::new(&[Check::Certificates], certificates::check(own())),
         Probe::blocking(&[Check::OldService], own(), services::check),
         Probe::blocking(&[Check::Access], own(), |own| {
-            config::access_warning(own).into_iter().map(|open| Finding::warning(Check::Access, open)).collect()
+            config::access_warnings(own).into_iter().map(|open| Finding::warning(Check::Access, open)).collect()
         }),
     ]
 }

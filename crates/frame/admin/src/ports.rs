@@ -6,8 +6,11 @@ use serde::{Deserialize, Serialize};
 /// The kind of that problem.
 pub(crate) const OPEN_PORTS: &str = "open_ports";
 
+/// The kind of the problem of [`PortAccess::warnings`].
+pub(crate) const WIDE_ACCESS: &str = "wide_access";
+
 /// One port of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortAccess {
     /// Its name in `[[members]]`, or the key of its address.
     pub port: String,
@@ -19,6 +22,9 @@ pub struct PortAccess {
     pub is_open: bool,
     /// Its clients need credentials.
     pub is_guarded: bool,
+    /// A sentence for each setting that lets more clients in than it seems to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The open ports, if another port is guarded: its operator then takes the cluster for secure.
@@ -30,4 +36,13 @@ pub fn open_beside_guarded(ports: &[PortAccess]) -> Problem {
         ports.iter().filter(|port| port.is_open).for_each(|port| problem.add(|| port.port.clone()));
     }
     problem
+}
+
+/// The ports that have warnings.
+pub(crate) fn wide_access(ports: &[PortAccess]) -> Problem {
+    let advice: Vec<String> =
+        ports.iter().flat_map(|port| &port.warnings).map(|warning| format!("{warning}.")).collect();
+    let mut problem = Problem::warning(WIDE_ACCESS, "ports that let more clients in than it seems", &advice.join(" "));
+    ports.iter().filter(|port| !port.warnings.is_empty()).for_each(|port| problem.add(|| port.port.clone()));
+    problem.local()
 }

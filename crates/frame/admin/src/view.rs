@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::access::Role;
-use crate::ports::{OPEN_PORTS, PortAccess, open_beside_guarded};
+use crate::ports::{OPEN_PORTS, PortAccess, WIDE_ACCESS, open_beside_guarded, wide_access};
 use crate::problems::{MIXED_VERSIONS, member_problems, mixed_versions};
 use crate::protocols::{ProtocolSlot, Server, Unavailable};
 use crate::{Admin, Report, Shared, starting};
@@ -117,7 +117,7 @@ impl ViewReport {
         // The last snapshot may lack the users that switch a login on.
         let ports =
             admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
-        let of_access = [open_beside_guarded(&ports), audit::problem()];
+        let of_access = [open_beside_guarded(&ports), wide_access(&ports), audit::problem()];
         problems
             .extend(of_access.into_iter().chain(credentials::reload_problems()).filter(|problem| problem.count > 0));
         ViewReport { member: status.name.clone(), problems, protocols, ports }
@@ -127,7 +127,8 @@ impl ViewReport {
     #[must_use]
     pub fn with_problems_of(mut self, report: &Report) -> ViewReport {
         let kept =
-            [&[MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, audit::FAILING][..], &credentials::NOT_RELOADED].concat();
+            [&[MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, WIDE_ACCESS, audit::FAILING][..], &credentials::NOT_RELOADED]
+                .concat();
         self.problems.retain(|problem| kept.contains(&problem.kind.as_str()));
         self.problems.splice(..0, member_problems(report));
         self

@@ -44,6 +44,8 @@ pub struct Exposure {
     pub protection: Protection,
     /// The end of the sentence "a stranger can".
     pub rights: &'static str,
+    /// A sentence about a setting that lets more clients in than it seems to.
+    pub warning: Option<&'static str>,
 }
 
 impl Exposure {
@@ -55,7 +57,7 @@ impl Exposure {
     /// The ports of `members.NAME`.
     #[must_use]
     pub const fn new(protection: Protection, rights: &'static str) -> Exposure {
-        Exposure { port: None, protection, rights }
+        Exposure { port: None, protection, rights, warning: None }
     }
 
     /// A port on which a stranger has these rights.

@@ -85,6 +85,10 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         None if !options.listener.demands_certificates() => {
             Exposure::new(Protection::Partial, "read and change all keys, until `etcdctl auth enable`")
         }
+        Some(false) if options.listener.demands_certificates() => Exposure::new(
+            Protection::Guarded,
+            "do nothing without a certificate; with any, do everything until `etcdctl auth enable`",
+        ),
         is_enabled => options.listener.exposure(is_enabled == Some(true), rights),
     };
     let metrics = |address: &String| {

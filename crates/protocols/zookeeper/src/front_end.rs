@@ -119,7 +119,9 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     let is_root_open = state.is_some_and(|state| crate::tables::Tree(state).access_row("/").is_none());
     let without_certificate = if schemes.is_empty() || (schemes.contains(DIGEST) && digest_users.is_none()) {
         let protection = if is_root_open || options.skip_access_lists { Protection::Open } else { Protection::Partial };
-        Exposure::new(protection, "read and change each node without an ACL")
+        let warning = (!schemes.is_empty())
+            .then_some("zookeeper.required_schemes has digest, which accepts any password: set zookeeper.digest_users");
+        Exposure { warning, ..Exposure::new(protection, "read and change each node without an ACL") }
     } else if schemes.iter().all(|scheme| scheme == crate::auth::X509) {
         Exposure::CERTIFICATE
     } else if kerberos_keytab_file.is_some() && sasl_users.is_none() && !schemes.contains(DIGEST) {
@@ -127,8 +129,16 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     } else {
         Exposure::PASSWORD
     };
-    let of =
-        |demands_certificates| if demands_certificates { Exposure::CERTIFICATE } else { without_certificate.clone() };
+    let with_certificate = match without_certificate.protection {
+        Protection::Open => Exposure::new(
+            Protection::Guarded,
+            "do nothing without a certificate; with any, change each node without an ACL, such as /",
+        ),
+        _ => Exposure::CERTIFICATE,
+    };
+    let of = |demands_certificates| {
+        if demands_certificates { with_certificate.clone() } else { without_certificate.clone() }
+    };
     let tls = &options.listener.tls;
     let secure = |address: &String| {
         of(tls.client_authorities.is_some() && !tls.client_optional).at("zookeeper.tls_listen", address.clone())

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
 use frontend::access::Setup;
-use frontend::sample::{SampleLogin, sample_value};
+use frontend::sample::{SampleAnswer, SampleLogin, sample_value};
 use serde_json::Value;
 use tempfile::TempDir;
 use test_kit::Wait;
@@ -119,6 +119,7 @@ async fn check_logins(protocol: &FrontEnd, login: &SampleLogin) -> anyhow::Resul
         ensure!(line["kind"] == "admin" && line["outcome"] == "ok", "{line}");
     }
     let log_in = async |host: u8, password: &str| audit.send(&member, protocol, host, (login.request)(password)).await;
+    check_table_of_access(&member, protocol).await?;
     // Nacos's first login creates its user.
     log_in(0, OLD).await?;
     let works = async |host: u8, password: &str| {
@@ -145,4 +146,24 @@ async fn check_logins(protocol: &FrontEnd, login: &SampleLogin) -> anyhow::Resul
     }
     ensure!(!audit.text().contains(SECRET), "a password is in\n{}", audit.text());
     Ok(())
+}
+
+/// The table "Who gets in?" calls a port guarded exactly if it refuses the write of an anonymous client.
+async fn check_table_of_access(member: &Member, protocol: &FrontEnd) -> anyhow::Result<()> {
+    let view = json(member, "/view").await?;
+    let mut ports = view["ports"].as_array().into_iter().flatten();
+    let port = ports.find(|port| port["port"] == protocol.name).context("the table lacks the port")?;
+    // A sample client takes most refusals for unexpected replies.
+    let can_write = match Connection::open(member, protocol, 4).await {
+        Ok(Some(mut client)) => matches!(client.write(&member.new_key(), 1).await, Ok(Some(SampleAnswer::Done))),
+        _ => false,
+    };
+    ensure!(port["is_guarded"] == !can_write, "an anonymous client can write: {can_write}. The table says {port}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_table_of_access_calls_no_port_without_a_login_guarded() {
+    for_each_protocol(Members::Shared, &[], async |member, protocol| check_table_of_access(member, protocol).await)
+        .await;
 }

@@ -45,6 +45,12 @@ impl Proxies {
         items.map(|item| Network::parse(item).ok_or_else(|| invalid(item))).collect::<Result<_, _>>().map(Proxies)
     }
 
+    /// Whether one of the networks has more than 256 addresses.
+    #[must_use]
+    pub fn has_wide_network(&self) -> bool {
+        self.0.iter().any(|Network(address, prefix)| *prefix < if address.is_ipv4() { 24 } else { 120 })
+    }
+
     /// Whether this is the address of a trusted proxy.
     #[must_use]
     pub fn contain(&self, address: IpAddr) -> bool {

@@ -146,8 +146,7 @@ fn an_admin_address_is_judged_by_the_address_at_which_it_listens() {
     for (address, count) in [("127.0.0.1:7281", 0), ("0.0.0.0:7281", 1)] {
         let mut snapshot = connected(|_| {});
         let (port, address) = (admin::ADMIN.to_owned(), address.to_owned());
-        let ports =
-            vec![admin::PortAccess { port, address, stranger_can: String::new(), is_open: false, is_guarded: false }];
+        let ports = vec![admin::PortAccess { port, address, ..admin::PortAccess::default() }];
         snapshot.members[2].view =
             Some(ViewReport { member: "m3".to_owned(), problems: Vec::new(), protocols: Vec::new(), ports });
         assert_eq!(tasks(&Input { anonymous_role: Role::Operator, ..input(&snapshot) }).len(), count);
