@@ -275,6 +275,11 @@ fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
     terminal::print(&config::access_table(&configuration.port_access(None), terminal::Style::for_output()));
     terminal::print_line(&configuration.sizing());
+    if configuration.memory_bytes.is_none() {
+        terminal::print_line(
+            "An empty member needs less than 100 MiB of memory. Set limits.memory_bytes to lower all these limits.",
+        );
+    }
     terminal::print_line(&format!(
         "{}: OK (member {} of ensemble {}, {} members)",
         path.display(),

@@ -200,3 +200,12 @@ fn accounts_and_cas_that_differ_are_a_problem_and_own_certificates_are_not() {
     let shown = screen(&[member(1, "A", "Y"), member(2, "A", "X"), member(3, "B", "X")]);
     assert!(shown.contains("2 (admin.operators_file: m1 = m2 ≠ m3, tls.client_authorities: m1 ≠ m2 = m3)"), "{shown}");
 }
+
+#[test]
+fn a_cause_in_words_gets_no_advice_to_ask_why() {
+    let mut problem =
+        Problem { lists_causes: true, ..Problem::warning("refused", "refused logins", "Check the keys.") };
+    problem.add(|| "no key fits".to_owned());
+    let shown = screen(&[answer(2, &[1, 2, 3], Summary::default().figure("things", 1_u64).problem(problem))]);
+    assert!(shown.contains("(no key fits)") && !shown.contains("conclave why"), "{shown}");
+}

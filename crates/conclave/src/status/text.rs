@@ -136,7 +136,7 @@ fn problem(open: &OpenProblem, style: Style) -> String {
         let _ = write!(line, ", on {}", members.join(", "));
     }
     let mut advice = problem.advice.clone();
-    if let (Some(protocol), Some(subject)) = (protocol, problem.subjects.first()) {
+    if let (Some(protocol), Some(subject)) = (protocol, problem.subjects.first().filter(|_| !problem.lists_causes)) {
         let _ = write!(advice, " See: conclave why {}", shell_word(&format!("{protocol}/{subject}")));
     }
     let paint = if problem.severity == Severity::Critical { Paint::Alarm } else { Paint::Warning };

@@ -150,7 +150,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     for warning in warnings {
         terminal::print_line(&format!("warning: {warning}"));
     }
-    terminal::print(&summary(output, &hosts));
+    terminal::print(&summary(output, &hosts, &arguments.instance));
     Ok(())
 }
 
@@ -289,7 +289,9 @@ impl Plan {
     }
 }
 
-fn summary(output: &Path, hosts: &[String]) -> String {
+fn summary(output: &Path, hosts: &[String], instance: &Instance) -> String {
+    let consoles: Vec<String> =
+        hosts.iter().map(|host| format!("https://{}/", instance.address(host, CONSOLE_PORT))).collect();
     let folder = |name: &str| printable(&output.join(name).display().to_string());
     let members = (1..).zip(hosts).map(|(id, host)| {
         format!("  ssh root@{} sh < {}\n", host.trim_matches(['[', ']']), shell_word(&folder(&format!("m{id}.sh"))))
@@ -299,9 +301,11 @@ fn summary(output: &Path, hosts: &[String]) -> String {
          The folder beside each script has the same files, for other installations.\n\
          {}: the first passwords and certificates of clients and of the operator\n\
          {}: the keys that sign certificates. Keep them off the members\n\
-         docs/security.md has the next steps.\n",
+         The console will be at {}.\n\
+         docs/security.md has the next steps. Until then, each client certificate has all rights in its protocol.\n",
         members.collect::<String>(),
         folder(CLIENTS),
-        folder(AUTHORITIES)
+        folder(AUTHORITIES),
+        consoles.join(", ")
     )
 }

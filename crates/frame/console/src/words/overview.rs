@@ -166,7 +166,7 @@ super::words! {
     BEHIND: "Entries behind", "落后条目";
     ROUND_TRIP: "Round trip", "往返时间";
     SYNC: "Log sync p99", "日志同步 p99";
-    CPU: "CPU cores", "CPU 核数";
+    CPU: "CPU use (cores)", "CPU 用量（核）";
     RESIDENT: "Memory", "常驻内存";
     DISK_FREE: "Disk free", "磁盘可用";
     CERTIFICATE: "Certificate", "证书有效期";

@@ -80,6 +80,9 @@ pub struct Problem {
     pub advice: String,
     /// The first few cases, as [`crate::Description::explain`] accepts them.
     pub subjects: Vec<String>,
+    /// The subjects are causes in words instead, which `conclave why` does not take.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lists_causes: bool,
     /// Only this member knows it. Other problems follow from the replicated state.
     pub is_local: bool,
     /// The cluster itself fails at its work. Other problems of a protocol are those of its applications, brokers or workers.
@@ -104,6 +107,7 @@ impl Problem {
             text: cut(text),
             advice: cut(advice),
             subjects: Vec::new(),
+            lists_causes: false,
             is_local: false,
             is_of_cluster: false,
         }

@@ -47,7 +47,7 @@ impl KerberosLogins {
     }
 
     pub(crate) fn problem(&self, now: Instant) -> Problem {
-        let mut problem = KERBEROS_LOGINS.warning().local();
+        let mut problem = Problem { lists_causes: true, ..KERBEROS_LOGINS.warning().local() };
         if let Some((_, cause)) = lock(&self.misconfigured).as_ref().filter(|(at, _)| now < *at + PROBLEM_DURATION) {
             problem.add(|| cause.to_string());
         }

@@ -138,7 +138,7 @@ fn a_member_has_its_cores_and_its_resident_memory() {
         leader.host.as_mut().unwrap().cpu_millicores = Some(1540);
         leader.memory = Some(admin::MemoryReport { resident_bytes: Some(300 << 20), ..admin::MemoryReport::default() });
     });
-    assert_shows(&busy, &[r#""CPU cores">1.5<"#, r#""Memory">300 MiB<"#]);
+    assert_shows(&busy, &[r#""CPU use (cores)">1.5<"#, r#""Memory">300 MiB<"#]);
 }
 
 #[test]
