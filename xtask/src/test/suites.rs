@@ -74,6 +74,7 @@ pub(crate) static SUITES: &[Suite] = &[
     .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
     .with_root(),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
+    Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
     Suite::new(Ci, "kit", Tests(&["crates/conclave/tests/integration/kit/"])),
     Suite::new(
         Ci,

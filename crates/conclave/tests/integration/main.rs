@@ -6,6 +6,7 @@ mod healing;
 mod kit;
 mod preflight;
 mod serving;
+mod slips;
 mod translated;
 
 use std::process::Command;

@@ -1,0 +1,224 @@
+//! An operator's slips with the files of `conclave config init`. Each gets an error or a problem that names it, and opens no port.
+
+use std::fs;
+use std::io::Read as _;
+use std::net::TcpListener;
+use std::path::PathBuf;
+
+use test_kit::{MemberProcess, free_address, http_request, wait_until};
+
+use crate::conclave;
+
+const CERTIFICATE_FILES: [&str; 5] = ["member.pem", "member.key", "members-ca.pem", "etcd-ca.pem", "zookeeper-ca.pem"];
+/// Each with its configuration key.
+const PASSWORD_FILES: [(&str, &str); 3] = [
+    ("eureka.password", "eureka.password_file"),
+    ("sentinel.password", "sentinel.password_file"),
+    ("redis.password", "redis.password_file"),
+];
+/// These may be empty: that revokes their last user.
+const USER_FILES: [(&str, &str); 3] =
+    [("operators", "admin.operators_file"), ("readers", "admin.readers_file"), ("kafka.users", "kafka.sasl_users")];
+
+const OPERATOR: &str = "--credentials clients/operator.credentials --admin-ca clients/members-ca.pem";
+
+/// A secure cluster of one member, on free ports.
+struct SecureMember {
+    _process: MemberProcess,
+    configuration: toml::Table,
+    folder: tempfile::TempDir,
+}
+
+impl SecureMember {
+    fn start() -> SecureMember {
+        let folder = tempfile::tempdir().expect("a folder");
+        let init = "config init --hosts 127.0.0.1 --protocols etcd,zookeeper,kafka,eureka,sentinel,redis";
+        assert!(conclave().args(init.split(' ')).current_dir(&folder).output().expect("it runs").status.success());
+        let file = folder.path().join("m1/conclave.toml");
+        let moved = |line: &str| match line.split_once(" = ") {
+            Some(("data", _)) => "data = \"data\"\n".to_owned(),
+            Some((key, value)) if value.contains("127.0.0.1:") => format!("{key} = {:?}\n", free_address()),
+            _ => format!("{line}\n"),
+        };
+        let text: String = fs::read_to_string(&file).expect("it can be read").lines().map(moved).collect();
+        fs::write(&file, &text).expect("it can be written");
+        let process = MemberProcess::serve(&mut conclave(), &file);
+        let member = SecureMember { _process: process, configuration: text.parse().expect("it is TOML"), folder };
+        member.wait_for_status(&["No open problems.", "CERTIFICATE IN USE"]);
+        member
+    }
+
+    fn address(&self, port: &str) -> &str {
+        self.configuration["members"][0][port].as_str().expect("the port is listed")
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join("m1").join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.file(name)).expect("it can be read")
+    }
+
+    /// The member never sees half of the file.
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.file("next"), text).expect("it can be written");
+        fs::rename(self.file("next"), self.file(name)).expect("it can be written");
+    }
+
+    /// All that a command prints.
+    fn run(&self, words: &str) -> String {
+        let output = conclave().args(words.split_whitespace()).current_dir(&self.folder).output().expect("it runs");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    }
+
+    fn wait_for_output(&self, words: &str, parts: &[&str]) -> String {
+        wait_until(&format!("{parts:?} from `{words}`"), || {
+            let printed = self.run(words);
+            if parts.iter().all(|part| printed.contains(part)) { Ok(printed) } else { Err(printed) }
+        })
+    }
+
+    fn wait_for_status(&self, parts: &[&str]) -> String {
+        self.wait_for_output(&format!("status --admin {} {OPERATOR}", self.address("admin")), parts)
+    }
+
+    /// A write by the client `etcd-root`. If it gets in, it learns that its lock is lost.
+    fn etcd_write(&self) -> String {
+        let files = "--cacert clients/members-ca.pem --cert clients/etcd-root.pem --key clients/etcd-root.key";
+        format!("etcd put k v --if-lock l --token 1 --endpoints {} {files}", self.address("etcd"))
+    }
+
+    /// `status` and `config check` name the file until its repair. The operator stays in, and strangers stay out.
+    fn try_slip(&self, file: &str, subject: &str, slip: impl Fn()) {
+        let good = self.read(file);
+        slip();
+        let status = self.wait_for_status(&["files that cannot be", subject]);
+        assert!(!status.contains("cannot log in"), "{file}: {status}");
+        let checked = self.run("config check --config m1/conclave.toml");
+        assert!(checked.contains(subject), "{file}: {checked}");
+        assert!(
+            http_request(self.address("admin"), "GET /snapshot", "").expect("it answers").starts_with("HTTP/1.0 403")
+        );
+        let as_stranger = self.etcd_write().replace("etcd-root", "zookeeper-root");
+        assert!(!self.run(&as_stranger).contains("lock lost"), "{file}");
+        if self.file(file).is_dir() {
+            fs::remove_dir(self.file(file)).expect("it can be removed");
+        }
+        self.write(file, &good);
+        self.wait_for_status(&["No open problems."]);
+    }
+}
+
+/// The files that must not be empty, each with the name under which a problem shows it.
+fn required_files() -> impl Iterator<Item = (&'static str, &'static str)> {
+    CERTIFICATE_FILES.into_iter().map(|file| (file, file)).chain(PASSWORD_FILES)
+}
+
+#[test]
+fn each_missing_file_is_named() {
+    let member = SecureMember::start();
+    for (file, subject) in required_files().chain(USER_FILES) {
+        member.try_slip(file, subject, || fs::remove_file(member.file(file)).unwrap());
+    }
+}
+
+/// No mode keeps root from reading a file, but a folder does.
+#[test]
+fn each_unreadable_file_is_named() {
+    let member = SecureMember::start();
+    for (file, subject) in required_files().chain(USER_FILES) {
+        member.try_slip(file, subject, || {
+            fs::remove_file(member.file(file)).unwrap();
+            fs::create_dir(member.file(file)).unwrap();
+        });
+    }
+}
+
+#[test]
+fn each_empty_file_is_named() {
+    let member = SecureMember::start();
+    for (file, subject) in required_files() {
+        member.try_slip(file, subject, || member.write(file, ""));
+    }
+    member.write("operators", "");
+    member.wait_for_status(&["cannot log in", "admin.operators_file"]);
+}
+
+#[test]
+fn swapped_files_are_named() {
+    let member = SecureMember::start();
+    for (file, other, subject) in [
+        ("member.pem", "member.key", "member.pem"),
+        ("member.key", "member.pem", "member.key"),
+        ("member.key", "../clients/etcd-app.key", "member.pem"),
+        ("member.pem", "members-ca.pem", "member.pem"),
+        ("etcd-ca.pem", "../authorities/etcd-ca.key", "etcd-ca.pem"),
+        ("operators", "redis.password", "admin.operators_file"),
+    ] {
+        member.try_slip(file, subject, || member.write(file, &member.read(other)));
+    }
+    member.write("etcd-ca.pem", &member.read("members-ca.pem"));
+    member.wait_for_status(&["peers.tls_authorities trusts a CA of etcd.tls_client_authorities"]);
+}
+
+#[test]
+fn expired_certificates_are_named_and_a_replaced_ca_admits_nobody() {
+    let member = SecureMember::start();
+    member.wait_for_output(&member.etcd_write(), &["lock lost"]);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut parameters = rcgen::CertificateParams::default();
+    parameters.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    let expired = parameters.self_signed(&key).unwrap().pem();
+    member.write("etcd-ca.pem", &expired);
+    member.wait_for_status(&["have expired or expire soon: 1 (etcd.tls_client_authorities)", "2001-01-01"]);
+    assert!(!member.run(&member.etcd_write()).contains("lock lost"));
+    member.write("member.key", &key.serialize_pem());
+    member.write("member.pem", &expired);
+    member.wait_for_status(&["(etcd.tls_client_authorities, tls.certificate)", "cannot log in"]);
+}
+
+/// `secure_cluster` in the crate `conclave-e2e` leaves out `--admin-ca`, which matters only on another machine.
+#[test]
+fn each_wrong_or_missing_option_is_named() {
+    let member = SecureMember::start();
+    member.write("empty", "");
+    for (options, expected) in [
+        ("", "`--admin-ca FILE`"),
+        ("--admin-ca clients/members-ca.pem", "`--credentials FILE`"),
+        ("--credentials missing --admin-ca clients/members-ca.pem", "--credentials = missing"),
+        ("--credentials m1/empty --admin-ca clients/members-ca.pem", "m1/empty has 0 users"),
+        ("--credentials clients/members-ca.pem --admin-ca clients/operator.credentials", "line 1 is invalid"),
+        ("--credentials clients/operator.credentials --admin-ca missing", "--admin-ca: cannot read"),
+        ("--credentials clients/operator.credentials --admin-ca m1/empty", "no certificate found"),
+        ("--credentials clients/operator.credentials --admin-ca m1/etcd-ca.pem", "TLS handshake"),
+    ] {
+        let printed = member.run(&format!("snapshot save m1/backup --admin {} {options}", member.address("admin")));
+        assert!(printed.contains(expected) && !member.file("backup").exists(), "{options}: {printed}");
+    }
+}
+
+/// The port stands for one with TLS. It closes only after the client's first call, as a distant server would.
+#[test]
+fn a_command_for_etcd_sends_no_password_to_a_port_that_does_not_reply() {
+    /// The ID of the first stream, and a gRPC message of no bytes.
+    const EMPTY_MESSAGE: [u8; 9] = [0, 0, 0, 1, 0, 0, 0, 0, 0];
+    const PASSWORD: &[u8] = b"hidden-password";
+    let has = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).any(|window| window == part);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let words = format!(
+        "etcd put k v --if-lock l --token 1 --user root:hidden-password --endpoints {}",
+        listener.local_addr().unwrap()
+    );
+    let command = std::thread::spawn(move || conclave().args(words.split(' ')).output().unwrap());
+    let mut received = Vec::new();
+    for byte in std::io::BufReader::new(listener.accept().unwrap().0).bytes() {
+        received.push(byte.unwrap());
+        if received.ends_with(&EMPTY_MESSAGE) || received.ends_with(PASSWORD) {
+            break;
+        }
+    }
+    assert!(!has(&received, PASSWORD));
+    let output = command.join().unwrap();
+    assert!(has(&output.stderr, b"If it has TLS, set --cacert FILE"), "{output:?}");
+}
