@@ -157,6 +157,6 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
 fn present_keys(observed: &SetObservations) -> Option<String> {
     let infos = || observed.servers.iter().filter_map(|(address, server)| Some((address, server.info.as_ref()?)));
     let chosen = infos().filter(|(_, info)| info.is_detached() || info.upstream.is_none()).take(LISTED_MAX);
-    let keys: Vec<String> = chosen.map(|(address, info)| format!("{address} has {} keys", info.keys)).collect();
-    infos().any(|(_, info)| info.is_detached()).then(|| format!("Now {}.", keys.join(", and ")))
+    let keys: Vec<String> = chosen.map(|(address, info)| format!("{address} had {} keys", info.keys)).collect();
+    infos().any(|(_, info)| info.is_detached()).then(|| format!("At their last polls, {}.", keys.join(", and ")))
 }

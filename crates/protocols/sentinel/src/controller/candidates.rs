@@ -47,7 +47,7 @@ impl Candidate<'_> {
 
 /// The result of a search for candidates.
 pub(super) struct Candidates<'a> {
-    /// The best first: least behind, then lowest priority, then highest offset, then lowest run ID.
+    /// The best first: not held, then least behind, then lowest priority, then highest offset, then lowest run ID.
     pub(super) ranked: Vec<Candidate<'a>>,
     excluded: Vec<(&'a Address, &'static str)>,
 }
@@ -94,7 +94,9 @@ impl Controller {
             let offset = Reverse(info.applied_offset());
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
-            (candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
+            // A held server lacks all writes since the failover, whatever its offset is.
+            let is_held = self.topology.replica(candidate.address).is_some_and(|replica| replica.held.is_some());
+            (is_held, candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }

@@ -6,7 +6,7 @@
 //! 2. **Sentinel would do the same.** Its wait has ended, so the row has no [`Provisional`]. Or the former master is back in time,
 //!    and the server has no write that Sentinel's replica would lack.
 //!
-//! Any other server is *held*: it is a replica of nothing, keeps its data, and refuses writes. Numbers of keys decide nothing here.
+//! Any other server is *held*: it is a replica of nothing, keeps its data, and refuses writes. No numbers of keys are compared here.
 
 use std::mem::replace;
 
@@ -72,12 +72,12 @@ impl AofSize {
 
 impl Provisional {
     /// Whether `source` has all of the history of `server`.
-    pub(super) fn has_history(&self, source: &Info, server: &Info) -> bool {
+    fn has_history(&self, source: &Info, server: &Info) -> bool {
         self.is_blank(server) || server.ends_within(|id, offset| source.reaches(id, offset))
     }
 
     /// Whether the server has started without data. One whose clients have deleted all keys has these deletions to keep.
-    fn is_blank(&self, info: &Info) -> bool {
+    pub(super) fn is_blank(&self, info: &Info) -> bool {
         let has_no_history =
             info.previous_replication_id.is_empty() && info.replication_id != self.branch.replication_id;
         !info.has_keys() && has_no_history && (info.is_unchanged || info.aof_bytes.is_none())

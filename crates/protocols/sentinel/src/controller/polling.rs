@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::observed::Observed;
-use super::{Action, Address, Controller, Failover, Phase, Turn};
+use super::{Action, Address, Controller, Failover, MasterData, Phase, Turn};
 
 /// The time between two polls of a replica while writes wait for it.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
@@ -96,7 +96,14 @@ impl Controller {
         };
         // A former master that returns takes writes until it is repointed.
         let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
-        if is_awaited && info.is_none_or(|info| info.is_loading) && self.now < self.alerted_at + RESTART_TIME {
+        // Its start script may also make it a replica, and it would copy a master that has lost its data.
+        let is_at_risk = self
+            .topology
+            .provisional
+            .as_ref()
+            .is_some_and(|provisional| provisional.may_return && provisional.master_data() == MasterData::Lost);
+        let is_urgent = (is_at_risk && is_recent) || self.now < self.alerted_at + RESTART_TIME;
+        if is_awaited && is_urgent && info.is_none_or(|info| info.is_loading) {
             return RESTART_INTERVAL;
         }
         let is_troubled = self.fault.is_some() || self.topology.failover.is_some() || is_awaited;

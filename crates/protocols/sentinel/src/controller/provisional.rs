@@ -40,7 +40,11 @@ impl Controller {
         // If Sentinel has found no replica, its next attempt comes only after twice `failover-timeout`.
         let may_be_passed_over =
             target.has_restarted || target.link_down + SENTINEL_DELAY >= self.options.stale_after();
-        let has_no_deadline = reason == Reason::Restarted || may_be_passed_over || self.has_rival(target.info);
+        // The target may be the server whose data `SENTINEL KEEP` has rejected.
+        let has_never_copied = target.history != History::Current
+            && self.topology.replica(target.address).is_some_and(|replica| replica.needs_repoint);
+        let has_no_deadline =
+            reason == Reason::Restarted || may_be_passed_over || has_never_copied || self.has_rival(target.info);
         let term = topology.provisional.as_ref().map_or(self.term, |earlier| earlier.term);
         let term = if has_no_deadline { 0 } else { term };
         if topology.awaited_former().is_some() {
@@ -165,7 +169,9 @@ impl Controller {
             return None;
         }
         let kept = kept(info, &provisional.branch, former.aof_size);
-        if provisional.has_history(info, master) {
+        // A master without replicas forgets its earlier replication ID. It looks blank once its clients have deleted all keys.
+        let is_unused = master.is_unchanged && provisional.is_blank(master);
+        if is_unused || master.ends_within(|id, offset| info.reaches(id, offset)) {
             Some("the former master has all data of the new one, and more")
         } else if !provisional.may_return || kept == Kept::Less {
             None

@@ -411,10 +411,15 @@ impl Topology {
     }
 
     /// `SENTINEL RESET`. Replicas that a failover still needs stay: the master does not list them, so they would never be found again.
-    /// Held servers stay too, because only `SENTINEL KEEP` gives up their data.
+    /// Held servers stay too, because only `SENTINEL KEEP` gives up their data. So does a former master that may get its role back.
     pub(crate) fn forget_replicas(&mut self) {
         if self.failover.is_none() && !self.master.is_down {
-            self.replicas.retain(|replica| replica.held.is_some() || (replica.needs_repoint && !replica.is_down));
+            let awaited = self.provisional.as_ref().filter(|provisional| provisional.may_return);
+            let is_awaited =
+                |replica: &Server| awaited.is_some_and(|provisional| provisional.former == replica.address);
+            self.replicas.retain(|replica| {
+                replica.held.is_some() || is_awaited(replica) || (replica.needs_repoint && !replica.is_down)
+            });
             self.version += 1;
         }
     }

@@ -213,3 +213,60 @@ fn a_held_server_that_is_down_stays_in_the_set_until_the_command() {
     world.row.keep(&address(1)).unwrap();
     world.until(seconds(2), |world| world.row.replica(&address(0)).is_none());
 }
+
+#[test]
+fn a_master_whose_clients_delete_all_keys_keeps_its_role() {
+    let mut world = with_held_server();
+    world.kill(2);
+    let master = &mut world.servers[1];
+    master.has_append_only_file = false;
+    master.previous = Default::default();
+    master.deleted_keys = u64::MAX;
+    world.run(seconds(5));
+    assert_eq!((world.master(), world.held()), (1, vec![0]));
+}
+
+#[test]
+fn a_kept_server_that_fails_before_the_others_copy_it_keeps_its_data() {
+    let mut world = with_held_server();
+    world.kill(2);
+    world.row.keep(&address(0)).unwrap();
+    world.run(milliseconds(500));
+    world.kill(0);
+    world.run(seconds(12));
+    world.restart_from_disk(0);
+    world.run(seconds(20));
+    assert!(world.servers[0].data.contains(&0));
+}
+
+#[test]
+fn a_restarted_replica_comes_before_a_held_server() {
+    let mut world = with_held_server();
+    world.kill(1);
+    world.restart_from_disk(2);
+    world.servers[2].uncounted = world.servers[2].data.len();
+    world.run(seconds(10));
+    assert_eq!(world.master(), 2);
+}
+
+#[test]
+fn a_reset_keeps_a_former_master_that_may_return() {
+    let mut world = failed_over(true);
+    world.row.forget_replicas();
+    world.restart_from_disk(0);
+    world.until(seconds(2), |world| world.held() == [0]);
+}
+
+#[test]
+fn a_former_master_that_starts_as_a_replica_of_an_emptied_master_is_stopped_at_once() {
+    for phase in 0..5 {
+        let mut world = failed_over(false);
+        world.configure(|options| options.down_after = seconds(30));
+        world.kill(2);
+        world.restart(1, None);
+        world.run(milliseconds(15_000 + 20 * phase));
+        world.servers[0].saved_upstream = Some(address(1));
+        world.restart_from_disk(0);
+        world.until(milliseconds(40), |world| world.servers[0].upstream != Some(address(1)));
+    }
+}
