@@ -172,9 +172,8 @@ const REMOVED: u8 = 4;
 fn main() -> ExitCode {
     panics::abort_on_panic();
     // Before the command line is parsed: that would take a large page of 2 MiB, which the member keeps.
-    if std::env::args_os().nth(1).is_some_and(|word| word == "serve") {
-        node::use_small_pages();
-    }
+    // A restore must fit into the member's memory too.
+    node::use_small_pages();
     match run(arguments().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -103,9 +103,18 @@ fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> a
             let noted = take_over::own_cluster_id(data).and_then(|id| u64::from_str_radix(&id, 16).ok());
             survivor.ensemble_id = noted.unwrap_or(0);
         }
+        if survivor.identity.member == 0 {
+            // The cluster ID still keeps a foreign folder out. Another member's folder counts for no voter.
+            survivor.identity.ensemble.clone_from(&options.ensemble);
+            survivor.identity.name = data.display().to_string();
+        }
         anyhow::Ok(survivor)
     };
-    let own = read(&options.data)?;
+    let mut own = read(&options.data)?;
+    if let Some(listed) = options.own().filter(|_| own.identity.member == 0) {
+        own.identity.member = options.id.0;
+        own.identity.name.clone_from(&listed.name);
+    }
     let data = options.data.display();
     if (own.identity.member, &own.identity.ensemble) != (options.id.0, &options.ensemble) {
         bail!("data folder mismatch: {data} belongs to {}, not to the member in {}", own.identity, config.display());
@@ -190,7 +199,8 @@ fn describe(survivor: &Survivor) -> String {
 }
 
 fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
-    let here = |id: u64| survivors.iter().any(|survivor| survivor.identity.member == id);
+    // A member that has lost its disk may have started with an empty folder since.
+    let here = |id: u64| survivors.iter().any(|survivor| survivor.identity.member == id && survivor.last.1 > 0);
     let voters: Vec<_> = history.members.list.iter().filter(|member| member.voter).collect();
     let gone: Vec<&str> =
         voters.iter().filter(|member| !here(member.address.id.0)).map(|member| member.address.name.as_str()).collect();
@@ -296,6 +306,8 @@ mod tests {
         let (other, _) = survivor(folder.path(), 2).await;
         let mut survivors = [chosen, other];
         let mut history = History::of(&mut survivors, &options, &protocols::all()).expect("nothing is damaged");
+        assert!(!what_may_be_lost(&history, &survivors).contains(WHOLE), "empty folders prove nothing");
+        survivors.iter_mut().for_each(|survivor| survivor.last = (1, 1));
         assert!(what_may_be_lost(&history, &survivors).contains(WHOLE));
         history.members.changing = true;
         assert!(!what_may_be_lost(&history, &survivors).contains(WHOLE), "the new voters may have been a majority");

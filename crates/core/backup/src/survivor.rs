@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use log::aside::segment_files;
-use log::identity::{Identity, read_identity};
+use log::identity::{Identity, IdentityError, read_identity};
 use log::{Folder, Storage};
 use member::DurableMark;
 use node::{
@@ -27,7 +27,7 @@ use crate::backup_file::specs;
 
 /// The data folder of a stopped member. Its entries and its state stay on the disk.
 pub struct Survivor<S: Storage = Folder> {
-    /// Whose folder it is.
+    /// Whose folder it is. If that is lost, it has the member 0 and empty names.
     pub identity: Identity,
     /// The number of its ensemble; 0 if nothing intact tells it.
     pub ensemble_id: u64,
@@ -55,12 +55,13 @@ pub struct Survivor<S: Storage = Folder> {
 /// It is in use, is no member's, or cannot be read.
 pub fn read_survivor(data: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<Survivor> {
     let foreign = || io::Error::other(format!("{} is not the data folder of a member", data.display()));
-    if !data.join(LOG_FOLDER).try_exists()? {
-        return Err(foreign());
-    }
-    let log = Folder::inspect_locked(&data.join(LOG_FOLDER)).map_err(io::Error::other)?;
-    // A lost folder of snapshots is damage like any other. The folder of the log holds none.
-    let snapshots = Some(data.join(SNAPSHOT_FOLDER)).filter(|path| path.exists()).unwrap_or(data.join(LOG_FOLDER));
+    // A lost folder is damage like any other. The other one stands in for it, because it holds none of its files.
+    let existing = |names: [&str; 2]| {
+        names.map(|name| data.join(name)).into_iter().find(|path| !matches!(path.try_exists(), Ok(false)))
+    };
+    let log = Folder::inspect_locked(&existing([LOG_FOLDER, SNAPSHOT_FOLDER]).ok_or_else(foreign)?)
+        .map_err(io::Error::other)?;
+    let snapshots = existing([SNAPSHOT_FOLDER, LOG_FOLDER]).ok_or_else(foreign)?;
     Survivor::read(log, Folder::inspect(&snapshots).map_err(io::Error::other)?, protocols)?.ok_or_else(foreign)
 }
 
@@ -70,7 +71,10 @@ impl<S: Storage> Survivor<S> {
     /// # Errors
     /// The storage fails, or a record is of a newer version.
     pub fn read(mut log: S, snapshots: S, protocols: &[Arc<dyn Protocol>]) -> io::Result<Option<Survivor<S>>> {
-        let Some(identity) = read_identity(&mut log).map_err(io::Error::other)? else { return Ok(None) };
+        let identity = match read_identity(&mut log) {
+            Err(IdentityError::Damaged { .. }) => None,
+            read => read.map_err(io::Error::other)?,
+        };
         let mut snapshots = Snapshots::read_only(snapshots, specs(protocols));
         let (newest, damaged) = snapshots.find_newest()?;
         let snapshot = newest.map(|(meta, _)| meta);
@@ -81,6 +85,7 @@ impl<S: Storage> Survivor<S> {
             return Err(io::Error::other(format!("unsupported log record {sequence}. Use a newer version")));
         }
         let files = segment_files(&mut log).map_err(io::Error::other)?;
+        let is_complete = is_complete && files.iter().any(|file| !file.is_aside);
         problems.extend(files.iter().any(|file| file.is_aside).then(|| "the repair of its log is not finished".into()));
         let entries = IntactEntries::index(&mut log, files).map_err(io::Error::other)?;
         let covered = snapshot.as_ref().map_or_else(LogId::default, |meta| meta.last);
@@ -88,8 +93,14 @@ impl<S: Storage> Survivor<S> {
         let memberships = memberships.chain(snapshot.iter().map(|meta| &meta.membership));
         let unknown_end = entries.spans.last().filter(|_| !is_complete);
         let last = mark.last.max(covered).max(unknown_end.unwrap_or_default());
+        if identity.is_none() {
+            if last == LogId::default() {
+                return Ok(None);
+            }
+            problems.push("the file `log/identity` is missing or damaged".to_owned());
+        }
         Ok(Some(Survivor {
-            identity,
+            identity: identity.unwrap_or(Identity { ensemble: String::new(), member: 0, name: String::new() }),
             ensemble_id: memberships.map(|membership| Members::of(membership).ensemble_id).max().unwrap_or(0),
             term: mark.ballot.term.max(last.term).0,
             last: (last.term.0, last.index.0),

@@ -136,6 +136,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
             FileKind::Other => tell(Finding::Other { file: name }),
         }
     }
+    let durable = crate::clean_stop::durable(&mut disk.storage, &names);
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
     // Everything before the generation `purged` was given back while it was looked at.
     let mut surveys = Vec::new();
@@ -152,7 +153,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -
     leave_out_growth(&mut disk, &names, &mut surveys)?;
     if summary.refusal.is_none() {
         let empty = surveys.is_empty().then_some(OpenError::Lost);
-        summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), purged).err());
+        summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), purged, durable).err());
     }
     Ok(summary)
 }

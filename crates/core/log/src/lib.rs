@@ -42,6 +42,7 @@
 //! So damage to the *last* batch is told from a torn write exactly if the mark behind it survived. The mark is in the
 //! page cache at once (it survives the death of the process) and reaches the disk with the system's own write-back or
 //! with the next batch; in between, a power loss together with damage to the last batch is taken for a torn tail.
+//! So is a lost block that holds the mark and the last records, unless [`Log::stop`] has noted these records.
 //!
 //! # Caveats
 //!
@@ -55,6 +56,7 @@
 
 pub mod aside;
 mod batch;
+mod clean_stop;
 mod disk;
 mod error;
 mod folder;

@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::IoSlice;
 
 use crate::aside::move_aside;
+use crate::clean_stop;
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, HEADER_BLOCK, SegmentHeader, VERSION, segment_name};
@@ -142,7 +143,8 @@ fn survey<S: Storage>(disk: &mut Disk<S>, options: &LogOptions) -> Result<Folder
     options.check()?;
     let listing = sort(disk.list()?);
     let segments = read_all(disk, &listing.segments)?;
-    let judged = || verdict(&segments.iter().map(|segment| &segment.survey).collect::<Vec<_>>(), 0);
+    let durable = clean_stop::durable(&mut disk.storage, &listing.ignored);
+    let judged = || verdict(&segments.iter().map(|segment| &segment.survey).collect::<Vec<_>>(), 0, durable);
     let extent = if segments.is_empty() { None } else { Some(judged()?) };
     Ok(FolderScan { listing, segments, extent })
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::aside::move_aside;
 use crate::batch::{Append, BatchPosition, Encoded};
+use crate::clean_stop;
 use crate::disk::{Disk, Named};
 use crate::error::{OpenError, StorageError};
 use crate::format::{
@@ -64,7 +65,8 @@ struct Piece<'a, S: Storage> {
 /// The storage fails, or a segment is of another program or version.
 pub fn salvage<S: Storage>(storage: &mut S, mut show: impl FnMut(Record)) -> Result<Salvage, OpenError> {
     let mut disk = Disk { storage };
-    let mut generations: Vec<u64> = disk.list()?.iter().filter_map(|name| generation_of(name)).collect();
+    let names = disk.list()?;
+    let mut generations: Vec<u64> = names.iter().filter_map(|name| generation_of(name)).collect();
     generations.sort_unstable();
     // The system's cache may hide damage in a segment that an opening has not read past it.
     for &generation in &generations {
@@ -72,7 +74,8 @@ pub fn salvage<S: Storage>(storage: &mut S, mut show: impl FnMut(Record)) -> Res
         disk.drop_cache(&file)?;
     }
     let oldest = oldest_live(&mut disk, &generations)?;
-    let mut reading = Reading { oldest, ..Reading::default() };
+    let durable = clean_stop::durable(&mut disk.storage, &names);
+    let mut reading = Reading { oldest, durable, ..Reading::default() };
     for generation in generations.into_iter().filter(|&generation| generation >= oldest) {
         let file = disk.open(segment_name(generation))?;
         reading.highest_generation = generation;

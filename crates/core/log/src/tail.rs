@@ -92,8 +92,8 @@ pub(crate) struct Extent {
 }
 
 /// Judges segments given in ascending order of their generations. Those before `purged` are known to be given back, whatever
-/// the segments say.
-pub(crate) fn verdict(surveys: &[&SegmentScan], purged: u64) -> Result<Extent, OpenError> {
+/// the segments say. The records up to `durable` are known to be acknowledged.
+pub(crate) fn verdict(surveys: &[&SegmentScan], purged: u64, durable: u64) -> Result<Extent, OpenError> {
     let oldest = surveys.iter().filter_map(|survey| survey.outline.as_ref().ok()).map(|outline| outline.oldest).max();
     let oldest = oldest.unwrap_or(1).max(purged);
     let begin = surveys.iter().take_while(|survey| survey.generation < oldest).count();
@@ -104,7 +104,7 @@ pub(crate) fn verdict(surveys: &[&SegmentScan], purged: u64) -> Result<Extent, O
         OpenError::MissingSegment { .. } => damage_at_end(live, &outlines).unwrap_or(error),
         error => error,
     })?;
-    judge(&live[end].file, outlines[end], &outlines[end + 1..])?;
+    judge(&live[end].file, outlines[end], &outlines[end + 1..], durable)?;
     Ok(Extent { begin, end: begin + end })
 }
 
@@ -152,12 +152,12 @@ fn damage_at_end(live: &[&SegmentScan], outlines: &[&Outline]) -> Option<OpenErr
     let Some(end) = outlines.iter().position(|outline| outline.stop != Stop::Sealed) else {
         return Some(OpenError::MissingSegment { file: segment_name(outlines.last()?.header.generation + 1) });
     };
-    judge(&live[end].file, outlines[end], &outlines[end + 1..]).err()
+    judge(&live[end].file, outlines[end], &outlines[end + 1..], 0).err()
 }
 
 /// An error if the record due at the end was acknowledged, as far as anything behind it tells.
-fn judge(file: &str, end: &Outline, behind: &[&Outline]) -> Result<(), OpenError> {
-    let durable = behind.iter().map(|outline| outline.durable).fold(end.evidence.durable, u64::max);
+fn judge(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result<(), OpenError> {
+    let durable = behind.iter().map(|outline| outline.durable).fold(end.evidence.durable.max(durable), u64::max);
     let acknowledged = durable >= end.next;
     let lost = matches!(end.stop, Stop::Broken(Fault::Lost { .. }));
     // A roll that was interrupted leaves one successor without a record. Anything else was used. What a crash leaves can be read.

@@ -120,8 +120,8 @@ impl Display for DataLoss {
             DataLoss::Overwritten { last } => write!(
                 out,
                 "the leader lacks acknowledged writes up to log entry {last}: a member was started from an old copy of its data \
-                 folder. This member keeps the writes, and serves no client. Save its data folder before you replace it: \
-                 `conclave log dump` prints them"
+                 folder, or has lost the end of its log. This member keeps the writes, and serves no client. Save its data folder \
+                 before you replace it: `conclave log dump` prints them"
             ),
         }
     }

@@ -41,10 +41,15 @@ pub(crate) fn disk_advice(report: &Report) -> String {
     let [snapshots, log, reserve, free, data, history] =
         [disk.snapshot_bytes, disk.log_bytes, disk.reserve_bytes, disk.free_bytes, report.state_bytes, history]
             .map(size);
+    let aside = if disk.set_aside_bytes > 0 {
+        " Keep the files `log/*.aside`: they may hold the only copy of writes, and their repair needs free space."
+    } else {
+        ""
+    };
     format!(
         "{} has snapshots {snapshots}, log {log}, reserve {reserve}, free {free}. The next snapshot needs room for data {data} and \
          history {history}. Remove other files, enlarge the disk, or delete data. While the disk of a voter is full, all members \
-         compact nearly all old revisions.",
+         compact nearly all old revisions.{aside}",
         report.name
     )
 }

@@ -38,6 +38,8 @@ pub fn check_former_folders(data: &Path) -> io::Result<()> {
 /// The options with which the new folders are made.
 pub(crate) fn prepare(options: &Options) -> io::Result<Options> {
     check_former_folders(&options.data)?;
+    // A lost log must not look like one that was set aside.
+    fs::create_dir_all(options.data.join(LOG_FOLDER))?;
     let data = unfinished(&options.data);
     if data.exists() {
         // Of an attempt that was interrupted before anything was set aside.

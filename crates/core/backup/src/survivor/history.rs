@@ -60,7 +60,9 @@ impl History {
         protocols: &[Arc<dyn Protocol>],
     ) -> io::Result<History> {
         check_one_ensemble(survivors)?;
-        let newest = survivors.iter_mut().max_by_key(|survivor| survivor.snapshot.as_ref().map(|meta| meta.last.index));
+        let mut newest =
+            survivors.iter_mut().max_by_key(|survivor| survivor.snapshot.as_ref().map(|meta| meta.last.index));
+        let term_starts = newest.as_mut().map(|survivor| survivor.snapshots.term_starts()).unwrap_or_default();
         let (start, mut state) = match newest.map(|survivor| survivor.snapshots.find_newest()).transpose()? {
             Some((Some(found), _)) => found,
             _ => {
@@ -89,7 +91,10 @@ impl History {
         Roster::check(&membership, &Release::own(protocols, NEWEST_VERSION))
             .map_err(|why| io::Error::other(format!("this version {why}. Start a newer version")))?;
         let is_replaced = |committed: LogId| {
-            let is_covered = committed.index <= start.last.index && committed.term <= start.last.term;
+            let is_overwritten =
+                term_starts.iter().any(|first| first.term > committed.term && first.index <= committed.index);
+            let is_covered =
+                committed.index <= start.last.index && committed.term <= start.last.term && !is_overwritten;
             committed < last && !is_covered && taken.holding(committed).is_none()
         };
         let conflicts = survivors.iter().filter(|survivor| is_replaced(survivor.mark.committed));

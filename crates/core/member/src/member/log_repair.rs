@@ -211,6 +211,10 @@ impl Member {
     pub(super) fn handle_repair(&mut self, from: NodeId, message: RepairMessage) {
         match message {
             RepairMessage::WantInventory => {
+                // A snapshot has a connection of its own. So the peer checks its commits before it learns of that snapshot.
+                if self.snapshot_for_repairs() > Index::ZERO {
+                    self.send_term_starts(from);
+                }
                 let answer = RepairMessage::Inventory(self.inventory());
                 self.effects.send.push((from, PeerMessage::Repair(answer)));
             }

@@ -236,6 +236,7 @@ impl Member {
         if self.leading.is_some() {
             self.send_state(peer, above);
         } else if above > Index::ZERO && self.snapshot_for_repairs() >= above {
+            self.send_term_starts(peer);
             self.effects.send_snapshot.push(peer);
         }
     }

@@ -20,7 +20,7 @@ use raft::{Entries, Fetch, Index, LogId, NodeId, Reader, Recovered, SnapshotMeta
 
 use super::intact_entries::IntactEntries;
 use super::log_writer::LogWriter;
-use super::recovery::{RecoveryError, not_understood};
+use super::recovery::{RecoveryError, check_history, not_understood};
 use crate::{Batch, Options};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged, encode_missing, encode_records};
@@ -31,8 +31,8 @@ const ALONE: &str = "The cluster has no other member to copy from: check the log
                      goes on with the writes before the damage";
 /// For a member that cannot know what it promised.
 pub(super) const JOIN_AS_NEW: &str = "The member's votes are lost, so it must not rejoin as it is: remove the member and add \
-                                      it again with an empty data folder. If the other members have no quorum, keep this \
-                                      folder for `conclave member recover-majority`";
+                                      it again with an empty data folder. If it is the only member, or the others have no \
+                                      quorum, keep this folder for `conclave member recover-majority`, or restore a backup";
 
 /// Bytes of entries that are copied with one sync.
 const COPY_BYTES: usize = 1 << 20;
@@ -103,6 +103,7 @@ impl LogRepair<'_> {
         if !is_complete {
             return Err(self.refused(damage, JOIN_AS_NEW));
         }
+        check_history(&self.options.data, damage.snapshot, mark.committed)?;
         let covered = damage.snapshot.map_or_else(LogId::default, |meta| meta.last);
         let intact = self.index(storage, |_| true)?;
         if intact.spans.reach(covered, mark.last) < mark.last && self.is_alone(intact, damage.snapshot) {

@@ -208,7 +208,7 @@ impl<S: Storage> LogWriter<S> {
 
     /// Lets the next start tell the end of the log from a torn one.
     pub(super) fn close(mut self) {
-        if let Err(failure) = self.note_commit().and_then(|()| self.log.close()) {
+        if let Err(failure) = self.note_commit().and_then(|()| self.log.stop()) {
             warn!("the log was not closed cleanly: {failure}");
         }
     }

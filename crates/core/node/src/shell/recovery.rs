@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use log::identity::{Identity, IdentityError, LogRefused, open_log};
+use log::identity::{Identity, IdentityError, LogRefused, open_log, read_identity};
 use log::{Folder, Log, OpenError, Place, Record, Sequence, Storage};
-use raft::{Index, Recovered, SnapshotMeta};
+use raft::{Index, LogId, Recovered, SnapshotMeta};
 use state::{State, TableSpec};
 use tracing::{info, warn};
 
@@ -17,7 +17,7 @@ use super::layout::Layout;
 use super::log_repair::{self, Damage};
 use super::log_writer::LogWriter;
 use super::peer_identity::PeerIdentities;
-use super::snapshots::Snapshots;
+use super::snapshots::{Snapshots, needs_log};
 use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged};
@@ -178,8 +178,8 @@ pub(super) fn recover(
 /// # Errors
 /// [`RecoveryError`] tells what is wrong, for people.
 pub fn recover_from<S: Storage>(
-    log: S,
-    snapshots: S,
+    mut log: S,
+    mut snapshots: S,
     options: &Options,
     name: &str,
     protocols: &[Arc<dyn Protocol>],
@@ -190,6 +190,7 @@ pub fn recover_from<S: Storage>(
     let (segment_size, reserve) = (options.limits.segment_bytes, options.limits.reserve_segments);
     let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
     let start = Start { folder: &folder, options, name, log_options };
+    start.check_log_exists(&mut log, &mut snapshots)?;
     let opened = start.open(log);
     if let Err(LogRefused { error, storage: None }) = opened {
         return Err(start.refused(error));
@@ -203,6 +204,7 @@ pub fn recover_from<S: Storage>(
     tell(&opened.1, &mut findings);
     let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
     let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
+    check_history(&options.data, newest.as_ref().map(|(meta, _)| meta), consensus.committed)?;
     findings.extend(damage.map(|what| log_repair::report(&what, &consensus)));
     consensus.term_starts = snapshots.term_starts();
     let base = consensus.base.last.index;
@@ -216,6 +218,23 @@ pub fn recover_from<S: Storage>(
     let mut writer = LogWriter::new(log, layout, options.limits.segment_bytes);
     writer.remove_set_aside();
     Ok(Recovery { writer, snapshots, consensus, state, findings })
+}
+
+/// Refuses a snapshot that was copied from another history. The log would be purged in its favour.
+pub(super) fn check_history(
+    data: &Path,
+    snapshot: Option<&SnapshotMeta>,
+    committed: LogId,
+) -> Result<(), RecoveryError> {
+    let contradicts = |last: &LogId| last.index >= committed.index && last.term < committed.term;
+    let Some(last) = snapshot.map(|meta| meta.last).filter(contradicts) else { return Ok(()) };
+    Err(RecoveryError::Damaged {
+        folder: data.join(SNAPSHOT_FOLDER),
+        damage: format!(
+            "the snapshot of entry {last} is of another history than the log, which has committed {committed}"
+        ),
+        advice: "Move that snapshot out of the folder",
+    })
 }
 
 /// Opens what is known of the peers' data folders, with what was wrong with it.
@@ -267,6 +286,18 @@ impl Start<'_> {
         let Options { ensemble, id, .. } = self.options;
         let identity = Identity { ensemble: ensemble.clone(), member: id.0, name: self.name.into() };
         open_log(log, &identity, self.log_options.clone())
+    }
+
+    /// The identity lies beside the log. Without both, a folder with snapshots would pass for a new one, and serve old data.
+    fn check_log_exists<S: Storage>(&self, log: &mut S, snapshots: &mut S) -> Result<(), RecoveryError> {
+        let folder = self.options.data.join(SNAPSHOT_FOLDER);
+        let names = snapshots.list().map_err(|source| RecoveryError::Snapshots { folder, source })?;
+        let is_lost =
+            |log: &mut S| matches!(read_identity(log), Ok(None)) && matches!(log::verify(log), Err(OpenError::Lost));
+        if names.iter().any(|name| needs_log(name)) && is_lost(log) {
+            return Err(self.refused(OpenError::Lost.into()));
+        }
+        Ok(())
     }
 
     fn refused(&self, error: IdentityError) -> RecoveryError {

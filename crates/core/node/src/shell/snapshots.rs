@@ -481,6 +481,11 @@ impl Stage {
     }
 }
 
+/// Whether only a member with a log can have written this file.
+pub(super) fn needs_log(name: &str) -> bool {
+    name.starts_with(PREFIX) || name == term_starts::FILE
+}
+
 fn unfinished_name(order: &SnapshotRequest) -> String {
     format!("{}{UNFINISHED}", name_of(order.meta.last.index))
 }

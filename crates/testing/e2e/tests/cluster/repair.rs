@@ -8,7 +8,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use conclave_e2e::admin;
 use conclave_e2e::ensemble::{Ensemble, Member};
-use conclave_e2e::process::output_of;
+use conclave_e2e::process::{output_of, send};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_kit::{Random, wait_until};
 
@@ -212,13 +213,118 @@ fn a_member_keeps_and_names_the_writes_that_an_old_copy_has_made_the_cluster_for
     check_that_the_writes_are_kept(cluster_that_has_forgotten_writes());
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn it_keeps_them_also_after_the_leader_has_purged_its_log() {
+async fn cluster_that_has_forgotten_writes_and_purged() -> Ensemble {
     let ensemble = cluster_that_has_forgotten_writes();
     fill(&ensemble.member("m2").etcd, 900, 10_000).await;
     let has_purged = |name: &&str| places(ensemble.member(name), "in this term", ".segment").is_empty();
     wait_until("the purge", || ["m2", "m3"].iter().all(has_purged));
-    check_that_the_writes_are_kept(ensemble);
+    ensemble
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn it_keeps_them_also_after_the_leader_has_purged_its_log() {
+    check_that_the_writes_are_kept(cluster_that_has_forgotten_writes_and_purged().await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_names_them_and_a_repair_without_a_leader_keeps_them() {
+    let mut ensemble = cluster_that_has_forgotten_writes_and_purged().await;
+    let [keeper, copied, _] = ALL.map(|name| ensemble.member(name).clone());
+    ["m2", "m3"].into_iter().for_each(|name| ensemble.kill(name).unwrap());
+    let preview = preview_recovery(&keeper, &copied);
+    assert!(preview.contains("m1 has committed other entries"), "{preview}");
+    places(&keeper, "before", ".segment").iter().for_each(|(file, at)| flip(file, *at));
+    ensemble.restart_together(&["m1", "m2"]).unwrap();
+    wait_for_words("the status", || status(&keeper), &["the leader lacks acknowledged writes"]);
+    assert!(!places(&keeper, "also forgotten", ".aside").is_empty());
+}
+
+/// All that `recover-majority` prints before it asks.
+fn preview_recovery(member: &Member, other: &Member) -> String {
+    let printed =
+        conclave(&["member", "recover-majority", "--config", text(&member.config), "--survivor", text(&other.data)]);
+    printed.output + &printed.errors
+}
+
+fn stop_cleanly(ensemble: &mut Ensemble, name: &str) {
+    send(ensemble.member(name).pid, Signal::TERM).unwrap();
+    ensemble.forget(name).unwrap();
+}
+
+#[track_caller]
+fn assert_start_is_refused(member: &Member, reason: &str) {
+    let refused = conclave(&["serve", "--config", text(&member.config)]);
+    assert!(!refused.success && refused.errors.contains(reason), "{refused:?}");
+}
+
+#[test]
+fn a_lost_last_block_is_no_torn_write_after_a_clean_stop() {
+    let mut ensemble = Ensemble::start_with(1, &SMALL_SEGMENTS).unwrap();
+    let member = ensemble.member("m1").clone();
+    ["early", "last"].into_iter().for_each(|key| put(&member, key));
+    stop_cleanly(&mut ensemble, "m1");
+    let (file, offset) = places(&member, "last", ".segment").remove(0);
+    let mut content = fs::read(&file).unwrap();
+    content[usize::try_from(offset).unwrap()..].fill(0);
+    fs::write(&file, &content).unwrap();
+    assert!(!conclave(&["log", "verify", "--data", text(&member.data)]).success);
+    assert_start_is_refused(&member, "votes are lost");
+    assert!(fs::read(&file).unwrap() == content, "the start has changed the log");
+    let preview = preview_recovery(&member, &member);
+    assert!(preview.contains("it may have acknowledged more"), "{preview}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snapshots_without_their_log_are_served_only_after_a_recovery_that_names_the_loss() {
+    let settings = [&SMALL_SEGMENTS[..], &["limits.snapshot_log_bytes=2MiB"]].concat();
+    let mut ensemble = Ensemble::start_with(1, &settings).unwrap();
+    let member = ensemble.member("m1").clone();
+    put(&member, "early");
+    fill(&member.etcd, 300, 10_000).await;
+    let saved = || files(&member, "snapshots", "snapshot-").into_iter().find(|file| file.extension().is_none());
+    let snapshot = wait_until("a snapshot", saved);
+    let content = fs::read(&snapshot).unwrap();
+    ensemble.kill("m1").unwrap();
+    fs::remove_dir_all(member.data.join("log")).unwrap();
+    assert_start_is_refused(&member, "log missing");
+    fs::remove_dir_all(member.data.join("log")).unwrap();
+    let printed = well(&["member", "recover-majority", "--yes", "--config", text(&member.config)]);
+    assert!(printed.contains("it may have acknowledged more"), "{printed}");
+    ensemble.restart("m1").unwrap();
+    assert!(has(&member, "early"));
+
+    // The old cluster's snapshot must not replace the new log.
+    wait_for_words(
+        "the newest peer protocol",
+        || admin::get(&member.admin, "/upgrade").unwrap().1,
+        &["\"finished\":true"],
+    );
+    put(&member, "late");
+    stop_cleanly(&mut ensemble, "m1");
+    fs::write(&snapshot, content).unwrap();
+    assert_start_is_refused(&member, "of another history");
+    fs::remove_file(&snapshot).unwrap();
+    ensemble.restart("m1").unwrap();
+    assert!(has(&member, "late"));
+}
+
+#[test]
+fn recovery_counts_no_emptied_folder_as_a_voter_and_takes_one_with_a_damaged_identity() {
+    let mut ensemble = Ensemble::start_with(3, &SMALL_SEGMENTS).unwrap();
+    let [first, emptied, third] = ALL.map(|name| ensemble.member(name).clone());
+    write_and_damage(&mut ensemble, 0x001);
+    fs::remove_dir_all(&emptied.data).unwrap();
+    ensemble.restart("m2").unwrap();
+    wait_until("the new folder", || emptied.data.join("log/identity").exists());
+    ensemble.kill("m2").unwrap();
+    let preview = preview_recovery(&first, &emptied);
+    assert!(preview.contains("Missing voters: 2 of 3") && preview.contains("no folder continues"), "{preview}");
+    fs::write(third.data.join("log/identity"), "damaged").unwrap();
+    let preview = preview_recovery(&first, &third);
+    assert!(
+        preview.contains("`log/identity` is missing or damaged") && !preview.contains("no folder continues"),
+        "{preview}"
+    );
 }
 
 fn check_that_the_writes_are_kept(mut ensemble: Ensemble) {

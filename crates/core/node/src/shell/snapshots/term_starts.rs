@@ -11,7 +11,7 @@ use raft::LogId;
 
 use super::Snapshots;
 
-const FILE: &str = "term-starts";
+pub(super) const FILE: &str = "term-starts";
 /// Far more than a member writes.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
@@ -29,7 +29,7 @@ impl<S: Storage> Snapshots<S> {
     }
 
     /// The saved entries. A file that is lost or damaged gives none: no data depend on it.
-    pub(crate) fn term_starts(&mut self) -> Vec<LogId> {
+    pub fn term_starts(&mut self) -> Vec<LogId> {
         let bytes = replace::read(&mut self.storage, FILE, FILE_BYTES_MAX).ok().flatten().unwrap_or_default();
         let Some((list, checksum)) = bytes.split_last_chunk() else { return Vec::new() };
         if crc32c::crc32c(list).to_le_bytes() != *checksum {
