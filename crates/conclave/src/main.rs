@@ -265,7 +265,7 @@ fn runtime_within(limits: &scopes::ClientLimits) -> anyhow::Result<tokio::runtim
 fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
     let loaded = config::load_as(path, member)?;
     let files = config::unreadable_files(&loaded.configuration);
-    let certificates = config::unusable_certificates(&loaded.configuration);
+    let certificates = runtime()?.block_on(config::unusable_certificates(&loaded.configuration));
     for warning in loaded.warnings.iter().chain(files.iter().map(|(_, problem)| problem)).chain(&certificates) {
         terminal::print_line(&format!("warning: {warning}"));
     }

@@ -19,6 +19,9 @@ use crate::peer::Peer;
 use crate::reloading::Reloading;
 use crate::signatures::provider;
 
+/// More than all messages of a handshake, so that neither end waits for room.
+const PIPE_BYTES: usize = 1 << 20;
+
 /// Both ends of encrypted connections. Files that changed are taken up as by [`Acceptor`](crate::Acceptor).
 #[derive(Debug)]
 pub struct MutualTls {
@@ -63,12 +66,26 @@ impl MutualTls {
     /// # Errors
     /// The other end speaks no TLS, or its certificate is not of the authorities, or for somebody else.
     pub async fn connect(&self, address: &str, connection: TcpStream) -> io::Result<MaybeTls> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let connected = TlsConnector::from(self.connecting.get()).connect(name, connection).await?;
+        let connected = TlsConnector::from(self.connecting.get()).connect(name_of(address)?, connection).await?;
         Ok(MaybeTls::Encrypted(Box::new(connected.into())))
     }
+
+    /// A handshake with itself, in memory. It shows whether a peer with the same CAs accepts this end at `address`.
+    ///
+    /// # Errors
+    /// The certificate is of another CA, is for another host, or is not valid now.
+    pub async fn check_own_certificate(&self, address: &str) -> io::Result<()> {
+        let (client, server) = tokio::io::duplex(PIPE_BYTES);
+        let connecting = TlsConnector::from(self.connecting.get()).connect(name_of(address)?, client);
+        let (connected, accepted) = tokio::join!(connecting, TlsAcceptor::from(self.accepting.get()).accept(server));
+        connected.and(accepted).map(drop)
+    }
+}
+
+/// The host of `host:port`.
+fn name_of(address: &str) -> io::Result<ServerName<'static>> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
 }
 
 /// The one cipher whose key never has to be changed, however much and in however small pieces it encrypts. So who listens

@@ -54,8 +54,8 @@ pub(crate) fn invalid_files(configuration: &Configuration, unreadable: &[(&str, 
         .collect()
 }
 
-/// A sentence for each port whose certificate, key and CAs can be read, but not loaded.
-pub(crate) fn unusable_certificates(configuration: &Configuration) -> Vec<String> {
+/// A sentence for each port whose certificate, key and CAs can be read, but not loaded, and for a certificate that peers would refuse.
+pub(crate) async fn unusable_certificates(configuration: &Configuration) -> Vec<String> {
     let served =
         FRONT_ENDS.iter().map(|front_end| front_end.name).filter(|name| configuration.listen_on(name).is_some());
     let problem = |section: &str| {
@@ -83,6 +83,11 @@ pub(crate) fn unusable_certificates(configuration: &Configuration) -> Vec<String
     let mut problems: Vec<String> = served.chain(["peers", "console"]).filter_map(problem).collect();
     // Most ports share their certificate.
     problems.dedup();
+    if let Ok(Some(encryption)) = configuration.encryption()
+        && let Err(error) = encryption.mutual.check_own_certificate(&configuration.own().addresses[super::PEER]).await
+    {
+        problems.push(format!("peers with these peers.tls_authorities refuse this member's certificate: {error}"));
+    }
     problems
 }
 

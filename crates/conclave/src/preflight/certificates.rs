@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use admin::time_format;
-use anyhow::Context as _;
 use frontend::TlsFiles;
-use tls::{Acceptor, MutualTls, ValidityPeriod, WARNING_SECONDS};
-use tokio::net::{TcpListener, TcpStream};
+use tls::{Acceptor, ValidityPeriod, WARNING_SECONDS};
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{ADMIN, Configuration, PEER, common};
@@ -98,23 +96,12 @@ async fn check_peers(configuration: &Configuration) -> Vec<Finding> {
     let mut findings = Vec::new();
     for port in [PEER, ADMIN] {
         let Some(address) = own.addresses.get(port) else { continue };
-        if let Err(problem) = shake_hands(&mutual, address).await {
+        if let Err(problem) = mutual.check_own_certificate(address).await {
             let place = format!("{address} (members.{port} of {})", own.name);
             findings.push(refused(format!("peers.tls_certificate is refused at {place}: {problem:#}")));
         }
     }
     findings
-}
-
-/// A handshake within this process, with a server that must be the host in `address`.
-async fn shake_hands(mutual: &MutualTls, address: &str) -> anyhow::Result<()> {
-    let listener = TcpListener::bind("127.0.0.1:0").await.context("cannot listen for a test")?;
-    let (client, server) = tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());
-    let (client, (server, _)) = (client?, server?);
-    let (connected, accepted) = tokio::join!(mutual.connect(address, client), mutual.accept(server));
-    connected?;
-    accepted?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -163,6 +163,16 @@ fn swapped_files_are_named() {
 }
 
 #[test]
+fn a_ca_that_does_not_trust_the_member_is_named_before_a_restart() {
+    let member = SecureMember::start();
+    let other = test_kit::Authority::default();
+    member.write("members-ca.pem", &fs::read_to_string(other.file("authority.pem")).unwrap());
+    member.wait_for_status(&["fails the next handshake between members", "UnknownIssuer"]);
+    let checked = member.run("config check --config m1/conclave.toml");
+    assert!(checked.contains("refuse this member's certificate"), "{checked}");
+}
+
+#[test]
 fn expired_certificates_are_named_and_a_replaced_ca_admits_nobody() {
     let member = SecureMember::start();
     member.wait_for_output(&member.etcd_write(), &["lock lost"]);

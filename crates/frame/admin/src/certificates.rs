@@ -7,7 +7,7 @@ use frontend::view::Problem;
 use serde::Serialize;
 use tls::{Bundle, ValidityPeriod, WARNING_SECONDS};
 
-use crate::{HostReport, Report};
+use crate::{Admin, HostReport, Report};
 
 /// A PEM file that the configuration names.
 #[derive(Clone, Debug)]
@@ -50,6 +50,22 @@ pub(crate) fn expiring(report: &Report) -> Problem {
         problem.add(|| key.clone());
     }
     problem.local()
+}
+
+/// Open connections between members stay, so a wrong certificate or CA would show only at the next restart.
+pub(crate) async fn own_refusal(admin: &Admin, member: &node::Handle) -> Option<String> {
+    let encryption = admin.encryption.as_ref()?;
+    let status = member.status();
+    let address = &status.member(status.id)?.peer;
+    encryption.mutual.check_own_certificate(address).await.err().map(|error| error.to_string())
+}
+
+pub(crate) fn refused(report: &Report) -> Option<Problem> {
+    let cause = report.host.as_ref()?.certificate_refusal.as_ref()?;
+    let advice =
+        format!("Correct the certificate or peers.tls_authorities before any member restarts. The cause: {cause}");
+    let text = "members whose certificate fails the next handshake between members";
+    Some(Problem::warning("certificate_refused", text, &advice).with_count(1).local())
 }
 
 /// One content of a certificate file, and the members that use it.

@@ -66,6 +66,9 @@ pub struct HostReport {
     pub certificate_fingerprints: BTreeMap<String, String>,
     /// The keys of the certificates that have expired or expire soon.
     pub expiring_certificates: Vec<String>,
+    /// Why peers with the same CAs would refuse its certificate at their next connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_refusal: Option<String>,
     /// A checksum of each file of accounts, by its configuration key. It covers the names and their numbers of passwords.
     pub account_checksums: BTreeMap<String, String>,
     /// The zones that the member's configuration names, by member.
@@ -87,6 +90,7 @@ pub(crate) struct Host {
 struct Measured {
     /// The figures that come from files.
     files: HostReport,
+    certificate_refusal: Option<String>,
     /// The oldest first.
     readings: VecDeque<Reading>,
 }
@@ -156,6 +160,7 @@ impl Host {
             cpu_millicores: measured.readings.front().and_then(|oldest| now.millicores_since(oldest)),
             zones: self.options.zones.clone(),
             take_over: self.take_over().clone(),
+            certificate_refusal: measured.certificate_refusal.clone(),
             ..measured.files.clone()
         }
     }
@@ -199,6 +204,8 @@ pub(crate) async fn measure(admin: Arc<Admin>) -> Infallible {
         let _ = spawn_blocking(move || reader.host.read_files(&reader.access.accounts)).await;
         if let Some(member) = admin.handle() {
             admin.host.keep(Reading::of(member));
+            let refusal = crate::certificates::own_refusal(&admin, member).await;
+            admin.host.measured().certificate_refusal = refusal;
         }
         tokio::time::sleep(INTERVAL).await;
     }

@@ -70,6 +70,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.extend(quotas(report));
     problems.push(split_brain(report));
     problems.push(crate::certificates::expiring(report));
+    problems.extend(crate::certificates::refused(report));
     problems.retain(|problem| problem.count > 0);
     problems
 }

@@ -149,6 +149,9 @@ super::words! {
         "{members} 无法加载这些证书、私钥或 CA 文件：{files}。";
     CERTIFICATES_NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then a removed CA stays trusted.",
         "请修正这些文件，原因见节点日志。在此之前，已移除的 CA 仍受信任。";
+    certificate_refused(members):
+        "The certificate of {members} fails the next handshake between members.",
+        "{members} 的证书将无法通过节点间的下一次握手。";
     files_differ(files): "Files of accounts or CAs differ between members: {files}.", "各节点的账号或 CA 文件不一致：{files}。";
     FILES_DIFFER_ADVICE: "Copy the right file to all members. A removed account or CA still works at each member that has it.",
         "请将正确的文件复制到所有节点。已移除的账号或 CA 在仍保留它的节点上依然有效。";

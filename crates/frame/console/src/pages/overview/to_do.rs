@@ -122,6 +122,9 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("certificates_not_reloaded", None) => {
             task(words::certificates_not_reloaded(language, members, subjects), words::CERTIFICATES_NOT_RELOADED_ADVICE)
         }
+        ("certificate_refused", None) => {
+            Task::new(Tone::Warning, words::certificate_refused(language, members), problem.advice.as_str())
+        }
         ("access_files_differ", None) => task(words::files_differ(language, subjects), words::FILES_DIFFER_ADVICE),
         ("audit_failing", None) => task(words::audit_failing(language, members), words::AUDIT_ADVICE),
         ("summary_unavailable", Some(_)) => task(words::no_summary(language, members), words::NO_SUMMARY_ADVICE),
