@@ -54,7 +54,7 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
 }
 
 /// The versions whose members are replaced without downtime, the newest first.
-pub(crate) const OLD_VERSIONS: [&str; 3] = ["d22321b", "82c7595", "00e08fa"];
+pub(crate) const OLD_VERSIONS: [&str; 4] = ["d1fb5d7d", "d22321b", "82c7595", "00e08fa"];
 
 /// `cargo xtask upgrade`: members of each of these commits are replaced by those of this tree.
 pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -> anyhow::Result<ExitCode> {

@@ -85,7 +85,7 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/core/log/tests/integration/salvage/",
         ]),
     ),
-    short_run(Ci, "upgrade-short", "upgrade d22321b -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer]),
+    short_run(Ci, "upgrade-short", "upgrade d1fb5d7d -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer]),
     Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
     Suite::new(Ci, "simulation-10", Simulation(10)),
     Suite::new(
