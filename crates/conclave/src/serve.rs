@@ -67,6 +67,8 @@ struct Servers {
     admin: JoinSet<()>,
     /// The state of the admin address, once the member runs.
     attached: Option<Arc<Admin>>,
+    /// The admin address shows it in `/status`.
+    stop: admin::StopState,
 }
 
 /// Runs the member until it is told to stop or must stop by itself.
@@ -159,8 +161,8 @@ async fn start(
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
-    let admin =
-        Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone(), configuration.access_options()?)));
+    let access = configuration.access_options()?;
+    let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone(), access, &servers.stop)));
     let mut served = Vec::new();
     let supervisor = |component: Component, scope: &Arc<Scope>| Supervisor {
         component,
@@ -269,6 +271,7 @@ fn admin_options(
     scopes: &Scopes,
     encryption: Option<node::Encryption>,
     access: admin::AccessOptions,
+    stop: &admin::StopState,
 ) -> admin::Options {
     let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
     let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
@@ -302,7 +305,7 @@ fn admin_options(
             let OpenFiles { open, limit } = OpenFiles::now();
             (open, limit)
         },
-        host: host_options(configuration),
+        host: host_options(configuration, stop),
     }
 }
 
@@ -315,7 +318,7 @@ fn certificate_files(configuration: &Configuration) -> Vec<admin::CertificateFil
     config::common(configuration).into_iter().filter_map(file).collect()
 }
 
-fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
+fn host_options(configuration: &Arc<Configuration>, stop: &admin::StopState) -> admin::HostOptions {
     admin::HostOptions {
         data: configuration.data_folder(),
         certificates: certificate_files(configuration),
@@ -325,6 +328,7 @@ fn host_options(configuration: &Arc<Configuration>) -> admin::HostOptions {
         learner_limit: configuration.limits.learners,
         backup: configuration.backup_options(),
         template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),
+        stop: stop.clone(),
     }
 }
 

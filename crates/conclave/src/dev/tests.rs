@@ -162,6 +162,7 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         diverged: false,
         data_loss: None,
         obstacle: None,
+        stop: None,
         findings: Vec::new(),
         transfers: Vec::new(),
         scrub: admin::ScrubReport::default(),

@@ -43,6 +43,7 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         diverged: false,
         data_loss: None,
         obstacle: None,
+        stop: None,
         findings: Vec::new(),
         transfers: Vec::new(),
         scrub: admin::ScrubReport::default(),

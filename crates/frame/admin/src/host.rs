@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 
 use crate::source::Source;
 use crate::take_over::{Cluster, TakeOverReport};
-use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, Template, time_format};
+use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, StopState, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -39,6 +39,8 @@ pub struct HostOptions {
     pub backup: Option<backup::BackupOptions>,
     /// The member's configuration, as the model for a new member.
     pub template: Option<Arc<dyn Template>>,
+    /// The program notes here that the member was asked to stop.
+    pub stop: StopState,
 }
 
 /// The part `host` of `/status`.
@@ -227,6 +229,7 @@ impl Admin {
         Report {
             host: Some(HostReport { ensemble_id, ..self.host.report(&Reading::of(member)) }),
             memory: Some(MemoryReport::of(member)),
+            stop: self.host.options.stop.get(),
             ..report
         }
     }

@@ -8,7 +8,7 @@
 //! | `certificates` | the certificates and accounts in use, and their differences between members |
 //! | `ports` | the rights of a stranger on each port of the member |
 //! | `routes` | the table of all routes, by role, and the index |
-//! | `status`, `report`, `host`, `clients`, `probe` | `/status` and `/health` |
+//! | `status`, `report`, `host`, `clients`, `probe`, `stop` | `/status` and `/health` |
 //! | `container` | the limits of the process's cgroup |
 //! | `metrics` | `/metrics` |
 //! | `activity` | `/clients` and `/slow` |
@@ -65,6 +65,7 @@ mod shell;
 mod snapshot;
 pub mod source;
 mod status;
+mod stop;
 mod summary;
 pub mod take_over;
 mod template;
@@ -110,6 +111,7 @@ use protocols::ProtocolSlot;
 pub use protocols::{ProtocolOptions, Registration, ServiceOptions, Unavailable};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
 pub use shell::shell_word;
+pub use stop::{Stop, StopState};
 pub use template::Template;
 pub use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
 pub use view::{ProtocolReport, ProtocolState, ViewReport};

@@ -66,6 +66,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.splice(..0, report.data_loss.iter().map(|what| own(loss(what), true)));
     problems.push(own(replaced_state(), report.disk.is_some_and(|disk| disk.has_diverged_state)));
     problems.extend(cannot_join(report));
+    problems.extend(crate::stop::problem(report));
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.push(split_brain(report));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use node::{DiskUsage, Finding, FindingKind, NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::{FindingReport, HostReport, MemoryReport, findings};
+use crate::{FindingReport, HostReport, MemoryReport, Stop, findings};
 
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +94,9 @@ pub struct Report {
     /// The member's start, disk, round trips and certificates. `/status/follow` and older versions leave it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostReport>,
+    /// The member was asked to stop. `/status/follow` and older versions leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop: Option<Stop>,
 }
 
 /// One member as seen from the one that answers.
@@ -285,6 +288,7 @@ impl Report {
                 })
                 .collect(),
             host: None,
+            stop: None,
         }
     }
 }

@@ -238,3 +238,18 @@ fn a_backup_lags_by_the_age_of_its_oldest_missing_change_and_not_by_that_of_its_
         [false, false, true, false]
     );
 }
+
+#[test]
+fn only_a_stop_that_waits_is_a_problem() {
+    let state = crate::StopState::default();
+    let shared = state.clone();
+    let waits = || {
+        let report = Report { stop: shared.get(), ..Report::of(&leading()) };
+        member_problems(&report).iter().any(|problem| problem.kind == "stop_waits")
+    };
+    assert!(!waits());
+    state.set(crate::Stop::Waiting);
+    assert!(waits());
+    state.set(crate::Stop::Leaving);
+    assert!(!waits());
+}

@@ -77,6 +77,10 @@ super::words! {
         "以下节点的数据目录与其他节点的记录不符，已被拒绝：{members}。";
     REFUSED_FOLDERS_ADVICE: "Remove each of these members, and add it again with an empty data folder.",
         "请移除这些节点，然后使用空的数据目录重新添加。";
+    stop_waits(members):
+        "{members} was asked to stop, and waits because no voter may fail.",
+        "{members} 已收到停止请求，但集群无法再失去投票节点，因此仍在等待。";
+    STOP_WAITS_ADVICE: "Bring the missing member back, or stop all members.", "请恢复缺失的节点，或停止所有节点。";
     clock_skew(clocks):
         "Clocks differ: {clocks}.",
         "时钟不一致：{clocks}。";

@@ -99,6 +99,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("data_loss", None) => Task::new(Tone::Failure, words::data_loss(language, members), problem.advice.as_str()),
         ("state_replaced", None) => task(words::state_replaced(language, members), words::STATE_REPLACED_ADVICE),
         ("refused_folders", None) => task(words::refused_folders(language, subjects), words::REFUSED_FOLDERS_ADVICE),
+        ("stop_waits", None) => task(words::stop_waits(language, members), words::STOP_WAITS_ADVICE).at("members"),
         ("clock_skew", None) => task(words::clock_skew(language, subjects), words::CLOCK_SKEW_ADVICE),
         ("frequent_elections", None) => {
             task(words::frequent_elections(language, subjects), words::FREQUENT_ELECTIONS_ADVICE).at("why")
