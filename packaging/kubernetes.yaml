@@ -61,6 +61,7 @@ metadata:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: "conclave"
 data:
+  pod-checksum: "71e3792a125d62e86005355950cc484d0cee7e52e2ab0e7c6fc8e90b9622e562"
   conclave.toml: |
     data = "/data/conclave"
     ensemble = "example"
@@ -243,9 +244,12 @@ spec:
         app.kubernetes.io/name: conclave
       annotations:
         checksum/configuration: a9da2ecf3f7000584f3eaad6086d34119c8cc616d1ee092b7d797808a9537420
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: conclave
       automountServiceAccountToken: false
+      # A deleted member stops within seconds, unless the quorum needs it. Then it serves for up to a day.
+      terminationGracePeriodSeconds: 86400
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -271,6 +275,7 @@ spec:
           env:
             - { name: CONCLAVE_MEMBER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: CONCLAVE_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+            - { name: CONCLAVE_KEEP_QUORUM, value: "true" }
             - { name: CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: conclave-state, key: join, optional: true } } }
             - { name: CONCLAVE_CONFIG, value: /etc/conclave/conclave.toml }
           ports:
@@ -285,11 +290,11 @@ spec:
             - { name: redis, containerPort: 6379 }
             - { name: peer, containerPort: 7271 }
             - { name: admin, containerPort: 7281 }
-          # The request and the limit equal limits.memory_bytes. A CPU limit would delay heartbeats.
+          # The request and the limit equal limits.memory_bytes.
           resources: { requests: { cpu: "500m", memory: 4Gi }, limits: { memory: 4Gi } }
           # Not /health: a member that waits for its quorum or for a snapshot must not be restarted.
-          startupProbe: { httpGet: { path: /health/alive, port: 7281 }, periodSeconds: 2, failureThreshold: 150 }
-          livenessProbe: { httpGet: { path: /health/alive, port: 7281 }, timeoutSeconds: 5 }
+          startupProbe: { httpGet: { path: /health/alive, port: 7281 }, periodSeconds: 2, failureThreshold: 150, terminationGracePeriodSeconds: 30 }
+          livenessProbe: { httpGet: { path: /health/alive, port: 7281 }, timeoutSeconds: 5, terminationGracePeriodSeconds: 30 }
           readinessProbe: { httpGet: { path: /health, port: 7281 }, periodSeconds: 5, timeoutSeconds: 2 }
           volumeMounts:
             - { name: data, mountPath: /data }

@@ -106,13 +106,18 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         let _ = impatient.await;
         let mut member = started?;
 
+        let admin = servers.attached.take().expect("the member has started");
+        let may_terminate = async {
+            terminated.recv().await;
+            crate::kubernetes::stop::until_not_needed(&admin, &servers.stop).await;
+        };
         let mut number = None;
         let signal = tokio::select! {
             _ = interrupted.recv() => "SIGINT",
-            _ = terminated.recv() => "SIGTERM",
+            () = may_terminate => "SIGTERM",
             error = deferred_start::until_refused(&configuration, member.handle()) => return Err(error),
             never = crate::systemd::report_start(member.handle()) => match never {},
-            error = crate::take_over::until_fenced(servers.attached.take()) => return Err(error),
+            error = crate::take_over::until_fenced(Arc::clone(&admin)) => return Err(error),
             reason = member.failed() => match reason {
                 node::Fatal::Numbered(given) => {
                     number = Some(given);
@@ -121,6 +126,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
                 reason => return Err(reason.into()),
             },
         };
+        drop(admin);
         info!("{signal}: shutting down");
         crate::systemd::note_stop(&member.handle());
         shutdown.send_replace(true);

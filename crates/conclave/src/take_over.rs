@@ -24,8 +24,8 @@ pub(crate) fn check_fence(data: &Path) -> anyhow::Result<()> {
 }
 
 /// Resolves once a survivor has fenced this member.
-pub(crate) async fn until_fenced(admin: Option<Arc<Admin>>) -> anyhow::Error {
-    exit(take_over::until_fenced(admin.expect("a started member has an admin address")).await)
+pub(crate) async fn until_fenced(admin: Arc<Admin>) -> anyhow::Error {
+    exit(take_over::until_fenced(admin).await)
 }
 
 /// The name of a member that answers with a quorum of this cluster.

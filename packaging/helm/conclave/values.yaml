@@ -13,6 +13,8 @@ image:
 replicas: 3
 # Pause between two restarts of an upgrade. Cluster DNS can give the other members a pod's old address for 30 seconds.
 minReadySeconds: 30
+# For repairs: an upgrade checks only the keys of the configuration, and neither the Secrets nor the running members.
+forceUpgrade: false
 # Listens on [::], for IPv6 and IPv4. Pods whose first address is IPv6 fail their probes without it.
 ipv6: false
 # Stops all pods and keeps their claims. The CronJobs for a restore exist only in this state.
@@ -24,8 +26,10 @@ protocols: [etcd]
 
 # The request, the limit and limits.memory_bytes, in Mi or Gi. The quota and the other limits follow from it.
 memory: 2Gi
-# Only a request: a CPU limit would delay heartbeats.
+# The request.
 cpu: 500m
+# The limit of members and Jobs, for a namespace that demands one. Be generous: throttling delays heartbeats.
+cpuLimit: ""
 # Size and class of each claim: at least 3Gi and 1.3 times the memory. A later change needs the steps in docs/kubernetes.md.
 storage: 10Gi
 storageClass: ""
@@ -70,7 +74,7 @@ backup:
   # Another value of backup.s3_credentials, such as `container`.
   credentials: ""
 
-# The options of the CronJobs NAME-restore and NAME-recover. No value starts a Job.
+# The options of the CronJobs NAME-restore, NAME-upload and NAME-recover. No value starts a Job.
 restore:
   # Default: backup.url. With another release's URL, this release starts no empty cluster, and waits for the restore.
   from: ""
@@ -89,6 +93,9 @@ networkPolicy:
   # Entries of `from` for the client ports, and for the admin address and the metrics. Empty: everybody.
   clients: []
   admin: []
+  # Rules of `egress`, for a namespace that denies it. With one or more, the chart also allows DNS and the members.
+  # The Jobs need the API server, as in [{ ports: [{ port: 443 }, { port: 6443 }] }]. Members need S3 and the servers that they watch.
+  egress: []
 
 # Both need the Prometheus Operator. The labels are those that your Prometheus selects.
 podMonitor:

@@ -75,6 +75,7 @@ pub(crate) static SUITES: &[Suite] = &[
     .with_root(),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
+    Suite::new(Ci, "chart-guards", Tests(&["crates/conclave/tests/integration/kubernetes/"])),
     Suite::new(Ci, "kit", Tests(&["crates/conclave/tests/integration/kit/"])),
     Suite::new(
         Ci,

@@ -3,21 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use admin::Report;
-use admin::source::Source;
 use anyhow::{Context as _, ensure};
 use serde_json::json;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
+use super::members::{ANSWER_TIMEOUT, ask_until, have_quorum};
 use super::{Api, object_name, resize};
 use crate::{cluster, config, terminal};
 
 /// The wait for a new cluster. Helm gives a hook 5 minutes.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(240);
-/// The wait for any member. The network and the policies of a new pod can be late.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -41,10 +35,10 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let size = u64::from(arguments.pods).max(sources.len() as u64);
     let record = arguments.record.as_deref().filter(|_| !config::joins_by_environment());
     let reports = crate::runtime()?.block_on(async {
-        let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |_| true).await) };
-        let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, |report| report.can_commit).await;
+        let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |reports| !reports.is_empty()).await) };
+        let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, have_quorum).await;
         ensure!(
-            !reports.is_empty(),
+have_quorum(&reports),
             "the pods have no quorum after {BOOTSTRAP_TIMEOUT:?}, so nothing keeps them from starting an empty cluster later. Check \
              their events and `conclave status`, then upgrade or apply again"
         );
@@ -57,22 +51,6 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     // The upgrade may be the repair of these pods, so it must not fail.
     terminal::print_line(if reports.is_empty() { "no member answers" } else { "no member to remove" });
     Ok(())
-}
-
-/// The reports of the first round that has a wanted one. None after the limit.
-async fn ask_until(sources: &[Source], limit: Duration, is_wanted: fn(&Report) -> bool) -> Vec<Report> {
-    let rounds = async {
-        loop {
-            let asked: JoinSet<_> =
-                sources.iter().cloned().map(|source| async move { source.status().await }).collect();
-            let reports: Vec<Report> = asked.join_all().await.into_iter().flatten().collect();
-            if reports.iter().any(is_wanted) {
-                return reports;
-            }
-            sleep(PAUSE).await;
-        }
-    };
-    timeout(limit, rounds).await.unwrap_or_default()
 }
 
 pub(super) async fn record_cluster(api: &Api, name: &str) -> anyhow::Result<()> {

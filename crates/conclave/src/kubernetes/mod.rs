@@ -1,7 +1,11 @@
 //! `conclave kubernetes`: the commands of the Helm chart's Jobs, so that they need no other image. Knows no template of the chart.
+//! [`stop`] is the part that runs in a member.
 
 mod api;
+mod check;
 mod finish;
+mod members;
+pub(crate) mod stop;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -31,6 +35,8 @@ pub(crate) enum Task {
         #[arg(long, value_name = "NAME", value_parser = object_name)]
         service: String,
     },
+    /// Refuse an upgrade with an invalid configuration, or one that could cost the quorum
+    Check(check::Arguments),
     /// Run `conclave member resize` if the configuration file exists and lists more members
     Shrink {
         /// Number of members that stay
@@ -70,6 +76,7 @@ pub(crate) fn run(task: Task) -> anyhow::Result<()> {
             ));
             Ok(())
         }
+        Task::Check(arguments) => check::run(&arguments),
         Task::Shrink { members, config } => {
             if listed_members(&config)? <= usize::from(members) {
                 terminal::print_line("no member to remove");
@@ -95,14 +102,17 @@ fn run_command(words: &[&str]) -> anyhow::Result<()> {
     crate::run(crate::Arguments::try_parse_from(["conclave"].iter().chain(words))?.command)
 }
 
-/// Checks no key: after a rollback, this program is older than the file.
-fn listed_members(file: &Path) -> anyhow::Result<usize> {
+/// The running pods' file, if it exists. Checks no key: after a rollback, this program is older than the file.
+fn read_unchecked(file: &Path) -> anyhow::Result<Option<toml::Table>> {
     let failed = || format!("cannot read {}", file.display());
-    let text = match std::fs::read_to_string(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),
-        text => text.with_context(failed)?,
-    };
-    let table: toml::Table = text.parse().with_context(failed)?;
+    match std::fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        text => text.with_context(failed)?.parse().map(Some).with_context(failed),
+    }
+}
+
+fn listed_members(file: &Path) -> anyhow::Result<usize> {
+    let table = read_unchecked(file)?.unwrap_or_default();
     Ok(table.get("members").and_then(toml::Value::as_array).map_or(0, Vec::len))
 }
 

@@ -4,6 +4,7 @@ mod crash_sites;
 mod etcd_client;
 mod healing;
 mod kit;
+mod kubernetes;
 mod preflight;
 mod serving;
 mod slips;

@@ -110,3 +110,13 @@ zone = {{ include "conclave.toml" (index . $number) }}
 {{- end }}
 {{ end -}}
 {{- end -}}
+
+{{/* The content of the ConfigMap. */}}
+{{- define "conclave.configurationData" -}}
+data:
+  pod-checksum: {{ include "conclave.podChecksum" . | quote }}
+  conclave.toml: |
+    {{- range print (include "conclave.settings" .) (include "conclave.members" .) | trim | splitList "\n" }}
+{{ with . }}    {{ . }}{{ end }}
+    {{- end }}
+{{- end -}}

@@ -25,8 +25,17 @@ securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end -}}
 
+{{- define "conclave.cpuLimit" -}}
+{{- with .Values.cpuLimit }}cpu: {{ quote . }}, {{ end -}}
+{{- end -}}
+
 {{- define "conclave.resources" -}}
-resources: { requests: { cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }} }, limits: { memory: {{ .Values.memory }} } }
+resources: { requests: { cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }} }, limits: { {{ include "conclave.cpuLimit" . }}memory: {{ .Values.memory }} } }
+{{- end -}}
+
+{{/* For a Job that holds no data. */}}
+{{- define "conclave.jobResources" -}}
+resources: { requests: { cpu: 10m, memory: 128Mi }, limits: { {{ include "conclave.cpuLimit" . }}memory: 128Mi } }
 {{- end -}}
 
 {{/* A quantity in Mi. It takes G for Gi, which is exact enough for a warning. */}}
@@ -54,9 +63,9 @@ annotations: { linkerd.io/inject: disabled }
 {{- end -}}
 {{- end -}}
 
-{{/* Keeps empty pods from starting a second cluster. Empty with S3, where the backup does that. */}}
+{{/* Keeps empty pods from starting a second cluster. Empty where a backup in S3 or the key `join` does that. */}}
 {{- define "conclave.joinEnv" -}}
-{{- if not (or .Values.backup.url .Values.restore.from) -}}
+{{- if not (or .Values.backup.url .Values.restore.from (get (default dict .Values.config) "join")) -}}
 - { name: CONCLAVE_JOIN, valueFrom: { configMapKeyRef: { name: {{ include "conclave.name" . }}-state, key: join, optional: true } } }
 {{- end -}}
 {{- end -}}

@@ -3,8 +3,4 @@ kind: ConfigMap
 metadata:
   {{- /* Not the bare name: pods of a manifest without TLS keep their own file, which fits their mounts, until they are replaced. */}}
   {{- include "conclave.metadata" (list . "-config") | nindent 2 }}
-data:
-  conclave.toml: |
-    {{- range print (include "conclave.settings" .) (include "conclave.members" .) | trim | splitList "\n" }}
-{{ with . }}    {{ . }}{{ end }}
-    {{- end }}
+{{ include "conclave.configurationData" . }}

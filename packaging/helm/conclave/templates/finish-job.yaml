@@ -57,7 +57,7 @@ spec:
             {{- range compact (list $joinEnv (include "conclave.accountEnv" . | trim)) }}
             {{ . }}
             {{- end }}
-          resources: { requests: { cpu: 10m, memory: 128Mi }, limits: { memory: 128Mi } }
+          {{- include "conclave.jobResources" . | nindent 10 }}
           volumeMounts:
             - { name: configuration, mountPath: /etc/conclave, readOnly: true }
             - { name: peers, mountPath: /etc/conclave-peers, readOnly: true }

@@ -17,7 +17,7 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- $others := list -}}
 {{- range without (until 9) $number }}{{ $others = append $others (printf "data-%s-%d" $name .) }}{{ end -}}
 
-{{- $commands := dict "recover" (list "member" "recover-majority" "--yes") -}}
+{{- $commands := dict "recover" (list "member" "recover-majority" "--yes") "upload" (list "snapshot" "restore" "-" "--alone") -}}
 {{- with default .Values.backup.url $restore.from -}}
 {{- $words := list "restore" "--alone" (print "--from=" .) -}}
 {{- with $restore.at }}{{ $words = append $words (print "--at=" (ternary . (toJson .) (kindIs "string" .))) }}{{ end -}}
@@ -51,6 +51,11 @@ spec:
           {{- include "conclave.pod" $ | nindent 10 }}
           containers:
             - {{ include "conclave.container" $ | indent 14 | trim }}
+              {{- if eq $job "upload" }}
+              # `kubectl attach` sends the backup.
+              stdin: true
+              stdinOnce: true
+              {{- end }}
               args:
                 - kubernetes
                 - alone

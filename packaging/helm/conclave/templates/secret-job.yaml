@@ -49,5 +49,5 @@ spec:
       containers:
         - {{ include "conclave.container" . | indent 10 | trim }}
           args: [kubernetes, secret, {{ include "conclave.peersSecret" . }}, --service, {{ $name }}]
-          resources: { requests: { cpu: 10m, memory: 128Mi }, limits: { memory: 128Mi } }
+          {{- include "conclave.jobResources" . | nindent 10 }}
 {{- end }}

@@ -10,7 +10,7 @@ metadata:
   {{- include "conclave.metadata" (list . "-shrink") | nindent 2 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
-    helm.sh/hook-weight: "1"
+    helm.sh/hook-weight: "2"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
@@ -32,7 +32,7 @@ spec:
             {{- with include "conclave.accountEnv" . | trim }}
             {{ . }}
             {{- end }}
-          resources: { requests: { cpu: 10m, memory: 128Mi }, limits: { memory: 128Mi } }
+          {{- include "conclave.jobResources" . | nindent 10 }}
           volumeMounts:
             - { name: configuration, mountPath: /etc/conclave, readOnly: true }
             - { name: peers, mountPath: /etc/conclave-peers, readOnly: true }

@@ -190,7 +190,7 @@ fn no_value_starts_a_restore() {
         let rendered =
             render("a", &json!({ "stopped": stopped, "backup": backup, "restore": { "identitySecret": "key" } }));
         let patterns = objects(&rendered, "CronJob");
-        assert_eq!(patterns.len(), if stopped { 2 } else { 0 });
+        assert_eq!(patterns.len(), if stopped { 3 } else { 0 });
         assert!(
             patterns.iter().all(|job| job.contains("suspend: true") && job.contains("--other-claim=data-conclave-a-8"))
         );
@@ -212,4 +212,40 @@ fn each_alert_is_limited_to_its_release() {
     // An aggregation without both labels would never match that limit.
     assert_eq!(rules.matches(" by (").count(), rules.matches(" by (namespace, job").count());
     assert_eq!(objects(&rendered, "PodMonitor")[0].matches(r#"replacement: "conclave-a""#).count(), 8);
+}
+
+#[test]
+fn a_cpu_limit_reaches_the_members_and_all_jobs() {
+    for stopped in [false, true] {
+        let rendered = render("a", &json!({ "cpuLimit": 2, "stopped": stopped }));
+        assert_eq!(rendered.matches(r#"limits: { cpu: "2", "#).count(), rendered.matches(" containers:").count());
+    }
+    assert!(!render("a", "{}").contains("limits: { cpu"));
+}
+
+#[test]
+fn the_check_before_an_upgrade_gets_the_new_file_and_knows_whether_pods_restart() {
+    let checksum = |values: Value| {
+        let rendered = render("a", &values);
+        let maps = objects(&rendered, "ConfigMap");
+        let checked = maps.iter().find(|map| map.contains("helm.sh/hook: pre-upgrade")).unwrap();
+        let data = checked.split_once("\ndata:\n").unwrap().1.trim();
+        assert!(maps[0].ends_with(data));
+        data.lines().next().unwrap().to_owned()
+    };
+    let usual = checksum(json!({}));
+    assert_eq!(usual, checksum(json!({ "replicas": 5, "forceUpgrade": true })));
+    assert_ne!(usual, checksum(json!({ "image": { "tag": "next" } })));
+    assert_eq!(checksum(json!({ "stopped": true })), r#"pod-checksum: "stopped""#);
+}
+
+#[test]
+fn egress_rules_apply_to_members_and_jobs() {
+    assert!(!render("a", "{}").contains("Egress"));
+    let rendered = render("a", &json!({ "networkPolicy": { "egress": [{ "ports": [{ "port": 6443 }] }] } }));
+    let policies = objects(&rendered, "NetworkPolicy");
+    for label in ["app", "conclave/job-of"] {
+        let selector = format!("podSelector: {{ matchLabels: {{ {label}: conclave-a }} }}\n  policyTypes: [Egress]");
+        assert!(policies.iter().any(|policy| policy.contains(&selector) && policy.contains("6443")), "{label}");
+    }
 }
