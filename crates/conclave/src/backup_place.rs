@@ -103,8 +103,7 @@ pub(crate) use feature::{decrypting, read_encrypted};
 
 #[cfg(feature = "s3")]
 mod feature {
-    use std::fs::File;
-    use std::io::BufReader;
+    use std::io::{BufReader, Read};
     use std::path::Path;
 
     use anyhow::Context as _;
@@ -143,8 +142,8 @@ mod feature {
     }
 
     /// Reads a single backup with the secret keys in `identity`.
-    pub(crate) fn read_encrypted(file: &Path, identity: &Path) -> anyhow::Result<Backup> {
-        let source = identities(identity)?.decrypt(BufReader::new(File::open(file)?))?;
+    pub(crate) fn read_encrypted(source: &mut dyn Read, identity: &Path) -> anyhow::Result<Backup> {
+        let source = identities(identity)?.decrypt(BufReader::new(source))?;
         Ok(backup::read_backup_from(&mut BufReader::new(source), &crate::protocols::all())?)
     }
 
@@ -177,7 +176,7 @@ mod feature {
         missing("--identity")
     }
 
-    pub(crate) fn read_encrypted(_: &Path, _: &Path) -> anyhow::Result<Backup> {
+    pub(crate) fn read_encrypted(_: &mut dyn std::io::Read, _: &Path) -> anyhow::Result<Backup> {
         missing("--identity")
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct ImportFiles {
 // The same for `conclave export`.
 #[derive(clap::Args)]
 pub(crate) struct ExportFiles {
-    /// Backup of `conclave snapshot save`, or a snapshot in a data folder
+    /// Backup of `conclave snapshot save`, snapshot in a data folder, or - for standard input
     backup: PathBuf,
     /// File or folder to write. It appears when it is complete
     #[arg(long, value_name = "PATH")]

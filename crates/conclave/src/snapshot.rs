@@ -3,11 +3,12 @@
 
 mod load;
 mod origin;
+mod pipe;
 mod progress;
 mod save;
 
 use std::fs::File;
-use std::io::ErrorKind;
+use std::io::{BufReader, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -19,6 +20,9 @@ use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};
 use crate::cluster::Cluster;
 use crate::{backup_place, config, protocols, restore, terminal};
+
+/// The beginning of a stream that tells its format.
+const HEAD_BYTES: u64 = 512;
 
 /// Saves, checks, restores and loads backups.
 #[derive(clap::Args)]
@@ -36,12 +40,12 @@ enum Task {
         /// Accept the data of a member without a quorum. Newer acknowledged writes may be missing
         #[arg(long)]
         stale: bool,
-        /// File to write. It appears when the backup is complete and checked
+        /// File to write, or - for standard output. It gets only a complete and checked backup
         file: PathBuf,
     },
     /// Check a backup, or a snapshot in a data folder
     Verify {
-        /// The file
+        /// The file, or - for standard input
         file: PathBuf,
         #[command(flatten)]
         key: SecretKey,
@@ -49,7 +53,7 @@ enum Task {
     /// Restore a backup to the empty data folder of a member of a new cluster. Run it for each member, with the same
     /// file
     Restore {
-        /// The backup
+        /// The backup, or - for standard input
         file: PathBuf,
         /// Configuration file of the new member
         #[arg(long, value_name = "FILE")]
@@ -75,17 +79,19 @@ impl SecretKey {
     /// Reads and checks a backup, with the key if there is one.
     fn read(&self, file: &Path) -> anyhow::Result<Backup> {
         let Some(identity) = &self.identity else { return read(file) };
-        backup_place::read_encrypted(file, identity).with_context(|| format!("invalid backup {}", file.display()))
+        let read = pipe::input(file).and_then(|mut source| backup_place::read_encrypted(&mut source, identity));
+        read.with_context(|| format!("invalid backup {}", pipe::shown(file)))
     }
 }
 
 /// Does what was asked for.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
+        Task::Save { cluster, stale, file } if pipe::is_named(&file) => save::to_output(&cluster, stale).await,
         Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
         Task::Verify { file, key } => {
             let backup = key.read(&file)?;
-            terminal::print(&format!("{}\n{}", describe(&file, &backup), warnings(&file, &backup)));
+            terminal::print(&format!("{}\n{}", describe(&pipe::shown(&file), &backup), warnings(&file, &backup)));
             Ok(())
         }
         Task::Restore { file, config, key, target } => restore(&file, &config, &key, &target),
@@ -93,10 +99,22 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
 }
 
-/// Reads and checks a backup.
+/// Reads and checks a backup. `-` stands for standard input.
 pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
-    let read = check_format(file).and_then(|()| Ok(backup::read_backup(file, &protocols::all())?));
-    read.with_context(|| format!("invalid backup {}", file.display()))
+    let read = if pipe::is_named(file) {
+        pipe::input(file).and_then(read_stream)
+    } else {
+        check_format(file).and_then(|()| Ok(backup::read_backup(file, &protocols::all())?))
+    };
+    read.with_context(|| format!("invalid backup {}", pipe::shown(file)))
+}
+
+/// Reads and checks a stream up to its end, block by block.
+fn read_stream(mut source: impl Read) -> anyhow::Result<Backup> {
+    let mut head = Vec::new();
+    source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
+    origin::check_head(&head)?;
+    Ok(backup::read_backup_from(&mut BufReader::new(head.as_slice().chain(source)), &protocols::all())?)
 }
 
 /// Reads a backup for the data of one protocol, and refuses it if it has only a part of them.
@@ -112,18 +130,17 @@ fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> 
         !unfinished_imports(backup).contains(&name),
         "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
          open {name}`",
-        file.display()
+        pipe::shown(file)
     );
     let (imports, protocol) = (protocols::imports(&protocols::all()), protocols::dataset(name)?.protocol.id());
     finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)
 }
 
 /// A line about a backup that was read.
-pub(crate) fn describe(file: &Path, backup: &Backup) -> String {
+fn describe(name: &str, backup: &Backup) -> String {
     let Backup { taken_at: (index, term), state } = backup;
     format!(
-        "{}: OK, revision {}, compacted {}, entry {index} of term {term}, {} bytes of data, hash {:032x}",
-        file.display(),
+        "{name}: OK, revision {}, compacted {}, entry {index} of term {term}, {} bytes of data, hash {:032x}",
         state.revision(),
         state.compacted(),
         state.bytes(),
@@ -157,7 +174,7 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
-    File::options().write(true).create_new(true).mode(0o600).open(path)
+    File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
 }
 
 fn restore(file: &Path, config: &Path, key: &SecretKey, target: &restore::Target) -> anyhow::Result<()> {

@@ -19,7 +19,7 @@ use crate::{protocols, terminal};
 // A description here would replace that of the command.
 #[derive(clap::Args)]
 pub(super) struct Arguments {
-    /// The backup, from `conclave snapshot save` or `conclave import`
+    /// The backup, from `conclave snapshot save` or `conclave import`, or - for standard input
     #[arg(value_name = "BACKUP")]
     file: PathBuf,
     /// The protocol to load, as named in the configuration file
@@ -53,7 +53,12 @@ struct Part<'a> {
 }
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let (file, protocol) = (arguments.file.display(), &arguments.protocol);
+    let file = super::pipe::shown(&arguments.file);
+    let protocol = &arguments.protocol;
+    ensure!(
+        arguments.yes || !super::pipe::is_named(&arguments.file),
+        "cannot ask for confirmation, because standard input has the backup: add --yes. Nothing was changed"
+    );
     let datasets = match protocols::named(protocol) {
         Ok(front_end) if !arguments.skip_shared => frontend::datasets(&[front_end]),
         _ => vec![protocols::dataset(protocol)?],

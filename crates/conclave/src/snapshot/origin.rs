@@ -28,16 +28,21 @@ pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
         }
         Err(error) => return Err(error.into()),
     };
+    check_head(&head)
+}
+
+/// The same for the first bytes of a file or stream.
+pub(super) fn check_head(head: &[u8]) -> anyhow::Result<()> {
     if head.is_empty() {
         bail!("the file is empty. Copy or save it again");
     }
     if head.starts_with(backup::AGE_HEADER) {
         bail!("it is encrypted. Give the secret key by --identity FILE, or decrypt it with `age -d`");
     }
-    if let Some(advice) = archive::advice(&head) {
+    if let Some(advice) = archive::advice(head) {
         bail!("{advice}, and use the result");
     }
-    if let Some(front_end) = FRONT_ENDS.iter().find(|front_end| (front_end.import.is_original_data)(&head)) {
+    if let Some(front_end) = FRONT_ENDS.iter().find(|front_end| (front_end.import.is_original_data)(head)) {
         let (title, name) = (front_end.title, front_end.name);
         bail!("it holds data of {title}. Convert them to a backup with `conclave import {name}`");
     }
@@ -57,7 +62,7 @@ pub(crate) fn unfinished_imports(backup: &Backup) -> Vec<&'static str> {
 pub(crate) fn warnings(file: &Path, backup: &Backup) -> String {
     let mut lines = String::new();
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-    let folder = absolute.parent().filter(|folder| folder.ends_with(SNAPSHOT_FOLDER));
+    let folder = absolute.parent().filter(|folder| folder.ends_with(SNAPSHOT_FOLDER) && !super::pipe::is_named(file));
     if folder.is_some_and(|folder| folder.with_file_name(LOG_FOLDER).is_dir()) {
         lines += "warning: this snapshot lacks the later writes in the member's log. `conclave snapshot save` and `conclave member \
                   recover-majority` include them\n";

@@ -2,7 +2,8 @@
 //! older versions send whatever they have applied, so this does not rely on their refusal. Knows nothing of what stands in a backup.
 
 use std::cmp::Reverse;
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use hyper::body::Incoming;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::{create, describe, finish, read, unfinished, warnings};
+use super::{create, describe, finish, pipe, read_stream, unfinished, warnings};
 use crate::cluster::Cluster;
 use crate::terminal;
 
@@ -46,38 +47,77 @@ struct Saving<'a> {
     stale: bool,
     /// The newest entry that a member with a quorum knew to be committed when the command began.
     acknowledged: u64,
-    unfinished: &'a Path,
+    /// Holds the backup until it is checked.
+    file: &'a File,
+    /// The name of that file in errors.
+    shown: &'a str,
 }
 
 /// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name. After a failure or a signal
 /// nothing is left.
 pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::Result<()> {
     let unfinished = &unfinished(file)?;
+    let shown = unfinished.display().to_string();
+    let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
+    // A file that cannot be written is no fault of a member.
+    let created = create(unfinished).with_context(|| format!("cannot create {shown}"))?;
+    let saved = tokio::select! {
+        saved = fetch(cluster, stale, &created, &shown) => saved,
+        _ = interrupted.recv() => Err(anyhow::anyhow!("SIGINT: no backup was saved")),
+        _ = terminated.recv() => Err(anyhow::anyhow!("SIGTERM: no backup was saved")),
+    };
+    let keep = || {
+        created.sync_all().with_context(|| format!("cannot sync {shown}"))?;
+        finish(unfinished, file)
+    };
+    let saved = saved.and_then(|saved| keep().map(|()| saved)).inspect_err(|_| {
+        // The first error is the one to report, and the next run removes what is left.
+        let _ = std::fs::remove_file(unfinished);
+    })?;
+    terminal::print(&saved.summary(&file.display().to_string(), file, stale));
+    Ok(())
+}
+
+/// Writes the backup to standard output once it is checked, and all text to standard error. Signals need no handler here.
+pub(super) async fn to_output(cluster: &Cluster, stale: bool) -> anyhow::Result<()> {
+    let output = pipe::output()?;
+    let folder = std::env::temp_dir();
+    let shown = format!("a temporary file in {} (TMPDIR selects the folder)", folder.display());
+    let file = pipe::temporary_file(&folder).with_context(|| format!("cannot create {shown}"))?;
+    let saved = fetch(cluster, stale, &file, &shown).await?;
+    pipe::send(&file, &output).context("cannot write the backup to standard output")?;
+    terminal::print_note(saved.summary("(standard output)", Path::new("-"), stale).trim_end());
+    Ok(())
+}
+
+/// A backup that passed its checks.
+struct Saved {
+    member: String,
+    backup: Backup,
+    bytes: u64,
+}
+
+impl Saved {
+    fn summary(&self, shown: &str, file: &Path, stale: bool) -> String {
+        let Saved { member, backup, bytes } = self;
+        let text = format!("{} ({bytes} bytes from {member})\n{}", describe(shown, backup), warnings(file, backup));
+        if !stale {
+            return text;
+        }
+        format!(
+            "{text}warning: --stale: no leader confirmed the data of {member}, so newer acknowledged writes may be missing\n"
+        )
+    }
+}
+
+async fn fetch(cluster: &Cluster, stale: bool, file: &File, shown: &str) -> anyhow::Result<Saved> {
     let candidates = candidates(cluster.find_own_first().await?).await?;
     let with_quorum = candidates.iter().filter(|candidate| candidate.has_quorum());
     let acknowledged =
         with_quorum.filter_map(|candidate| Some(candidate.report.as_ref()?.commit)).max().unwrap_or_default();
-    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, unfinished };
-    let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
-    // A file that cannot be written is no fault of a member.
-    create(unfinished).with_context(|| format!("cannot create {}", unfinished.display()))?;
-    let saved = tokio::select! {
-        saved = saving.ask_each(&candidates) => saved,
-        _ = interrupted.recv() => Err(anyhow::anyhow!("SIGINT: no backup was saved")),
-        _ = terminated.recv() => Err(anyhow::anyhow!("SIGTERM: no backup was saved")),
-    };
-    let (name, backup, bytes) = saved.and_then(|saved| finish(unfinished, file).map(|()| saved)).inspect_err(|_| {
-        // The first error is the one to report, and the next run removes what is left.
-        let _ = std::fs::remove_file(unfinished);
-    })?;
-    terminal::print(&format!("{} ({bytes} bytes from {name})\n{}", describe(file, &backup), warnings(file, &backup)));
-    if stale {
-        terminal::print_line(&format!(
-            "warning: --stale: no leader confirmed the data of {name}, so newer acknowledged writes may be missing"
-        ));
-    }
-    Ok(())
+    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, file, shown };
+    saving.ask_each(&candidates).await
 }
 
 /// The members of one cluster in the order in which they are asked: those with a quorum first, of them the named ones; and of
@@ -112,8 +152,8 @@ async fn candidates(sources: Vec<Source>) -> anyhow::Result<Vec<Candidate>> {
 }
 
 impl Saving<'_> {
-    /// The first whole backup, with the name of its member and its length in bytes.
-    async fn ask_each(&self, candidates: &[Candidate]) -> anyhow::Result<(String, Backup, u64)> {
+    /// The first whole backup.
+    async fn ask_each(&self, candidates: &[Candidate]) -> anyhow::Result<Saved> {
         let mut problems = Vec::new();
         for candidate in candidates {
             match self.ask_one(candidate).await {
@@ -123,7 +163,7 @@ impl Saving<'_> {
                             "skipped a member: {problem}"
                         )));
                     }
-                    return Ok((candidate.source.name.clone(), backup, bytes));
+                    return Ok(Saved { member: candidate.source.name.clone(), backup, bytes });
                 }
                 Err(problem) => problems.push(format!("{problem:#}")),
             }
@@ -154,7 +194,7 @@ impl Saving<'_> {
             body = self.open(&candidate.source).await?;
         }
         let bytes = self.write(admin, body).await?;
-        let backup = read(self.unfinished).with_context(|| format!("from {name}"))?;
+        let backup = read_stream(self.file).with_context(|| format!("invalid backup from {name}"))?;
         let index = backup.taken_at.0;
         ensure!(
             index >= acknowledged,
@@ -175,8 +215,10 @@ impl Saving<'_> {
     }
 
     async fn write(&self, admin: &str, mut body: Incoming) -> anyhow::Result<u64> {
-        let shown = self.unfinished.display();
-        let mut file = create(self.unfinished).with_context(|| format!("cannot create {shown}"))?;
+        let shown = self.shown;
+        let mut file = self.file;
+        // Another member may have sent a part.
+        file.set_len(0).and_then(|()| file.rewind()).with_context(|| format!("cannot write {shown}"))?;
         let mut written = 0;
         while let Some(frame) = timeout(TIMEOUT, body.frame()).await.with_context(|| late(admin))? {
             let frame = frame.with_context(|| format!("{admin} broke the backup off"))?;
@@ -184,7 +226,7 @@ impl Saving<'_> {
             file.write_all(&piece).with_context(|| format!("cannot write {shown}"))?;
             written += piece.len() as u64;
         }
-        file.sync_all().with_context(|| format!("cannot sync {shown}"))?;
+        file.rewind().with_context(|| format!("cannot read {shown}"))?;
         Ok(written)
     }
 }

@@ -7,7 +7,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
@@ -209,4 +209,82 @@ fn a_restore_passes_the_revisions_of_loads_and_of_earlier_restores() {
     ensemble.kill("m1").unwrap();
     ensemble.restart("m1").unwrap();
     etcdctl(&member.etcd, &["get", "key", &format!("--rev={first}")], "").expect("a restart makes no jump");
+}
+
+/// Runs the program with these bytes in a pipe. Returns its output, or its errors if it fails.
+fn piped(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = Command::new(binary());
+    command.args(arguments).current_dir(folder.path()).env("TMPDIR", folder.path());
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // A command that refuses does not read its input.
+    let _ = child.stdin.take().unwrap().write_all(input);
+    let ended = child.wait_with_output().unwrap();
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0, "{arguments:?} leaves a file");
+    if ended.status.success() {
+        return Ok(ended.stdout);
+    }
+    let errors = String::from_utf8_lossy(&ended.stderr).into_owned();
+    assert!(ended.stdout.is_empty(), "{arguments:?} fails after some output: {errors}");
+    Err(errors)
+}
+
+#[test]
+fn a_backup_goes_through_pipes_and_a_cut_one_changes_nothing() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.members()[0].clone();
+    let value = || etcdctl(&member.etcd, &["get", "key", "--print-value-only"], "").unwrap_or_default();
+    etcdctl(&member.etcd, &["put", "key", "saved"], "").unwrap();
+    etcdctl(&member.etcd, &["put", "large"], &"x".repeat(200_000)).unwrap();
+    let backup = piped(&["snapshot", "save", "--admin", &member.admin, "-"], b"").unwrap();
+    etcdctl(&member.etcd, &["put", "key", "later"], "").unwrap();
+
+    let restored = ensemble.data().join("restored");
+    let exported = ensemble.data().join("exported");
+    let verify = ["snapshot", "verify", "-"];
+    let export = ["export", "etcd", "-", "--output", text(&exported)];
+    let restore = ["snapshot", "restore", "-", "--alone", "--config", text(&member.config), "--data", text(&restored)];
+    let load = ["snapshot", "load", "-", "--protocol", "etcd", "--replace", "--admin", &member.admin, "--yes"];
+    let commands: [&[&str]; 4] = [&verify, &export, &restore, &load];
+    for command in commands {
+        for length in [0, 10, backup.len() / 2, backup.len() - 1] {
+            let errors = piped(command, &backup[..length]).unwrap_err();
+            assert!(errors.contains("invalid backup (standard input)"), "{errors}");
+        }
+    }
+    assert!(piped(&load[..load.len() - 1], &backup).unwrap_err().contains("add --yes"));
+    assert!(!restored.exists() && !exported.exists() && value().trim() == "later");
+
+    for command in commands {
+        piped(command, &backup).unwrap();
+    }
+    test_kit::wait_until("the loaded value", || value().trim() == "saved");
+    ensemble.kill("m1").unwrap();
+    fs::remove_dir_all(&member.data).unwrap();
+    fs::rename(&restored, &member.data).unwrap();
+    ensemble.restart("m1").unwrap();
+    test_kit::wait_until("the restored value", || value().trim() == "saved");
+}
+
+#[test]
+fn a_save_to_standard_output_fails_for_a_bad_backup_a_closed_pipe_and_a_terminal() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let member = &ensemble.members()[0];
+    let save = ["snapshot", "save", "-", "--admin", &member.admin];
+    let backup = piped(&save, b"").unwrap();
+    let mut status = admin::ask_until(&member.admin, "the quorum", |report| report["can_read"] == true).unwrap();
+    status["members"] = json!([]);
+    let other = stand_in(status.to_string(), 200, backup.repeat(2));
+    assert!(piped(&["snapshot", "save", "-", "--admin", &other], b"").unwrap_err().contains("invalid backup"));
+    let second = piped(&["snapshot", "save", "-", "--admin", &other, "--admin", &member.admin], b"").unwrap();
+    piped(&["snapshot", "verify", "-"], &second).unwrap();
+
+    let closed = std::io::pipe().unwrap().1;
+    let terminal = File::options().read(true).write(true).open("/dev/ptmx").unwrap();
+    for (output, words) in [(Stdio::from(closed), "cannot write the backup"), (Stdio::from(terminal), "is a terminal")]
+    {
+        let ended = Command::new(binary()).args(save).stdout(output).output().unwrap();
+        let errors = String::from_utf8_lossy(&ended.stderr);
+        assert!(!ended.status.success() && errors.contains(words), "{errors}");
+    }
 }
