@@ -12,8 +12,8 @@ use object_store::{BackoffConfig, ClientOptions, RetryConfig};
 use reqwest::{Certificate, ClientBuilder, NoProxy, Proxy};
 
 use super::credentials::Role;
-use super::failure;
 use super::options::{BUCKET_PLACEHOLDER, Checked, is_name};
+use super::{failure, trust};
 use crate::read_text;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -124,8 +124,13 @@ fn proxied(mut builder: ClientBuilder, environment: &Environment) -> io::Result<
 
 /// A client for this endpoint, or for Amazon's. Plain HTTP also works on a system without authorities.
 fn connector(builder: ClientBuilder, checked: &Checked, endpoint: Option<&str>) -> io::Result<Connector> {
-    let (own, is_plain) = (authorities(checked)?, endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")));
-    finished(if is_plain { builder.tls_certs_only(own) } else { builder.tls_certs_merge(own) })
+    if endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")) {
+        return finished(builder.tls_certs_only(authorities(checked)?));
+    }
+    let Some(pem) = authorities_pem(checked)? else { return finished(builder) };
+    let configuration = trust::configuration(&pem)
+        .map_err(|error| io::Error::other(format!("cannot set up TLS for S3: {error}. Check backup.s3_authorities")))?;
+    finished(builder.tls_backend_preconfigured(configuration))
 }
 
 fn finished(builder: ClientBuilder) -> io::Result<Connector> {

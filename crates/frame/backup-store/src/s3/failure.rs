@@ -39,6 +39,9 @@ pub(super) fn reason(error: &(dyn Error + 'static)) -> String {
     if cause.contains("UnknownIssuer") || cause.contains("BadSignature") {
         return format!("{cause}. Put the authority of the server into backup.s3_authorities");
     }
+    if cause.contains("CaUsedAsEndEntity") {
+        return format!("{cause}. Put the server's own certificate into backup.s3_authorities");
+    }
     if cause.contains("redirect") {
         return "the bucket is in another region. Set backup.s3_region".to_owned();
     }

@@ -9,6 +9,7 @@ mod lazy_file;
 mod options;
 mod retry;
 pub(crate) mod store;
+mod trust;
 
 use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use conclave_e2e::admin;
 use conclave_e2e::certificates::certificates;
@@ -253,4 +254,33 @@ fn a_full_copy_of_several_parts_goes_over_https_with_a_private_authority() {
     ensemble.restart("m1").unwrap();
     ensemble.leader_known_by("m1").unwrap();
     assert!((0..9).all(|number| get(&member, &format!("large {number}")) == value));
+}
+
+/// Makes the files of a server whose certificate is its own authority.
+fn self_signed(folder: &Path) {
+    let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout server.key -out server.crt \
+                     -days 2 -subj /CN=store -addext subjectAltName=IP:127.0.0.1";
+    let mut openssl = Command::new("openssl");
+    conclave_e2e::process::output_of(openssl.current_dir(folder).args(arguments.split(' ')), "").unwrap();
+    fs::copy(folder.join("server.crt"), folder.join("ca.crt")).unwrap();
+}
+
+#[test]
+fn a_self_signed_server_is_trusted_if_the_authorities_hold_its_certificate() {
+    let own = tempfile::tempdir().unwrap();
+    self_signed(own.path());
+    let server = S3Server::start_with_tls(own.path()).unwrap();
+    let trusted = own.path().join("ca.crt");
+    let mut ensemble = start(&server, 1, &[&format!("backup.s3_authorities={}", trusted.display())]);
+    let member = ensemble.members()[0].clone();
+    put(&member, "key", "value");
+    wait_for_backup(&member);
+    lose(&mut ensemble, &member);
+    well(&restore(&member, &["--check"]));
+
+    let foreign = tempfile::tempdir().unwrap();
+    self_signed(foreign.path());
+    fs::copy(foreign.path().join("ca.crt"), &trusted).unwrap();
+    let errors = refused(&restore(&member, &["--check"]));
+    assert!(errors.contains("own certificate into backup.s3_authorities"), "{errors}");
 }
