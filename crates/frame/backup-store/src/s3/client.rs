@@ -11,6 +11,7 @@ use object_store::client::{HttpClient, HttpConnector};
 use object_store::{BackoffConfig, ClientOptions, RetryConfig};
 use reqwest::{Certificate, ClientBuilder, NoProxy, Proxy};
 
+use super::checksum::WithChecksum;
 use super::credentials::Role;
 use super::options::{BUCKET_PLACEHOLDER, Checked, is_name};
 use super::{failure, trust};
@@ -80,13 +81,13 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         }
     })?;
     let http = proxied(ClientBuilder::new().no_proxy(), environment)?;
+    let http = connector(http, checked, options.endpoint.as_deref())?;
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_region(region)
-        .with_credentials(credentials)
+        .with_region(&region)
+        .with_credentials(Arc::clone(&credentials))
         .with_retry(retries())
-        .with_disable_bulk_delete(true)
-        .with_http_connector(connector(http, checked, options.endpoint.as_deref())?);
+        .with_disable_bulk_delete(true);
     builder = match &options.endpoint {
         Some(endpoint) => builder
             .with_endpoint(endpoint.trim_end_matches('/').replace(BUCKET_PLACEHOLDER, bucket))
@@ -94,9 +95,11 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         // Amazon's certificate covers no bucket with a dot in its name.
         None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
     };
-    // Amazon needs a checksum in buckets with object lock. Some other servers refuse its header.
+    // Buckets with object lock need a checksum. Some other servers refuse Amazon's header for it.
     if options.endpoint.as_ref().is_none_or(|endpoint| endpoint.contains(".amazonaws.com")) {
-        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        builder = builder.with_checksum_algorithm(Checksum::SHA256).with_http_connector(http);
+    } else {
+        builder = builder.with_http_connector(WithChecksum::new(http.0, credentials, region));
     }
     if let Some(key) = &options.kms_key {
         builder = builder.with_sse_kms_encryption(key);

@@ -1,6 +1,7 @@
 //! Backups in S3, by the crate `object_store`. The stores block their callers, and have a runtime of their own: a server that hangs
 //! holds no thread that serves clients.
 
+mod checksum;
 mod client;
 mod credentials;
 mod failure;

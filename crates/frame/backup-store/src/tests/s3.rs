@@ -206,3 +206,34 @@ fn the_proxy_of_the_environment_is_used_unless_the_host_is_excepted() {
     let client = server.client("environment", &[("HTTP_PROXY", "http://user:hidden@[")]);
     assert_says(&client.store("").list().unwrap_err(), "HTTP_PROXY is no URL");
 }
+
+#[test]
+fn each_object_and_part_has_a_signed_checksum() {
+    let server = StandIn::start(|request| {
+        if request.line.starts_with("PUT") && !request.headers.contains("SignedHeaders=content-md5;") {
+            return Answer::Whole(400, String::new());
+        }
+        multipart(request)
+    });
+    let mut store = server.client("environment", &[]).store("");
+    store.put("name", &mut [Bytes::from("a"), Bytes::from("bc")].into_iter()).unwrap();
+    let headers = server.requests().remove(0).headers;
+    assert!(headers.contains("content-md5: kAFQmDzST7DWlj99KOF/cg=="), "{headers}");
+    assert!(headers.contains("x-amz-content-sha256: ba7816bf8f01cfea"), "{headers}");
+    put(&mut *store, "large", &vec![0; PART_BYTES + 1]).unwrap();
+}
+
+#[test]
+fn a_server_that_refuses_checksums_gets_no_more_of_them() {
+    for status in [400, 501] {
+        let server = StandIn::start(move |request| {
+            let has_checksum = request.headers.contains("content-md5") || request.headers.contains("x-amz-checksum");
+            Answer::Whole(if has_checksum { status } else { 200 }, String::new())
+        });
+        let mut store = server.client("environment", &[]).store("");
+        for requests in [2, 1] {
+            put(&mut *store, "name", b"content").unwrap();
+            assert_eq!(server.requests().len(), requests);
+        }
+    }
+}

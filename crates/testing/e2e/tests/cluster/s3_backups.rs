@@ -1,6 +1,8 @@
 //! Backups in a real S3 server: encrypted under writes, restored, damaged, and with a server that hangs or dies.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
@@ -283,4 +285,43 @@ fn a_self_signed_server_is_trusted_if_the_authorities_hold_its_certificate() {
     fs::copy(foreign.path().join("ca.crt"), &trusted).unwrap();
     let errors = refused(&restore(&member, &["--check"]));
     assert!(errors.contains("own certificate into backup.s3_authorities"), "{errors}");
+}
+
+/// Answers one request as an empty bucket with object lock. Returns whether it took a full copy.
+fn answer_with_object_lock(mut stream: &TcpStream) -> Option<bool> {
+    let mut reader = BufReader::new(stream);
+    let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    std::io::copy(&mut reader.take(length.unwrap_or(0)), &mut std::io::sink()).ok()?;
+    let has_checksum = head.iter().any(|line| line.starts_with("content-md5") || line.starts_with("x-amz-checksum-"));
+    let (method, target) = head.first()?.split_once(' ')?;
+    let (status, body) = match method {
+        "PUT" if has_checksum => (200, ""),
+        "PUT" => (400, "<Error><Code>InvalidRequest</Code></Error>"),
+        _ if target.contains("list-type") => (200, "<ListBucketResult></ListBucketResult>"),
+        _ => (404, ""),
+    };
+    let headers = format!("Connection: close\r\nETag: \"1\"\r\nContent-Length: {}", body.len());
+    write!(stream, "HTTP/1.1 {status} X\r\n{headers}\r\n\r\n{body}").ok()?;
+    Some(has_checksum && target.contains(".snapshot"))
+}
+
+#[test]
+fn a_server_that_demands_a_checksum_gets_a_full_copy() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("backup.s3_endpoint=http://{}", listener.local_addr().unwrap());
+    let (sender, copies) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            if answer_with_object_lock(&stream) == Some(true) && sender.send(()).is_err() {
+                break;
+            }
+        }
+    });
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    fs::write(keys.path(), "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n").unwrap();
+    let credentials = format!("backup.s3_credentials=file:{}", keys.path().display());
+    let ensemble = Ensemble::start_with(1, &["backup.url=s3://locked/site", &endpoint, &credentials]).unwrap();
+    put(&ensemble.members()[0], "key", "value");
+    copies.recv_timeout(test_kit::WAIT_TIMEOUT).expect("a full copy with a checksum arrives");
 }
