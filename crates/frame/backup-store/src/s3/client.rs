@@ -88,7 +88,8 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         .with_credentials(Arc::clone(&credentials))
         .with_retry(retries())
         .with_disable_bulk_delete(true);
-    builder = match &options.endpoint {
+    let endpoint = options.endpoint.clone().or_else(|| s3_in_china(bucket, &region));
+    builder = match &endpoint {
         Some(endpoint) => builder
             .with_endpoint(endpoint.trim_end_matches('/').replace(BUCKET_PLACEHOLDER, bucket))
             .with_virtual_hosted_style_request(endpoint.contains(BUCKET_PLACEHOLDER)),
@@ -105,6 +106,16 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         builder = builder.with_sse_kms_encryption(key);
     }
     builder.build().map_err(|error| failure::from_store(&error))
+}
+
+/// The endpoint of a service, if the region is in China. `object_store` knows only `amazonaws.com`.
+pub(super) fn endpoint_in_china(service: &str, region: &str) -> Option<String> {
+    region.starts_with("cn-").then(|| format!("https://{service}.{region}.amazonaws.com.cn"))
+}
+
+fn s3_in_china(bucket: &str, region: &str) -> Option<String> {
+    let service = if bucket.contains('.') { "s3".to_owned() } else { format!("{BUCKET_PLACEHOLDER}.s3") };
+    endpoint_in_china(&service, region)
 }
 
 /// Adds the proxies of the environment. An error does not show a URL, which may hold a password.
@@ -166,4 +177,16 @@ pub(super) fn authorities_pem(checked: &Checked) -> io::Result<Option<Arc<String
             .ok_or_else(|| format!("backup.s3_authorities: {} has no PEM certificate", path.display()))
     };
     checked.authorities.as_ref().map(|file| file.get(read)).transpose().map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_in_china_has_the_domain_of_china() {
+        assert_eq!(s3_in_china("a", "cn-north-1").unwrap(), "https://{bucket}.s3.cn-north-1.amazonaws.com.cn");
+        assert_eq!(s3_in_china("a.b", "cn-northwest-1").unwrap(), "https://s3.cn-northwest-1.amazonaws.com.cn");
+        assert_eq!(s3_in_china("a", "ca-central-1"), None);
+    }
 }

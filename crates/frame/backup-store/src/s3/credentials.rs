@@ -12,7 +12,7 @@ use std::sync::Arc;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider};
 use object_store::{CredentialProvider, StaticCredentialProvider};
 
-use super::client::{Connector, Environment, retries};
+use super::client::{Connector, Environment, endpoint_in_china, retries};
 use super::lazy_file::LazyFile;
 use super::{failure, key_file};
 use crate::InvalidOption;
@@ -68,7 +68,7 @@ impl Source {
             }
             Source::Role(role) => {
                 let builder =
-                    role.builder(environment).map_err(refusal)?.with_region(region).with_bucket_name("unused");
+                    role.builder(environment, region).map_err(refusal)?.with_region(region).with_bucket_name("unused");
                 let store = builder.with_retry(retries()).with_http_connector(connector(*role)?).build();
                 let store = store.map_err(|error| refusal(failure::reason(&error)))?;
                 Ok(Arc::new(Provider::Role(Arc::clone(store.credentials()))))
@@ -79,7 +79,7 @@ impl Source {
 
 impl Role {
     /// A builder with all settings of this role, and with none of another source.
-    fn builder(self, environment: &Environment) -> Result<AmazonS3Builder, String> {
+    fn builder(self, environment: &Environment, region: &str) -> Result<AmazonS3Builder, String> {
         let required = |key, name: &str| match environment.get(name) {
             Some(value) => Ok((key, Some(value))),
             None => Err(format!("the variable {name} is missing")),
@@ -92,7 +92,10 @@ impl Role {
                 required(Key::WebIdentityTokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE")?,
                 required(Key::RoleArn, "AWS_ROLE_ARN")?,
                 optional(Key::RoleSessionName, "AWS_ROLE_SESSION_NAME"),
-                optional(Key::StsEndpoint, "AWS_ENDPOINT_URL_STS"),
+                (
+                    Key::StsEndpoint,
+                    environment.get("AWS_ENDPOINT_URL_STS").or_else(|| endpoint_in_china("sts", region)),
+                ),
             ],
             (Role::Container, Some(path)) if path.starts_with('/') => {
                 vec![no_metadata, (Key::ContainerCredentialsRelativeUri, Some(path))]
@@ -156,5 +159,23 @@ impl CredentialProvider for Provider {
         let failed =
             |problem: String| object_store::Error::Generic { store: "S3", source: without_keys(&problem).into() };
         Box::pin(async move { self.keys().await.map_err(failed) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sts_in_china_has_the_domain_of_china_unless_the_variable_names_another() {
+        let endpoint = |region: &str, named: &str| {
+            let variables =
+                [("AWS_WEB_IDENTITY_TOKEN_FILE", "token"), ("AWS_ROLE_ARN", "role"), ("AWS_ENDPOINT_URL_STS", named)];
+            let environment = Environment(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+            Role::WebIdentity.builder(&environment, region).unwrap().get_config_value(&Key::StsEndpoint)
+        };
+        assert_eq!(endpoint("cn-north-1", "").unwrap(), "https://sts.cn-north-1.amazonaws.com.cn");
+        assert_eq!(endpoint("cn-north-1", "https://own").unwrap(), "https://own");
+        assert_eq!(endpoint("eu-north-1", ""), None);
     }
 }
