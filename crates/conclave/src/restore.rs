@@ -68,6 +68,24 @@ struct Bump {
 /// Protocols tell a restore by a jump of at least the lower bound.
 const BUMPS: std::ops::RangeInclusive<u64> = 1_000_000_000..=1_000_000_000_000_000_000;
 
+/// The steps after a restore or a recovery of one pod.
+pub(crate) const STEPS_IN_POD: &str = "Start the pods, with the Helm chart by `helm upgrade RELEASE CHART --reuse-values --set \
+                                       stopped=false`. The other pods start empty and join by membership.auto_join";
+
+/// Whether the command runs in Kubernetes, for members that join by themselves as those of the chart do.
+pub(crate) fn is_in_pod(configuration: &Configuration) -> bool {
+    configuration.limits.auto_join && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
+
+/// The state of a new cluster has no time before its first change.
+pub(crate) fn time_of_change(unix_milliseconds: u64) -> String {
+    if unix_milliseconds == 0 {
+        "the start of the cluster".to_owned()
+    } else {
+        time_format::date_and_time(unix_milliseconds)
+    }
+}
+
 fn parse_ensemble(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16).map_err(|_| "use up to 16 hexadecimal digits".to_owned())
 }
@@ -106,8 +124,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let (revision, time) = (state.revision(), state.time_milliseconds());
     let backup = Backup { taken_at: (index, term), state };
     let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup);
-    let origin =
-        format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_format::date_and_time(time));
+    let origin = format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_of_change(time));
     terminal::print(&match &configuration {
         None => format!("{from}: OK, revision {revision} ({origin}), hash {:032x}\n{warnings}", backup.state.hash()),
         Some(configuration) => {
@@ -118,13 +135,13 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     for (other, changed) in others {
         terminal::print_line(&format!(
             "warning: the backup also holds cluster {other:016x}, last changed at {}. --ensemble selects it",
-            time_format::date_and_time(changed)
+            time_of_change(changed)
         ));
     }
     if until == Until::Newest {
         terminal::print_line(&format!(
             "warning: the backup ends at {}. If the cluster acknowledged later writes, they are missing",
-            time_format::date_and_time(time)
+            time_of_change(time)
         ));
     }
     Ok(())
@@ -165,6 +182,7 @@ pub(crate) fn found(
         format!("Before the start, set data = \"{}\", or move the folder to {}\n", folder.display(), own.display())
     };
     let others = match target.alone {
+        true if is_in_pod(configuration) => format!("It has only this member. {STEPS_IN_POD}"),
         true => "It has only this member. Start the others with empty data folders, and let them join".to_owned(),
         false => {
             format!("Restore the same {source} for every member of {} before you start any", configuration.ensemble)
@@ -178,19 +196,19 @@ fn explain(error: RestoreError) -> anyhow::Error {
     if let RestoreError::Ended { end } = error {
         return anyhow!(
             "the backup ends at {} (revision {}), and later writes may be missing. Use --at {} for its last moment",
-            time_format::date_and_time(end.unix_milliseconds),
+            time_of_change(end.unix_milliseconds),
             end.revision,
             end.revision
         );
     }
     let RestoreError::Hole { before, behind, missing } = error else { return error.into() };
-    let begins = time_format::date_and_time(before.unix_milliseconds);
+    let begins = time_of_change(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);
     match behind {
         Some(behind) => anyhow!(
             "gap in the backup from {begins} (revision {}) to {} (revision {}): missing {missing}. {instead}, or --at {} for the first one after it",
             before.revision,
-            time_format::date_and_time(behind.unix_milliseconds),
+            time_of_change(behind.unix_milliseconds),
             behind.revision,
             behind.revision
         ),
@@ -242,8 +260,21 @@ fn describe(state: &ArchiveState, next: Option<&ArchiveState>) -> String {
         "cluster {:016x}: from revision {} ({}, entry {}) to entry {}{hole}",
         state.ensemble_id,
         state.revision,
-        time_format::date_and_time(state.unix_milliseconds),
+        time_of_change(state.unix_milliseconds),
         state.index,
         state.reaches
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_from_before_the_first_change_has_no_date() {
+        let first = ArchiveState { ensemble_id: 1, index: 1, revision: 1, unix_milliseconds: 0, reaches: 5 };
+        assert!(describe(&first, None).contains("(the start of the cluster, entry 1)"));
+        let later = ArchiveState { unix_milliseconds: 1_780_000_000_000, ..first };
+        assert!(describe(&later, None).contains("(2026-"));
+    }
 }

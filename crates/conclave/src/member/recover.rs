@@ -13,7 +13,7 @@ use anyhow::{Context as _, bail, ensure};
 use backup::{History, LostEntries, Survivor};
 use settings::translation::Address;
 
-use crate::{config, file_owner, protocols, terminal};
+use crate::{config, file_owner, protocols, restore, terminal};
 
 /// A member of the old cluster that takes longer to answer counts as lost.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
         terminal::print_line(&format!(
             "finished an interrupted recovery: {} is a cluster of its own now. {}",
             configuration.member,
-            next_steps(config)
+            next_steps(config, restore::is_in_pod(&configuration))
         ));
         return Ok(());
     }
@@ -87,7 +87,7 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
     terminal::print_line(&format!(
         "{name} is a cluster of its own now, starting at revision {revision} or above. {}. The old data is in {}. The cluster \
          refuses the lost members if they return",
-        next_steps(config),
+        next_steps(config, restore::is_in_pod(&configuration)),
         aside.display()
     ));
     Ok(())
@@ -147,7 +147,10 @@ async fn check_first_successor(data: &Path, old: Option<&Cluster>, choices: Choi
 }
 
 /// The service comes first: `conclave serve` as root leaves files that the service cannot open.
-fn next_steps(config: &Path) -> String {
+fn next_steps(config: &Path, is_in_pod: bool) -> String {
+    if is_in_pod {
+        return restore::STEPS_IN_POD.to_owned();
+    }
     format!(
         "Start it with `systemctl start conclave`, or without systemd with `conclave serve --config {}`. Then add members with \
          `conclave member add`",
@@ -210,7 +213,7 @@ fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
         history.last.1,
         history.last.0,
         history.state.revision(),
-        time_format::date_and_time(history.state.time_milliseconds())
+        restore::time_of_change(history.state.time_milliseconds())
     );
     let warnings = data_loss_warnings(history, survivors);
     if !warnings.is_empty() {
@@ -294,8 +297,15 @@ mod tests {
 
     #[test]
     fn the_next_steps_name_the_service_and_the_command() {
-        let steps = next_steps(Path::new("m1.toml"));
+        let steps = next_steps(Path::new("m1.toml"), false);
         assert!(steps.contains("`systemctl start conclave`") && steps.contains("serve --config m1.toml`"), "{steps}");
+    }
+
+    #[test]
+    fn the_next_steps_in_a_pod_name_helm() {
+        let steps = next_steps(Path::new("m1.toml"), true);
+        assert!(steps.contains("--set stopped=false`") && steps.contains("membership.auto_join"), "{steps}");
+        assert!(!steps.contains("systemctl") && !steps.contains("member add"), "{steps}");
     }
 
     #[tokio::test(flavor = "multi_thread")]
