@@ -35,6 +35,16 @@ impl From<io::Error> for LinkError {
     }
 }
 
+/// A port with TLS closes at the first request in plain text. So does a proxy of a dead server, so it remains a failure.
+fn suggest_tls(error: LinkError) -> LinkError {
+    match error {
+        LinkError::Failed(cause) => {
+            LinkError::Failed(format!("{cause}. If the server has TLS, set sentinel.server_tls_authorities"))
+        }
+        other => other,
+    }
+}
+
 /// The options of a set that its connections need. It holds secrets, so it has no `Debug`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct Access {
@@ -107,7 +117,18 @@ impl Connection {
         }
         let has_login = pipeline.requests > 0;
         pipeline.push(&["CLIENT", "SETNAME", CLIENT_NAME]);
-        let replies = self.exchange(&pipeline).await?;
+        let replies = if matches!(self.stream, MaybeTls::Encrypted(_)) {
+            self.exchange(&pipeline).await?
+        } else if has_login || access.renamed_commands.contains_key("CLIENT") {
+            // Invariant: no secret leaves before a reply shows that the port has no TLS. An error such as `NOAUTH` shows that too.
+            let no_secrets = Access::default();
+            let mut ping = Pipeline::new(&no_secrets);
+            ping.push(&["PING"]);
+            self.exchange(&ping).await.map_err(suggest_tls)?;
+            self.exchange(&pipeline).await?
+        } else {
+            self.exchange(&pipeline).await.map_err(suggest_tls)?
+        };
         self.login_error = replies[0].as_error().filter(|_| has_login).map(|error| access.shown(error));
         Ok(())
     }

@@ -192,6 +192,7 @@ async fn a_failed_login_counts_only_if_info_fails_too_and_hides_the_password() {
     for info in [Value::error("NOAUTH Authentication required."), Value::bulk(INFO)] {
         link.ask(None, LONG);
         let mut peer = Peer::accept(&listener).await;
+        peer.answer("PING", Value::error("NOAUTH Authentication required.")).await;
         peer.answer("AUTH watcher s3cret", Value::error("ERR unknown command 'AUTH', with args: 's3cr")).await;
         peer.answer("CLIENT SETNAME conclave-sentinel", Value::ok()).await;
         peer.answer("INFO", info).await;
@@ -200,6 +201,26 @@ async fn a_failed_login_counts_only_if_info_fails_too_and_hides_the_password() {
     let denial = "AUTH fails (ERR unknown command): check auth-user and auth-pass";
     assert_eq!(replies[0], Reply::Denied(denial.to_owned()));
     assert!(matches!(replies[1], Reply::Answered { error: None, .. }), "{replies:?}");
+}
+
+#[tokio::test]
+async fn a_port_with_tls_gets_no_secret_in_plain_text() {
+    for (password, renamed) in [("s3cret", "PING"), ("", "CLIENT")] {
+        let (listener, address) = listener().await;
+        let mut link = TestLink::start(&address);
+        password.clone_into(&mut link.options.auth_pass);
+        link.options.renamed_commands.insert(renamed.to_owned(), "HIDDEN".to_owned());
+        link.ask(None, LONG);
+        let mut peer = Peer::accept(&listener).await;
+        assert_eq!(peer.request().await, "PING");
+        peer.0.shutdown().await.unwrap();
+        let reply = link.reply().await;
+        assert!(
+            matches!(&reply, Reply::Failed(reason) if reason.ends_with("sentinel.server_tls_authorities")),
+            "{reply:?}"
+        );
+        assert!(peer.1.read(&mut peer.0).await.is_err(), "the server got a second request");
+    }
 }
 
 #[tokio::test]

@@ -88,6 +88,10 @@ fn a_certificate_needs_a_known_authority_and_by_default_the_name() {
         format!("tls-cert-file {files}/server.crt\ntls-key-file {files}/server.key"),
     ];
     let server = Server::start_at(&debian_server(), addresses, &lines).unwrap();
+    let (without_tls, sentinel) = start_members(1, &[]);
+    tell(&sentinel, "MONITOR", &["127.0.0.1", &server.port().to_string(), "2"]);
+    wait_for_explanation(&without_tls, "set sentinel.server_tls_authorities");
+    drop(without_tls);
     for verifies_names in [true, false] {
         std::fs::copy(other.path().join("ca.crt"), &authorities).unwrap();
         let file = format!("sentinel.server_tls_authorities={}", authorities.display());
