@@ -45,10 +45,6 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             !report.scrub.damaged.is_empty(),
         ),
         own(
-            Problem::warning("backup_failing", "members whose backup fails", "Read `backup` in `/status`."),
-            report.backup.as_ref().is_some_and(|backup| backup.failing.is_some()),
-        ),
-        own(
             Problem::warning("backup_lag", "members whose backup lags", "Check the store, and the network to it."),
             report.backup.as_ref().is_some_and(crate::BackupReport::lags),
         ),
@@ -65,6 +61,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     let loss = |what: &String| Problem::critical("data_loss", "members that know of lost writes", what);
     problems.splice(..0, report.data_loss.iter().map(|what| own(loss(what), true)));
     problems.push(own(replaced_state(), report.disk.is_some_and(|disk| disk.has_diverged_state)));
+    problems.extend(backup_failing(report));
     problems.extend(cannot_join(report));
     problems.extend(crate::stop::problem(report));
     problems.extend(crate::findings::problems(&report.findings));
@@ -74,6 +71,13 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.extend(crate::certificates::refused(report));
     problems.retain(|problem| problem.count > 0);
     problems
+}
+
+/// No error of a store holds a secret. The advice names its member, because an overview keeps only one advice of each kind.
+fn backup_failing(report: &Report) -> Option<Problem> {
+    let cause = report.backup.as_ref()?.failing.as_ref()?;
+    let advice = format!("Check the store. The cause on {}: {cause}", report.name);
+    Some(Problem::warning("backup_failing", "members whose backup fails", &advice).with_count(1).local())
 }
 
 fn replaced_state() -> Problem {

@@ -253,3 +253,11 @@ fn only_a_stop_that_waits_is_a_problem() {
     state.set(crate::Stop::Leaving);
     assert!(!waits());
 }
+
+#[test]
+fn the_problem_of_a_failing_backup_names_the_cause() {
+    let mut status = leading();
+    status.backup.get_or_insert_default().failing = Some("HTTP 403".to_owned());
+    let problems = member_problems(&Report::of(&status));
+    assert!(problems.iter().any(|problem| problem.advice.ends_with("The cause on m2: HTTP 403")), "{problems:?}");
+}

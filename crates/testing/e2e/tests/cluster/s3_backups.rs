@@ -207,7 +207,7 @@ async fn a_server_that_hangs_or_dies_holds_no_write_back_and_leaves_no_gap() {
     put(&member, "key", "without the server");
     let while_absent = revision(&member);
     put(&member, "key", "the last value");
-    wait_for_words("the status", status, &["members whose backup fails"]);
+    wait_for_words("the status", status, &["members whose backup fails", "Connection refused"]);
     wait_for_words("the log", || member.log(), &["backup failing", "Connection refused"]);
     server.restart().unwrap();
     wait_for_backup(&member);
