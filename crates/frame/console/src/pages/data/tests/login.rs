@@ -32,3 +32,14 @@ async fn a_session_ends_when_the_proxy_names_another_user() {
         assert_eq!(visitor.get(page("data")).await.status, status, "{user}");
     }
 }
+
+/// Only one login may wait here, so a slowed address would get 429 for one of three.
+#[tokio::test]
+async fn logins_during_an_outage_are_no_wrong_guesses() {
+    let visitor = Visitor::new(Settings { login_attempts: 3, sessions: 1, ..Settings::default() }).await;
+    let log_in = || Box::pin(visitor.post("login", "protocol=store&user=outage&password=any"));
+    for _ in 0..3 {
+        let replies = tokio::join!(log_in(), log_in(), log_in());
+        assert_eq!([replies.0.status, replies.1.status, replies.2.status], [503; 3]);
+    }
+}

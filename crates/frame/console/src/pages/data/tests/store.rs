@@ -166,6 +166,9 @@ impl Browser for Store {
     }
 
     fn login<'a>(&'a self, _: &'a Caller, user: &'a str, _: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
+        if user == "outage" {
+            return Box::pin(ready(Err(BrowseError::new(BrowseErrorKind::NoLeader, "no leader"))));
+        }
         Box::pin(ready(Ok(Login { user: user.to_owned(), token: Vec::new(), is_verified: true })))
     }
 
