@@ -98,6 +98,7 @@ fn line(name: &str, addresses: String, exposure: Exposure) -> PortAccess {
         stranger_can: exposure.rights.to_owned(),
         is_open: exposure.protection == Protection::Open && !is_local,
         is_guarded: exposure.protection == Protection::Guarded,
+        open_step: exposure.open_step.map(str::to_owned),
         warnings: exposure.warning.map(str::to_owned).into_iter().collect(),
     }
 }

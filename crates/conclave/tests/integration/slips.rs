@@ -44,7 +44,7 @@ impl SecureMember {
         fs::write(&file, &text).expect("it can be written");
         let process = MemberProcess::serve(&mut conclave(), &file);
         let member = SecureMember { _process: process, configuration: text.parse().expect("it is TOML"), folder };
-        member.wait_for_status(&["No open problems.", "CERTIFICATE IN USE"]);
+        member.wait_until_well();
         member
     }
 
@@ -83,6 +83,17 @@ impl SecureMember {
         self.wait_for_output(&format!("status --admin {} {OPERATOR}", self.address("admin")), parts)
     }
 
+    /// No test takes the open steps of the setup.
+    fn wait_until_well(&self) {
+        wait_until("a status without a slip", || {
+            let printed = self.run(&format!("status --json --admin {} {OPERATOR}", self.address("admin")));
+            let status: serde_json::Value = serde_json::from_str(&printed).unwrap_or_default();
+            let is_well =
+                status["problems"].as_array().is_some_and(|all| all.iter().all(|one| one["kind"] == "open_steps"));
+            if is_well { Ok(()) } else { Err(printed) }
+        });
+    }
+
     /// A write by the client `etcd-root`. If it gets in, it learns that its lock is lost.
     fn etcd_write(&self) -> String {
         let files = "--cacert clients/members-ca.pem --cert clients/etcd-root.pem --key clients/etcd-root.key";
@@ -106,13 +117,22 @@ impl SecureMember {
             fs::remove_dir(self.file(file)).expect("it can be removed");
         }
         self.write(file, &good);
-        self.wait_for_status(&["No open problems."]);
+        self.wait_until_well();
     }
 }
 
 /// The files that must not be empty, each with the name under which a problem shows it.
 fn required_files() -> impl Iterator<Item = (&'static str, &'static str)> {
     CERTIFICATE_FILES.into_iter().map(|file| (file, file)).chain(PASSWORD_FILES)
+}
+
+#[test]
+fn open_steps_are_a_problem_without_a_metric_or_an_exit_code() {
+    let member = SecureMember::start();
+    let status = member.wait_for_status(&["has all rights: 2 (etcd, zookeeper)", "Set an ACL"]);
+    assert!(!status.contains("No open problems"), "{status}");
+    assert!(conclave().args(["status", "--admin", member.address("admin")]).output().unwrap().status.success());
+    assert!(!http_request(member.address("admin"), "GET /metrics", "").unwrap().contains("open_steps"));
 }
 
 #[test]
@@ -181,7 +201,11 @@ fn expired_certificates_are_named_and_a_replaced_ca_admits_nobody() {
     parameters.not_after = rcgen::date_time_ymd(2001, 1, 1);
     let expired = parameters.self_signed(&key).unwrap().pem();
     member.write("etcd-ca.pem", &expired);
-    member.wait_for_status(&["have expired or expire soon: 1 (etcd.tls_client_authorities)", "2001-01-01"]);
+    member.wait_for_status(&[
+        "have expired or expire soon: 1 (etcd.tls_client_authorities)",
+        "CERTIFICATE IN USE",
+        "2001-01-01",
+    ]);
     assert!(!member.run(&member.etcd_write()).contains("lock lost"));
     member.write("member.key", &key.serialize_pem());
     member.write("member.pem", &expired);

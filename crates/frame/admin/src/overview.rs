@@ -173,17 +173,17 @@ impl Overview {
             can_commit: current.can_commit,
             failures_tolerated: voters().filter(makes_progress).count().saturating_sub(quorum),
             protocols: protocols(current, &ranked, front_ends),
-            ports: ranked
-                .iter()
-                .find_map(|(_, answer)| {
-                    Some(answer.view.as_ref().ok()?.ports.clone()).filter(|ports| !ports.is_empty())
-                })
-                .unwrap_or_default(),
+            ports: ports(&ranked).to_vec(),
             certificates: crate::certificates::rows(&reports(&ranked)),
             problems: problems(current, &ranked, &outsiders, &members),
             members,
         })
     }
+}
+
+fn ports<'a>(ranked: &[(&Report, &'a Answer)]) -> &'a [crate::PortAccess] {
+    let views = ranked.iter().filter_map(|&(_, answer)| answer.view.as_ref().ok());
+    views.map(|view| view.ports.as_slice()).find(|ports| !ports.is_empty()).unwrap_or_default()
 }
 
 fn reports<'a>(ranked: &[(&'a Report, &Answer)]) -> Vec<&'a Report> {
@@ -301,6 +301,7 @@ fn problems(
     open.0.retain(|open| open.protocol.is_some() || !STALLS_OF_LINKS.contains(&&*open.problem.kind));
     let mut found = crate::findings::problems(findings.filter(|finding| !is_explained(finding)));
     found.extend(broken_links(ranked));
+    found.extend(crate::ports::open_steps(ports(ranked)));
     found.extend(crate::certificates::differences(&reports(ranked)));
     let zones = members.iter().zip(&current.members).map(|(row, member)| (row.zone.as_deref(), member.voter));
     found.extend(crate::zones::quorum_in_one_zone(&zones.collect::<Vec<_>>()));

@@ -25,6 +25,9 @@ pub struct PortAccess {
     /// A sentence for each setting that lets more clients in than it seems to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The step of the setup without which each client certificate has all rights, as a sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_step: Option<String>,
 }
 
 /// The open ports, if another port is guarded: its operator then takes the cluster for secure.
@@ -45,4 +48,14 @@ pub(crate) fn wide_access(ports: &[PortAccess]) -> Problem {
     let mut problem = Problem::warning(WIDE_ACCESS, "ports that let more clients in than it seems", &advice.join(" "));
     ports.iter().filter(|port| !port.warnings.is_empty()).for_each(|port| problem.add(|| port.port.clone()));
     problem.local()
+}
+
+/// The ports that have an open step. No metric has this problem, because a cluster with one application may stay so.
+pub(crate) fn open_steps(ports: &[PortAccess]) -> Option<Problem> {
+    let mut steps: Vec<&str> = ports.iter().filter_map(|port| port.open_step.as_deref()).collect();
+    steps.dedup();
+    let advice = format!("{} See docs/security.md.", steps.join(" "));
+    let mut problem = Problem::warning("open_steps", "ports on which each client certificate has all rights", &advice);
+    ports.iter().filter(|port| port.open_step.is_some()).for_each(|port| problem.add(|| port.port.clone()));
+    (problem.count > 0).then_some(problem)
 }

@@ -46,6 +46,8 @@ pub struct Exposure {
     pub rights: &'static str,
     /// A sentence about a setting that lets more clients in than it seems to.
     pub warning: Option<&'static str>,
+    /// The step of the setup without which each client certificate has all rights, as a sentence.
+    pub open_step: Option<&'static str>,
 }
 
 impl Exposure {
@@ -57,13 +59,19 @@ impl Exposure {
     /// The ports of `members.NAME`.
     #[must_use]
     pub const fn new(protection: Protection, rights: &'static str) -> Exposure {
-        Exposure { port: None, protection, rights, warning: None }
+        Exposure { port: None, protection, rights, warning: None, open_step: None }
     }
 
     /// A port on which a stranger has these rights.
     #[must_use]
     pub const fn open(rights: &'static str) -> Exposure {
         Exposure::new(Protection::Open, rights)
+    }
+
+    /// The same with an open step.
+    #[must_use]
+    pub fn until(self, step: &'static str) -> Exposure {
+        Exposure { open_step: Some(step), ..self }
     }
 
     /// The same for the addresses of a further key.

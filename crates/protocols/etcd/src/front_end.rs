@@ -88,7 +88,8 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         Some(false) if options.listener.demands_certificates() => Exposure::new(
             Protection::Guarded,
             "do nothing without a certificate; with any, do everything until `etcdctl auth enable`",
-        ),
+        )
+        .until("Create the users of etcd, and run `etcdctl auth enable`."),
         is_enabled => options.listener.exposure(is_enabled == Some(true), rights),
     };
     let metrics = |address: &String| {

@@ -133,7 +133,12 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         Protection::Open => Exposure::new(
             Protection::Guarded,
             "do nothing without a certificate; with any, change each node without an ACL, such as /",
-        ),
+        )
+        .until(if options.skip_access_lists {
+            "Turn on the ACL checks of ZooKeeper."
+        } else {
+            "Set an ACL on the ZooKeeper node `/`."
+        }),
         _ => Exposure::CERTIFICATE,
     };
     let of = |demands_certificates| {

@@ -144,6 +144,9 @@ super::words! {
     open_ports(ports): "These ports are open beside guarded ones: {ports}.", "其他端口已受保护，而这些端口仍然开放：{ports}。";
     OPEN_PORTS_ADVICE: "Give each a login, or remove it. `conclave status` shows what a stranger can do there.",
         "请为每个端口启用登录，或将其移除。`conclave status` 会显示陌生人在这些端口上能做什么。";
+    open_steps(ports): "Each client certificate has all rights on these ports: {ports}.", "在这些端口上，每个客户端证书都拥有全部权限：{ports}。";
+    OPEN_STEPS_ADVICE: "Give each client its own rights. `conclave status` names the steps.",
+        "请为每个客户端分配各自的权限。`conclave status` 会列出所需步骤。";
     wide_access(ports): "These ports let more clients in than it seems: {ports}.", "这些端口实际放行的客户端比看上去更多：{ports}。";
     not_reloaded(keys): "These password files cannot be read: {keys}.", "无法读取这些密码文件：{keys}。";
     NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then the old passwords stay in use.",

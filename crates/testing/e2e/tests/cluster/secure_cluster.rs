@@ -19,6 +19,9 @@ const FETCH: &str = "\0\x01\0\x10last\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\
 /// The first command after the setup.
 const INTO_CLIENTS: &str = "cd clients\n";
 
+/// The problem of a cluster after the setup.
+const OPEN_STEPS: &str = "each client certificate has all rights";
+
 /// The step of the page before which the operator starts Kafka's brokers.
 const NEEDS_A_BROKER: &str = "kafka-acls.sh";
 
@@ -36,13 +39,13 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     assert!(setup.lines().count() <= 5, "a secure cluster takes at most five commands:\n{setup}");
     let mut printed = machines.succeeds(setup);
     // The last script waits only for a quorum.
-    printed += &machines.succeeds("until conclave status --admin 10.0.0.3:7281 > status && grep 'No open problems' status; do sleep 1; done; cat status");
-    shows(&printed, &["1 voter may fail", "A STRANGER CAN", "No open problems."]);
+    shows(&wait_for_status(&machines, "1 voter may fail"), &["A STRANGER CAN", OPEN_STEPS]);
     // Later shells begin where the page goes on.
     machines.succeeds("mv clients/* .; ln -s $HOME/authorities ../authorities");
     let (early, late) =
         commands[INTO_CLIENTS.len()..].split_at(commands.find(NEEDS_A_BROKER).unwrap() - INTO_CLIENTS.len());
     printed += &machines.succeeds(&format!("{patient}\n{early}export -p > exported"));
+    wait_for_status(&machines, "No open problems");
     for host in HOSTS {
         kafka_answers_a_broker_only_after_its_login(&machines, host);
     }
@@ -59,7 +62,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
             "PONG",
         ],
     );
-    assert!(!printed.contains("warning:"), "{printed}");
+    assert!(printed.lines().all(|line| !line.contains("warning:") || line.contains(OPEN_STEPS)), "{printed}");
 
     for host in HOSTS {
         ports_with_certificates_refuse_other_authorities(&machines, host);
@@ -72,6 +75,12 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
     a_backup_brings_back_data_and_rights(&machines);
+}
+
+fn wait_for_status(machines: &Machines, text: &str) -> String {
+    machines.succeeds(&format!(
+        "until conclave status --admin 10.0.0.3:7281 > status && grep '{text}' status; do sleep 1; done; cat status"
+    ))
 }
 
 fn a_backup_brings_back_data_and_rights(machines: &Machines) {

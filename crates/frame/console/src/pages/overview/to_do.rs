@@ -116,6 +116,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         (MIXED_VERSIONS, None) => task(words::mixed_versions(language, problem.count), words::VERSIONS_ADVICE),
         ("not_caught_up", None) => task(words::not_caught_up(language, members), words::NOT_CAUGHT_UP_ADVICE),
         ("open_ports", None) => task(words::open_ports(language, subjects), words::OPEN_PORTS_ADVICE),
+        ("open_steps", None) => task(words::open_steps(language, subjects), words::OPEN_STEPS_ADVICE),
         ("wide_access", None) => {
             Task::new(Tone::Warning, words::wide_access(language, subjects), problem.advice.as_str())
         }
