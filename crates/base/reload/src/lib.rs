@@ -137,6 +137,8 @@ impl<T: PartialEq> Loaded<T> {
 
 /// The state of one [`Reloaded`] value.
 pub struct Status {
+    /// See [`Source::name`].
+    pub name: String,
     /// The kind of its content.
     pub kind: Kind,
     /// The content in use.
@@ -161,7 +163,8 @@ impl<T: PartialEq + Send + Sync + 'static> Registered for Mutex<Loaded<T>> {
         let mut loaded = lock(self);
         loaded.reload(Instant::now());
         let content = Arc::clone(&loaded.content);
-        Some(Status { kind: loaded.source.as_ref()?.kind, content, failure: loaded.failure.clone() })
+        let source = loaded.source.as_ref()?;
+        Some(Status { name: source.name.clone(), kind: source.kind, content, failure: loaded.failure.clone() })
     }
 }
 

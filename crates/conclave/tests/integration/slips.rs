@@ -1,5 +1,6 @@
 //! An operator's slips with the files of `conclave config init`. Each gets an error or a problem that names it, and opens no port.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read as _;
 use std::net::TcpListener;
@@ -9,16 +10,19 @@ use test_kit::{MemberProcess, free_address, http_request, wait_until};
 
 use crate::conclave;
 
-const CERTIFICATE_FILES: [&str; 5] = ["member.pem", "member.key", "members-ca.pem", "etcd-ca.pem", "zookeeper-ca.pem"];
+const CERTIFICATE_FILES: [&str; 6] =
+    ["member.pem", "member.key", "members-ca.pem", "etcd-ca.pem", "zookeeper-ca.pem", "rocketmq-ca.pem"];
 /// Each with its configuration key.
-const PASSWORD_FILES: [(&str, &str); 3] = [
+const PASSWORD_FILES: [(&str, &str); 4] = [
+    ("kafka.users", "kafka.sasl_users"),
     ("eureka.password", "eureka.password_file"),
     ("sentinel.password", "sentinel.password_file"),
     ("redis.password", "redis.password_file"),
 ];
 /// These may be empty: that revokes their last user.
-const USER_FILES: [(&str, &str); 3] =
-    [("operators", "admin.operators_file"), ("readers", "admin.readers_file"), ("kafka.users", "kafka.sasl_users")];
+const USER_FILES: [(&str, &str); 2] = [("operators", "admin.operators_file"), ("readers", "admin.readers_file")];
+/// A member reads it only at its start.
+const FIRST_PASSWORD: &str = "nacos.password";
 
 const OPERATOR: &str = "--credentials clients/operator.credentials --admin-ca clients/members-ca.pem";
 
@@ -31,13 +35,21 @@ struct SecureMember {
 
 impl SecureMember {
     fn start() -> SecureMember {
+        SecureMember::start_with("")
+    }
+
+    /// With further lines in the section `[zookeeper]`.
+    fn start_with(zookeeper: &str) -> SecureMember {
         let folder = tempfile::tempdir().expect("a folder");
-        let init = "config init --hosts 127.0.0.1 --protocols etcd,zookeeper,kafka,eureka,sentinel,redis";
+        let init = "config init --hosts 127.0.0.1 --protocols all";
         assert!(conclave().args(init.split(' ')).current_dir(&folder).output().expect("it runs").status.success());
         let file = folder.path().join("m1/conclave.toml");
         let moved = |line: &str| match line.split_once(" = ") {
             Some(("data", _)) => "data = \"data\"\n".to_owned(),
             Some((key, value)) if value.contains("127.0.0.1:") => format!("{key} = {:?}\n", free_address()),
+            None if line == "[zookeeper]" => {
+                format!("[listen]\nnacos_grpc = {:?}\n{line}\n{zookeeper}\n", free_address())
+            }
             _ => format!("{line}\n"),
         };
         let text: String = fs::read_to_string(&file).expect("it can be read").lines().map(moved).collect();
@@ -136,6 +148,39 @@ fn open_steps_are_a_problem_without_a_metric_or_an_exit_code() {
 }
 
 #[test]
+fn the_tables_have_each_file_of_a_member() {
+    let member = SecureMember::start();
+    let sections = member.configuration.values().filter_map(toml::Value::as_table);
+    let values = sections.flat_map(toml::Table::values).filter_map(toml::Value::as_str);
+    let named: BTreeSet<&str> = values.filter(|value| member.file(value).is_file()).collect();
+    let tested: BTreeSet<&str> =
+        required_files().chain(USER_FILES).map(|(file, _)| file).chain([FIRST_PASSWORD]).collect();
+    assert_eq!(named, tested);
+}
+
+#[test]
+fn a_slip_with_the_first_password_of_nacos_is_named_before_a_restart() {
+    let member = SecureMember::start();
+    let check = || member.wait_for_output("config check --config m1/conclave.toml", &["nacos.admin_password_file"]);
+    member.write(FIRST_PASSWORD, "");
+    check();
+    fs::remove_file(member.file(FIRST_PASSWORD)).unwrap();
+    check();
+    fs::create_dir(member.file(FIRST_PASSWORD)).unwrap();
+    check();
+}
+
+#[test]
+fn emptied_files_of_zookeeper_users_are_named() {
+    let file = "../clients/kafka.users";
+    let member = SecureMember::start_with(&format!("sasl_users = '{file}'\ndigest_users = '{file}'"));
+    member.write(file, "");
+    member.wait_for_status(&["without a user: 2", "zookeeper.sasl_users", "zookeeper.digest_users"]);
+    member.write(file, "app:password");
+    member.wait_until_well();
+}
+
+#[test]
 fn each_missing_file_is_named() {
     let member = SecureMember::start();
     for (file, subject) in required_files().chain(USER_FILES) {
@@ -174,6 +219,8 @@ fn swapped_files_are_named() {
         ("member.key", "../clients/etcd-app.key", "member.pem"),
         ("member.pem", "members-ca.pem", "member.pem"),
         ("etcd-ca.pem", "../authorities/etcd-ca.key", "etcd-ca.pem"),
+        ("rocketmq-ca.pem", "../authorities/rocketmq-ca.key", "rocketmq-ca.pem"),
+        ("kafka.users", "redis.password", "kafka.sasl_users"),
         ("operators", "redis.password", "admin.operators_file"),
     ] {
         member.try_slip(file, subject, || member.write(file, &member.read(other)));

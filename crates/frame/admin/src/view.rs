@@ -117,7 +117,8 @@ impl ViewReport {
         // The last snapshot may lack the users that switch a login on.
         let ports =
             admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
-        let of_access = [open_beside_guarded(&ports), wide_access(&ports), audit::problem()];
+        let of_access =
+            [open_beside_guarded(&ports), wide_access(&ports), audit::problem(), credentials::files_without_users()];
         problems
             .extend(of_access.into_iter().chain(credentials::reload_problems()).filter(|problem| problem.count > 0));
         ViewReport { member: status.name.clone(), problems, protocols, ports }
@@ -126,9 +127,11 @@ impl ViewReport {
     /// The same with the problems of a newer status of its member.
     #[must_use]
     pub fn with_problems_of(mut self, report: &Report) -> ViewReport {
-        let kept =
-            [&[MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, WIDE_ACCESS, audit::FAILING][..], &credentials::NOT_RELOADED]
-                .concat();
+        let kept = [
+            &[MIXED_VERSIONS, NOT_CAUGHT_UP, OPEN_PORTS, WIDE_ACCESS, audit::FAILING, credentials::NO_USERS][..],
+            &credentials::NOT_RELOADED,
+        ]
+        .concat();
         self.problems.retain(|problem| kept.contains(&problem.kind.as_str()));
         self.problems.splice(..0, member_problems(report));
         self

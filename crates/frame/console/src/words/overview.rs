@@ -148,6 +148,8 @@ super::words! {
     OPEN_STEPS_ADVICE: "Give each client its own rights. `conclave status` names the steps.",
         "请为每个客户端分配各自的权限。`conclave status` 会列出所需步骤。";
     wide_access(ports): "These ports let more clients in than it seems: {ports}.", "这些端口实际放行的客户端比看上去更多：{ports}。";
+    no_users(keys): "These password files have no user: {keys}.", "这些密码文件中没有用户：{keys}。";
+    NO_USERS_ADVICE: "Add a line `user:password` to each.", "请在每个文件中添加一行 `user:password`。";
     not_reloaded(keys): "These password files cannot be read: {keys}.", "无法读取这些密码文件：{keys}。";
     NOT_RELOADED_ADVICE: "Correct them: the member's log names the cause. Until then the old passwords stay in use.",
         "请修正这些文件，原因见节点日志。在此之前，旧密码仍然有效。";

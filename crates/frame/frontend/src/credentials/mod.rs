@@ -25,7 +25,7 @@ pub use self::hasher::{HashCounts, HashError, Hasher};
 pub use self::login::{Login, LoginLimit, Sent};
 pub use self::network::{Network, Proxies};
 pub use self::password::{DEFAULT_USER, Password};
-pub use self::reloaded::{NOT_RELOADED, reload_problems};
+pub use self::reloaded::{NO_USERS, NOT_RELOADED, files_without_users, reload_problems};
 pub use self::users::{Passwords, UserFile};
 
 /// Compares two secrets. The time depends only on their lengths.

@@ -1,9 +1,10 @@
-//! The problems of files that cannot be reloaded. Knows no format.
+//! The problems of files that cannot be reloaded, or have no user. Knows no format.
 
 use std::collections::BTreeSet;
 
 use reload::Kind;
 
+use super::users::Passwords;
 use crate::view::Problem;
 
 /// The kinds of [`reload_problems`].
@@ -32,6 +33,24 @@ pub fn reload_problems() -> [Problem; 2] {
         }
         problem.local()
     })
+}
+
+/// The kind of [`files_without_users`].
+pub const NO_USERS: &str = "no_users";
+
+/// The problem of a protocol's file that lets nobody in. The admin address needs no account, so its files may be empty.
+#[must_use]
+pub fn files_without_users() -> Problem {
+    let advice = "No password of such a file works. Add a line `user:password`.";
+    let mut problem = Problem::warning(NO_USERS, "password files without a user", advice);
+    for status in reload::statuses() {
+        let is_empty = status.content.downcast_ref::<Passwords>().is_some_and(Passwords::is_empty)
+            || status.content.downcast_ref::<BTreeSet<String>>().is_some_and(BTreeSet::is_empty);
+        if is_empty && !status.name.starts_with("admin.") && !problem.subjects.contains(&status.name) {
+            problem.add(|| status.name.clone());
+        }
+    }
+    problem.local()
 }
 
 #[cfg(test)]

@@ -74,6 +74,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
+    an_emptied_file_of_users_opens_no_port(&machines);
     a_backup_brings_back_data_and_rights(&machines);
 }
 
@@ -81,6 +82,14 @@ fn wait_for_status(machines: &Machines, text: &str) -> String {
     machines.succeeds(&format!(
         "until conclave status --admin 10.0.0.3:7281 > status && grep '{text}' status; do sleep 1; done; cat status"
     ))
+}
+
+fn an_emptied_file_of_users_opens_no_port(machines: &Machines) {
+    let write = "ssh root@10.0.0.1 tee /etc/conclave/kafka.users";
+    machines.succeeds(&format!("{write} < /dev/null"));
+    wait_for_status(machines, "kafka.sasl_users");
+    kafka_answers_a_broker_only_after_its_login(machines, HOSTS[0]);
+    machines.succeeds(&format!("{write} < m1/kafka.users"));
 }
 
 fn a_backup_brings_back_data_and_rights(machines: &Machines) {

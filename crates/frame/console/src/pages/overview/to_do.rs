@@ -120,6 +120,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("wide_access", None) => {
             Task::new(Tone::Warning, words::wide_access(language, subjects), problem.advice.as_str())
         }
+        ("no_users", None) => task(words::no_users(language, subjects), words::NO_USERS_ADVICE),
         ("passwords_not_reloaded", None) => task(words::not_reloaded(language, subjects), words::NOT_RELOADED_ADVICE),
         ("certificates_not_reloaded", None) => {
             task(words::certificates_not_reloaded(language, members, subjects), words::CERTIFICATES_NOT_RELOADED_ADVICE)
