@@ -173,7 +173,9 @@ fn a_slip_with_the_first_password_of_nacos_is_named_before_a_restart() {
 #[test]
 fn emptied_files_of_zookeeper_users_are_named() {
     let file = "../clients/kafka.users";
-    let member = SecureMember::start_with(&format!("sasl_users = '{file}'\ndigest_users = '{file}'"));
+    let member = SecureMember::start_with(&format!(
+        "sasl_users = '{file}'\ndigest_users = '{file}'\nrequired_schemes = 'sasl,digest'"
+    ));
     member.write(file, "");
     member.wait_for_status(&["without a user: 2", "zookeeper.sasl_users", "zookeeper.digest_users"]);
     member.write(file, "app:password");

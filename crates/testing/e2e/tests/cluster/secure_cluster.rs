@@ -62,7 +62,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
             "PONG",
         ],
     );
-    assert!(printed.lines().all(|line| !line.contains("warning:") || line.contains(OPEN_STEPS)), "{printed}");
+    assert!(!printed.contains("warning:"), "{printed}");
 
     for host in HOSTS {
         ports_with_certificates_refuse_other_authorities(&machines, host);
