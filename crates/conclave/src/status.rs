@@ -5,6 +5,8 @@
 mod tests;
 mod text;
 
+use std::collections::BTreeMap;
+
 use admin::ViewReport;
 use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
@@ -18,6 +20,8 @@ use tokio::time::error::Elapsed;
 use crate::cluster::Cluster;
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
+
+const LOGIN_FAILED: &str = "login_failed";
 
 /// Shows the state of the cluster.
 #[derive(clap::Args)]
@@ -60,7 +64,7 @@ async fn ask_all(sources: Vec<Source>, credentials: Option<&Credentials>) -> any
 }
 
 async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
-    let report = source.status().await.map_err(|error| format!("{error:#}"));
+    let mut report = source.status().await.map_err(|error| format!("{error:#}"));
     let view = match &report {
         Ok(_) => view(&source, credentials.as_ref()).await.map_err(|error| {
             let is_missing =
@@ -69,6 +73,17 @@ async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
         }),
         Err(reason) => Err(reason.clone()),
     };
+    let is_logged_in = credentials.is_some()
+        && view.as_ref().is_ok_and(|view| view.problems.iter().all(|problem| problem.kind != LOGIN_FAILED));
+    if let Some(host) = report.as_mut().ok().and_then(|report| report.host.as_mut())
+        && is_logged_in
+        && !host.account_checksums.is_empty()
+    {
+        let page = get_json_slow(&source.admin, source.authentication(credentials.as_ref()), "/accounts/checksums");
+        // An older version lacks the page.
+        let passwords: BTreeMap<String, String> = page.await.unwrap_or_default();
+        host.account_checksums.extend(passwords);
+    }
     if let Ok(report) = &report {
         source.name.clone_from(&report.name);
     }
@@ -82,8 +97,7 @@ async fn view(source: &Source, credentials: Option<&Credentials>) -> anyhow::Res
         answer => return answer,
     };
     let mut view: ViewReport = get_json_slow(&source.admin, None, "/view").await?;
-    let problem =
-        Problem::warning("login_failed", "members at which this command cannot log in", &format!("{error:#}"));
+    let problem = Problem::warning(LOGIN_FAILED, "members at which this command cannot log in", &format!("{error:#}"));
     view.problems.push(problem.with_count(1).local());
     Ok(view)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use frontend::credentials::UserFile;
 use serde::{Deserialize, Serialize};
 
-use crate::Role;
+use crate::{Caller, Role};
 
 /// The keys `admin.operators_file` and `admin.readers_file`.
 #[derive(Clone, Debug, Default)]
@@ -114,6 +114,25 @@ impl Accounts {
             (format!("admin.{}s_file", file.role), format!("{:.6}", tls::fingerprint(lines.as_bytes())))
         };
         self.report("").files.into_iter().map(checksum).collect()
+    }
+
+    /// A checksum of the passwords of each account. It rules out most guesses offline, so only an operator with credentials gets it.
+    pub(crate) fn password_checksums(&self, caller: &Caller) -> BTreeMap<String, String> {
+        let mut checksums = BTreeMap::new();
+        // `admin.anonymous_role` may give the role to a reader, too.
+        let role = caller.account.as_ref().map_or(caller.role, |account| account.role);
+        if role < Role::Operator || caller.name.is_empty() {
+            return checksums;
+        }
+        for (role, users, _) in &self.0 {
+            for (name, passwords) in &*users.get() {
+                let mut sorted = passwords.clone();
+                sorted.sort();
+                let hash = tls::fingerprint(format!("{name}:{}", sorted.join("\n")).as_bytes());
+                checksums.insert(format!("password of {} {name}", role.name()), format!("{hash:.4}"));
+            }
+        }
+        checksums
     }
 
     /// Whether the files still give the account its role.

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::{IntoResponse as _, Response};
@@ -24,6 +24,7 @@ conclave admin address
   /members         members as JSON; POST changes them, like `conclave member`
   /members/join    POST: the request of an empty member with membership.auto_join
   /accounts        names of this member's operators and readers as JSON, without passwords
+                   /accounts/checksums: short checksums of their passwords, for an operator with credentials
   /metrics         metrics (OpenMetrics)
   /clients         load of the last minute as JSON: by protocol, top talkers, connections.
                    ?by=address|user, ?order=requests|bytes|refusals|watches, ?protocol=NAME, ?talker=ADDRESS_OR_USER
@@ -47,6 +48,7 @@ conclave admin address
 
 pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     let monitor = Router::new()
+        .route("/accounts/checksums", get(password_checksums))
         .route("/backup", get(archive::show))
         .route("/diary", get(diary::show))
         .route("/import", get(import::show))
@@ -114,6 +116,14 @@ fn explanations(shared: &Shared) -> Router {
 
 async fn accounts(State(shared): State<Arc<Shared>>) -> axum::Json<crate::AccountsReport> {
     axum::Json(shared.admin.accounts().report(&shared.admin.member))
+}
+
+/// Other callers get an empty object: a refusal would put each `conclave status` of a reader into the audit log.
+async fn password_checksums(
+    State(shared): State<Arc<Shared>>,
+    Extension(caller): Extension<crate::Caller>,
+) -> Response {
+    axum::Json(shared.admin.accounts().password_checksums(&caller)).into_response()
 }
 
 async fn index(State(shared): State<Arc<Shared>>) -> String {

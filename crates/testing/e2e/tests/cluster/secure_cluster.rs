@@ -78,6 +78,33 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     a_backup_brings_back_data_and_rights(&machines);
 }
 
+/// The cluster after the page's first commands, without their tools in Java.
+fn new_cluster() -> Machines {
+    let machines = Machines::start();
+    machines.succeeds(&blocks(PAGE)[0].commands);
+    machines.succeeds("mv clients/* .");
+    wait_for_status(&machines, "1 voter may fail");
+    machines
+}
+
+#[test]
+fn only_an_operator_learns_of_a_password_that_differs() {
+    let machines = new_cluster();
+    for (host, password) in HOSTS.into_iter().zip(["new", "new", "old"]) {
+        machines.succeeds(&format!(
+            "echo rita:reads | ssh root@{host} tee -a /etc/conclave/readers\n\
+             echo olga:{password} | ssh root@{host} tee -a /etc/conclave/operators"
+        ));
+    }
+    let status = "conclave status --admin 10.0.0.1:7281 --credentials operator.credentials --admin-ca members-ca.pem";
+    machines.succeeds(&format!("until {status} | grep 'password of operator olga: m1 = m2 ≠ m3'; do sleep 1; done"));
+    for user in ["", "--user rita:reads"] {
+        let request =
+            format!("curl --fail --silent --cacert members-ca.pem {user} https://10.0.0.1:7281/accounts/checksums");
+        assert_eq!(machines.succeeds(&request).trim(), "{}");
+    }
+}
+
 fn wait_for_status(machines: &Machines, text: &str) -> String {
     machines.succeeds(&format!(
         "until conclave status --admin 10.0.0.3:7281 > status && grep '{text}' status; do sleep 1; done; cat status"
