@@ -5,10 +5,9 @@ use std::fs;
 use std::io::Read as _;
 use std::net::TcpListener;
 use std::path::PathBuf;
+use std::process::Command;
 
 use test_kit::{MemberProcess, free_address, http_request, wait_until};
-
-use crate::conclave;
 
 const CERTIFICATE_FILES: [&str; 6] =
     ["member.pem", "member.key", "members-ca.pem", "etcd-ca.pem", "zookeeper-ca.pem", "rocketmq-ca.pem"];
@@ -25,6 +24,11 @@ const USER_FILES: [(&str, &str); 2] = [("operators", "admin.operators_file"), ("
 const FIRST_PASSWORD: &str = "nacos.password";
 
 const OPERATOR: &str = "--credentials clients/operator.credentials --admin-ca clients/members-ca.pem";
+
+/// `CONCLAVE_BINARY` may name another version.
+fn conclave() -> Command {
+    std::env::var_os("CONCLAVE_BINARY").map_or_else(crate::conclave, Command::new)
+}
 
 /// A secure cluster of one member, on free ports.
 struct SecureMember {
@@ -227,6 +231,27 @@ fn swapped_files_are_named() {
     ] {
         member.try_slip(file, subject, || member.write(file, &member.read(other)));
     }
+}
+
+#[test]
+fn a_hash_in_the_file_of_operators_is_named() {
+    let member = SecureMember::start();
+    let lines = format!("{}hans:$2y$05${}\n", member.read("operators"), "x".repeat(53));
+    member.try_slip("operators", "admin.operators_file", || member.write("operators", &lines));
+}
+
+#[test]
+fn a_wide_network_of_proxies_is_named() {
+    let member = SecureMember::start();
+    let proxy = "[console]\nproxy_user_header = 'u'\nproxy_groups_header = 'g'\noperator_groups = 'o'\ntrusted_proxies = '0.0.0.0/0'";
+    member.write("wide.toml", &member.read("conclave.toml").replace("[console]", proxy));
+    let checked = member.run("config check --config m1/wide.toml");
+    assert!(checked.contains("more than 256 addresses") && checked.contains("be an operator"), "{checked}");
+}
+
+#[test]
+fn one_ca_for_members_and_clients_is_named() {
+    let member = SecureMember::start();
     member.write("etcd-ca.pem", &member.read("members-ca.pem"));
     member.wait_for_status(&["peers.tls_authorities trusts a CA of etcd.tls_client_authorities"]);
 }

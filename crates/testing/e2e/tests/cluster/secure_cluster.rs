@@ -70,7 +70,6 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
         the_admin_address_tells_strangers_no_data(&machines, host);
         ports_with_passwords_refuse_strangers(&machines, host);
     }
-    a_command_without_the_ca_sends_no_password(&machines);
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
@@ -134,7 +133,9 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
 }
 
 /// The trace has all that the command writes to its sockets.
-fn a_command_without_the_ca_sends_no_password(machines: &Machines) {
+#[test]
+fn a_command_without_the_ca_sends_no_password() {
+    let machines = new_cluster();
     let account = "--admin 10.0.0.1:7281 --credentials operator.credentials";
     let commands = ["status", "snapshot save leaked", "member remove m9", "why etcd", "console", "upgrade finish"];
     for command in commands {
@@ -143,6 +144,20 @@ fn a_command_without_the_ca_sends_no_password(machines: &Machines) {
         ));
         shows(&printed, &["GET /status", "has TLS, so the password was not sent", "--admin-ca"]);
         assert!(!printed.contains("Basic "), "{command}:\n{printed}");
+    }
+}
+
+#[test]
+fn the_page_of_nacos_and_the_login_without_tls_link_to_the_console_with_tls() {
+    let machines = new_cluster();
+    for (url, text) in [
+        ("https://10.0.0.1:8848/nacos/", "The web console is at"),
+        ("http://10.0.0.1:7281/console/login?lang=en", "Log in at this address"),
+        ("http://10.0.0.1:7281/console/login?lang=zh", "请在以下地址登录"),
+    ] {
+        let curl = "curl --silent --location --cookie '' --retry 9 --retry-connrefused --cacert members-ca.pem";
+        let page = machines.succeeds(&format!("{curl} --header 'Accept: text/html' '{url}'"));
+        shows(&page, &["href=\"https://10.0.0.1:7282/console/login", text]);
     }
 }
 
