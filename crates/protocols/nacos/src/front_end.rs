@@ -49,6 +49,10 @@ impl Values for Settings {
         self.listener.check(FRONT_END.name).into_iter().chain(self.http.check()).chain(self.auth.check()).collect()
     }
 
+    fn check_files(&self, base: &std::path::Path) -> Vec<String> {
+        crate::auth::Auth::open(&self.auth, base).err().iter().map(ToString::to_string).collect()
+    }
+
     fn largest_request(&self) -> Option<(&'static str, usize)> {
         Some(("nacos.max_content_bytes", self.config.max_content_bytes))
     }
