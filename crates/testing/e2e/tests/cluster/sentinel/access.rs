@@ -90,6 +90,7 @@ fn a_certificate_needs_a_known_authority_and_by_default_the_name() {
     let server = Server::start_at(&debian_server(), addresses, &lines).unwrap();
     let (without_tls, sentinel) = start_members(1, &[]);
     tell(&sentinel, "MONITOR", &["127.0.0.1", &server.port().to_string(), "2"]);
+    tell(&sentinel, "SET", &["auth-pass", "secret", "down-after-milliseconds", "1000"]);
     wait_for_explanation(&without_tls, "set sentinel.server_tls_authorities");
     drop(without_tls);
     for verifies_names in [true, false] {
