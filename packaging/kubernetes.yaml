@@ -248,7 +248,7 @@ spec:
     spec:
       serviceAccountName: conclave
       automountServiceAccountToken: false
-      # A deleted member stops within seconds, unless the quorum needs it. Then it serves for up to a day.
+      # A deleted member stops within seconds, unless the quorum needs it.
       terminationGracePeriodSeconds: 86400
       enableServiceLinks: false
       securityContext:

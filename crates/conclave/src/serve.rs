@@ -107,8 +107,10 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         let mut member = started?;
 
         let admin = servers.attached.take().expect("the member has started");
+        let mut is_terminated = false;
         let may_terminate = async {
             terminated.recv().await;
+            is_terminated = true;
             crate::kubernetes::stop::until_not_needed(&admin, &servers.stop).await;
         };
         let mut number = None;
@@ -134,6 +136,9 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         info!("stopped");
         let Some(number) = number else { return Ok(()) };
         configuration.node_options().take_number(number)?;
+        if is_terminated {
+            return Ok(());
+        }
     }
 }
 

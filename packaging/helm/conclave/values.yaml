@@ -13,6 +13,9 @@ image:
 replicas: 3
 # Pause between two restarts of an upgrade. Cluster DNS can give the other members a pod's old address for 30 seconds.
 minReadySeconds: 30
+# A deleted member stops within seconds, unless the quorum needs it. Then it serves for up to this time.
+# Keep it below the time that a node gets for its drain, such as terminationGracePeriod of Karpenter.
+terminationGracePeriodSeconds: 86400
 # For repairs: an upgrade checks only the keys of the configuration, and neither the Secrets nor the running members.
 forceUpgrade: false
 # Listens on [::], for IPv6 and IPv4. Pods whose first address is IPv6 fail their probes without it.
@@ -93,8 +96,8 @@ networkPolicy:
   # Entries of `from` for the client ports, and for the admin address and the metrics. Empty: everybody.
   clients: []
   admin: []
-  # Rules of `egress`, for a namespace that denies it. With one or more, the chart also allows DNS and the members.
-  # The Jobs need the API server, as in [{ ports: [{ port: 443 }, { port: 6443 }] }]. Members need S3 and the servers that they watch.
+  # Rules of `egress` for a namespace that denies it, as in [{ ports: [{ port: 443 }] }]. Members need S3 and the servers that they watch.
+  # With one rule or more, the chart also allows DNS, the members, and ports 443 and 6443 of the API server for the Jobs.
   egress: []
 
 # Both need the Prometheus Operator. The labels are those that your Prometheus selects.

@@ -19,8 +19,8 @@ use crate::{cluster, terminal};
 /// The file beside a configuration file with the checksum of the pods' template, or with the word `stopped`.
 const POD_CHECKSUM: &str = "pod-checksum";
 
-const OTHER_CA: &str = "old and new members would refuse each other's certificate. Set stopped=true together with this change, and \
-                        then stopped=false";
+const OTHER_CA: &str = "cannot reach the running members with the new certificate. If it has another CA, set stopped=true together \
+                        with this change, and then stopped=false";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -36,45 +36,37 @@ pub(crate) struct Arguments {
     /// The members' certificate may be missing, because cert-manager issues it later
     #[arg(long)]
     cert_manager: bool,
-    /// Check only the keys of the new file
-    #[arg(long)]
-    force: bool,
 }
 
 pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    crate::runtime()?.block_on(check(arguments)).context("the upgrade is refused, and nothing was changed")?;
+    crate::runtime()?.block_on(check(arguments)).context("the upgrade is refused, and no pod was changed")?;
     terminal::print_line("the upgrade may go on");
     Ok(())
 }
 
 async fn check(arguments: &Arguments) -> anyhow::Result<()> {
     let new = config::load(&arguments.config)?.configuration;
-    if arguments.force {
-        return Ok(());
-    }
     let Some(running) = read_unchecked(&arguments.running)? else { return Ok(()) };
+    let ensemble = running.get("ensemble").and_then(toml::Value::as_str).unwrap_or_default();
+    ensure!(
+        ensemble == new.ensemble,
+        "ensemble is {:?}, and the members' data belong to {ensemble:?}. If they have no data, set forceUpgrade=true",
+        new.ensemble
+    );
     check_files(&new, arguments).await?;
     if !restarts_pods(&arguments.running, &arguments.config) {
         return Ok(());
     }
-    let mut sources = cluster::of_configuration(&new);
-    for source in &mut sources {
-        source.ensemble = None;
-    }
+    let sources = cluster::of_configuration(&new);
     let are_ready = |reports: &[Report]| have_quorum(reports) && check_voters(&new, reports).is_ok();
     let reports = ask_until(&sources, ANSWER_TIMEOUT, are_ready).await;
-    let Some(current) = most_current(&reports) else {
+    if !have_quorum(&reports) {
         terminal::print_line("no member with a quorum answers");
-        return Ok(());
-    };
-    ensure!(
-        current.ensemble == new.ensemble,
-        "ensemble is {:?}, and the members' data belong to {:?}: take that change back",
-        new.ensemble,
-        current.ensemble
-    );
-    let source = sources.iter().find(|source| source.name == current.name).expect("a source checks the name");
-    check_peer_tls(&new, &running, source).await?;
+    }
+    let serves = |source: &&Source| reports.iter().any(|report| report.name == source.name && report.can_commit);
+    for source in sources.iter().filter(serves) {
+        check_peer_tls(&new, &running, source).await?;
+    }
     check_voters(&new, &reports)
 }
 
@@ -106,10 +98,6 @@ fn restarts_pods(running: &Path, new: &Path) -> bool {
     before != after && before != "stopped" && after != "stopped"
 }
 
-fn most_current(reports: &[Report]) -> Option<&Report> {
-    reports.iter().filter(|report| report.can_commit).max_by_key(|report| report.applied)
-}
-
 /// Old and new pods run side by side during the upgrade, so they must accept each other.
 async fn check_peer_tls(new: &Configuration, running: &toml::Table, member: &Source) -> anyhow::Result<()> {
     let running_key = |key: &str| running.get("peers")?.get(key);
@@ -130,7 +118,8 @@ async fn check_peer_tls(new: &Configuration, running: &toml::Table, member: &Sou
 
 /// Only the voters of the new file count, because the others are removed before a pod restarts.
 fn check_voters(new: &Configuration, reports: &[Report]) -> anyhow::Result<()> {
-    let Some(current) = most_current(reports) else { return Ok(()) };
+    let current = reports.iter().filter(|report| report.can_commit).max_by_key(|report| report.applied);
+    let Some(current) = current else { return Ok(()) };
     let stays = |name: &str| new.members.iter().any(|member| member.name == name);
     let voters: Vec<_> = current.members.iter().filter(|member| member.voter && stays(&member.name)).collect();
     // Kubernetes replaces the last pod first, and goes on only when that is ready.

@@ -38,7 +38,7 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |reports| !reports.is_empty()).await) };
         let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, have_quorum).await;
         ensure!(
-have_quorum(&reports),
+            have_quorum(&reports),
             "the pods have no quorum after {BOOTSTRAP_TIMEOUT:?}, so nothing keeps them from starting an empty cluster later. Check \
              their events and `conclave status`, then upgrade or apply again"
         );

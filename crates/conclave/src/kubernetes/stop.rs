@@ -19,9 +19,12 @@ use super::members::{PAUSE, ask, is_healthy, one_may_stop};
 /// How long a member waits without a sign of a quorum. It covers an election, and a name that cluster DNS has cached.
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(40);
 
-#[derive(PartialEq, Eq)]
-enum Vote {
-    NotNeeded,
+/// What the others' reports mean for this member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    MayStop,
+    /// All running members stop, and one of them does not know that yet.
+    AllStop,
     /// A member that stays has a quorum, and would lose it.
     Needed,
     /// No member that stays reports a quorum.
@@ -33,35 +36,42 @@ pub(crate) async fn until_not_needed(admin: &Admin, state: &StopState) {
     if std::env::var_os("CONCLAVE_KEEP_QUORUM").is_none_or(|value| value != "true") {
         return;
     }
-    info!("SIGTERM: serving until the quorum does not need this member (CONCLAVE_KEEP_QUORUM)");
-    state.set(Stop::Waiting);
-    let status = || admin.report().expect("the member runs");
-    let mut last_needed = Instant::now();
-    while last_needed.elapsed() < UNKNOWN_TIMEOUT {
-        let own = status();
-        match vote(&own).await {
-            Vote::NotNeeded => {
-                state.set(Stop::Leaving);
-                if vote(&status()).await == Vote::NotNeeded {
-                    return;
-                }
-                state.set(Stop::Waiting);
+    let mut shown = Stop::Waiting;
+    state.set(shown);
+    let mut dependents = Vec::new();
+    let mut deadline = Instant::now() + UNKNOWN_TIMEOUT;
+    let mut previous = Verdict::Unknown;
+    while Instant::now() < deadline {
+        let own = admin.report().expect("the member runs");
+        let verdict = judge(&own, &mut dependents).await;
+        shown = match verdict {
+            Verdict::MayStop if shown == Stop::Leaving => return,
+            Verdict::MayStop | Verdict::AllStop => Stop::Leaving,
+            Verdict::Needed | Verdict::Unknown => Stop::Waiting,
+        };
+        state.set(shown);
+        if verdict == Verdict::Needed {
+            deadline = Instant::now() + UNKNOWN_TIMEOUT;
+            if previous != verdict {
+                info!("SIGTERM: serving on, because the quorum needs this member (CONCLAVE_KEEP_QUORUM)");
             }
-            Vote::Needed => last_needed = Instant::now(),
-            Vote::Unknown => {}
         }
-        // Each member has another pause, so that two do not collide again.
-        let place = own.members.iter().take_while(|member| member.id != own.id).count();
-        sleep(PAUSE + Duration::from_millis(100 * place as u64)).await;
+        previous = verdict;
+        if verdict != Verdict::MayStop {
+            // Each member has another pause, so that two do not collide again.
+            let place = own.members.iter().take_while(|member| member.id != own.id).count();
+            sleep(PAUSE + Duration::from_millis(100 * place as u64)).await;
+        }
     }
     state.set(Stop::Leaving);
     warn!("no other member has reported a quorum for {UNKNOWN_TIMEOUT:?}");
 }
 
-async fn vote(own: &Report) -> Vote {
+/// `dependents` are the members that needed this one last. If one vanishes without a mark, it has crashed and will need it again.
+async fn judge(own: &Report, dependents: &mut Vec<u64>) -> Verdict {
     let voters: Vec<_> = own.members.iter().filter(|member| member.voter).collect();
     if own.applied == 0 || voters.iter().all(|voter| voter.id != own.id) {
-        return Vote::NotNeeded;
+        return Verdict::MayStop;
     }
     let mut sources = of_report(own);
     sources.retain(|source| source.name != own.name);
@@ -69,13 +79,26 @@ async fn vote(own: &Report) -> Vote {
     // Only the leader knows which followers lag.
     reports.push(own.clone());
     let others = || voters.iter().filter(|voter| voter.id != own.id);
-    let report_of = |id| reports.iter().find(|report| report.id == id);
     let healthy = others().filter(|voter| is_healthy(voter.id, &reports)).count();
-    let one_stays = others().any(|voter| report_of(voter.id).map_or(voter.connected, |report| report.stop.is_none()));
-    if !one_stays || one_may_stop(healthy + 1, voters.len()) {
-        return Vote::NotNeeded;
+    if one_may_stop(healthy + 1, voters.len()) {
+        return Verdict::MayStop;
     }
-    let has_quorum =
-        others().filter_map(|voter| report_of(voter.id)).any(|report| report.stop.is_none() && report.can_commit);
-    if has_quorum { Vote::Needed } else { Vote::Unknown }
+
+    let report_of = |id| reports.iter().find(|report| report.id == id);
+    let answers = || others().filter_map(|voter| report_of(voter.id));
+    let serving = answers().filter(|report| report.stop.is_none() && report.can_commit);
+    let serving: Vec<u64> = serving.map(|report| report.id).collect();
+    if !serving.is_empty() {
+        *dependents = serving;
+        return Verdict::Needed;
+    }
+    dependents.retain(|id| report_of(*id).is_none_or(|report| report.stop.is_none()));
+    let one_stays = others().any(|voter| report_of(voter.id).map_or(voter.connected, |report| report.stop.is_none()));
+    if one_stays || !dependents.is_empty() {
+        Verdict::Unknown
+    } else if answers().any(|report| report.stop == Some(Stop::Waiting)) {
+        Verdict::AllStop
+    } else {
+        Verdict::MayStop
+    }
 }

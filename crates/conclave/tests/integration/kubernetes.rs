@@ -81,8 +81,9 @@ impl Pods {
     fn assert_waits(&mut self, pod: usize) {
         wait_until("a member that waits", || {
             assert_eq!(self.process(pod).exit_status(), None, "the quorum is lost");
-            status(&self.admin[pod]).is_some_and(|status| status["stop"] == "waiting")
+            self.process(pod).log().contains("the quorum needs this member")
         });
+        assert_eq!(status(&self.admin[pod]).expect("it answers")["stop"], "waiting");
         self.write_at(pod);
     }
 
@@ -108,6 +109,10 @@ fn a_deleted_member_serves_until_the_missing_one_is_back() {
     pods.processes[0] = None;
     pods.signal(1, Signal::TERM);
     pods.assert_waits(1);
+    // A second fault: the member that stays crashes and returns.
+    pods.processes[2] = None;
+    pods.launch(2);
+    pods.write_at(2);
     pods.launch(0);
     pods.assert_stops(1);
     pods.write_at(2);
@@ -139,14 +144,13 @@ fn an_upgrade_with_a_slip_is_refused_by_its_cause() {
     let not_issued = same.replace("../a.", "../c.");
     for (configuration, options, cause) in [
         (&mistyped, &[][..], "history_ages"),
-        (&mistyped, &["--force"], "history_ages"),
         (same, &["--secret=s3"], "the Secret for s3 is missing"),
         (&same.replace("\"pods\"", "\"other\""), &[], "the members' data belong to \"pods\""),
         (&same.replace("../a.key", "../b.key"), &[], "The member needs it to start"),
         (&same.replace(PEER_TLS, ""), &[], "tls.peersOptional=true"),
-        (&other_ca, &[], "refuse each other's certificate"),
+        (&other_ca, &[], "another CA"),
         (&not_issued, &[], "peers.tls_certificate"),
-        (&not_issued, &["--cert-manager"], "refuse each other's certificate"),
+        (&not_issued, &["--cert-manager"], "another CA"),
     ] {
         let refusal = pods.refusal(configuration, "new", options);
         assert!(refusal.contains(cause), "{cause}: {refusal}");
@@ -166,6 +170,5 @@ fn an_upgrade_restarts_pods_only_if_a_voter_may_fail() {
     pods.write_at(2);
     let refusal = pods.refusal(&pods.configuration, "new", &[]);
     assert!(refusal.contains("no voter may fail. Not healthy: p0"), "{refusal}");
-    assert_eq!(pods.refusal(&pods.configuration, "new", &["--force"]), "");
     assert_eq!(pods.refusal(&pods.configuration, "old", &[]), "", "no pod restarts");
 }

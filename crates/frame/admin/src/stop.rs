@@ -35,7 +35,8 @@ impl StopState {
 pub(crate) fn problem(report: &Report) -> Option<Problem> {
     (report.stop == Some(Stop::Waiting)).then(|| {
         let advice = format!(
-            "{} was asked to stop, and waits because no voter may fail. Bring the missing member back, or stop all members.",
+            "{} was asked to stop, and waits because no voter may fail. Bring the missing member back, or stop all members. \
+             After a rollback, delete the pod that is not ready.",
             report.name
         );
         Problem::warning("stop_waits", "members that wait to stop", &advice).with_count(1).local()

@@ -15,8 +15,8 @@ metadata:
 spec:
   serviceAccountName: {{ $name }}
   automountServiceAccountToken: false
-  # A deleted member stops within seconds, unless the quorum needs it. Then it serves for up to a day.
-  terminationGracePeriodSeconds: 86400
+  # A deleted member stops within seconds, unless the quorum needs it.
+  terminationGracePeriodSeconds: {{ int (default 86400 .Values.terminationGracePeriodSeconds) }}
   {{- include "conclave.pod" . | nindent 2 }}
   {{- if .Values.onePerNode }}
   # Two members on one node fail together, and take the quorum with them.

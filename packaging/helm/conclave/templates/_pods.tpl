@@ -25,8 +25,16 @@ securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end -}}
 
+{{- define "conclave.millicores" -}}
+{{- toString . | trimSuffix "m" | mulf (ternary 1 1000 (toString . | hasSuffix "m")) -}}
+{{- end -}}
+
 {{- define "conclave.cpuLimit" -}}
-{{- with .Values.cpuLimit }}cpu: {{ quote . }}, {{ end -}}
+{{- with .Values.cpuLimit -}}
+{{- if lt (include "conclave.millicores" . | float64) (include "conclave.millicores" $.Values.cpu | float64) -}}
+{{- fail (printf "cpuLimit is %v: the minimum is the value of cpu, %v" . $.Values.cpu) -}}
+{{- end -}}
+cpu: {{ quote . }}, {{ end -}}
 {{- end -}}
 
 {{- define "conclave.resources" -}}

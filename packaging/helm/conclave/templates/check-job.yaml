@@ -13,6 +13,7 @@ annotations:
 {{- if not .Values.plainManifest -}}
 {{- $name := include "conclave.name" . -}}
 {{- $secrets := include "conclave.secrets" . | fromJson -}}
+{{- if .Values.forceUpgrade }}{{ $secrets = dict }}{{ end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -36,6 +37,9 @@ spec:
       {{- include "conclave.pod" . | nindent 6 }}
       containers:
         - {{ include "conclave.container" . | indent 10 | trim }}
+          {{- if .Values.forceUpgrade }}
+          args: [config, check, --config=/etc/conclave/conclave.toml]
+          {{- else }}
           args:
             - kubernetes
             - check
@@ -48,9 +52,7 @@ spec:
             - --secret=/etc/conclave-{{ $one.folder }}
             {{- end }}
             {{- end }}
-            {{- if .Values.forceUpgrade }}
-            - --force
-            {{- end }}
+          {{- end }}
           env:
             - { name: CONCLAVE_MEMBER, value: {{ $name }}-0 }
           {{- include "conclave.jobResources" . | nindent 10 }}

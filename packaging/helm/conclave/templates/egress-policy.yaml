@@ -20,6 +20,10 @@ spec:
     - to: [{ podSelector: { matchLabels: {{ $members }} } }]
       ports: [{ port: 7271 }, { port: 7281 }]
     - ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
+    {{- if ne $selector $members }}
+    # The API server.
+    - ports: [{ port: 443 }, { port: 6443 }]
+    {{- end }}
     {{- range $.Values.networkPolicy.egress }}
     - {{ toJson . }}
     {{- end }}

@@ -17,17 +17,17 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- $others := list -}}
 {{- range without (until 9) $number }}{{ $others = append $others (printf "data-%s-%d" $name .) }}{{ end -}}
 
-{{- $commands := dict "recover" (list "member" "recover-majority" "--yes") "upload" (list "snapshot" "restore" "-" "--alone") -}}
+{{- $keyOption := compact (list (and $restore.identitySecret "--identity=/etc/conclave-identity/identity")) -}}
+{{- $commands := dict "recover" (list "member" "recover-majority" "--yes") "upload" (concat (list "snapshot" "restore" "-" "--alone") $keyOption) -}}
 {{- with default .Values.backup.url $restore.from -}}
 {{- $words := list "restore" "--alone" (print "--from=" .) -}}
 {{- with $restore.at }}{{ $words = append $words (print "--at=" (ternary . (toJson .) (kindIs "string" .))) }}{{ end -}}
 {{- with $restore.ensemble }}{{ $words = append $words (print "--ensemble=" .) }}{{ end -}}
-{{- if $restore.identitySecret }}{{ $words = append $words "--identity=/etc/conclave-identity/identity" }}{{ end -}}
-{{- $_ := set $commands "restore" $words -}}
+{{- $_ := set $commands "restore" (concat $words $keyOption) -}}
 {{- end -}}
 
 {{- range $job, $words := $commands }}
-{{- $identity := and (eq $job "restore") $restore.identitySecret }}
+{{- $identity := and (ne $job "recover") $restore.identitySecret }}
 ---
 apiVersion: batch/v1
 kind: CronJob

@@ -97,6 +97,7 @@ fn wrong_values_are_refused_by_their_names() {
     for (values, expected) in [
         (json!({ "replica": 5 }), "replica"),
         (json!({ "replicas": 0 }), "replicas"),
+        (json!({ "cpuLimit": 0.2 }), "cpuLimit is 0.2"),
         (json!({ "memory": "2G" }), "memory"),
         (json!({ "memory": "128Mi" }), "the minimum is 256Mi"),
         (json!({ "protocols": ["consul"] }), "protocols"),
