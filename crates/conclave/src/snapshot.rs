@@ -8,7 +8,7 @@ mod progress;
 mod save;
 
 use std::fs::File;
-use std::io::{BufReader, ErrorKind, Read};
+use std::io::{BufReader, Cursor, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -89,6 +89,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
         Task::Save { cluster, stale, file } if pipe::is_named(&file) => save::to_output(&cluster, stale).await,
         Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
+        Task::Verify { file, key } if pipe::is_named(&file) && key.identity.is_none() => {
+            let name = pipe::shown(&file);
+            let checked = pipe::input(&file).and_then(|source| check_stream(&name, source));
+            let (_, line) = checked.with_context(|| format!("invalid backup {name}"))?;
+            terminal::print_line(&line);
+            Ok(())
+        }
         Task::Verify { file, key } => {
             let backup = key.read(&file)?;
             terminal::print(&format!("{}\n{}", describe(&pipe::shown(&file), &backup), warnings(&file, &backup)));
@@ -110,11 +117,23 @@ pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
 }
 
 /// Reads and checks a stream up to its end, block by block.
-fn read_stream(mut source: impl Read) -> anyhow::Result<Backup> {
+fn read_stream(source: impl Read) -> anyhow::Result<Backup> {
+    Ok(backup::read_backup_from(&mut with_known_format(source)?, &protocols::all())?)
+}
+
+/// Checks a stream without building its state: in a container, this command shares the member's limit on memory.
+/// Returns the last entry, and a line about the backup with this name.
+fn check_stream(name: &str, source: impl Read) -> anyhow::Result<(u64, String)> {
+    let (index, term) = backup::check_backup_from(&mut with_known_format(source)?)?;
+    Ok((index, format!("{name}: OK, entry {index} of term {term}")))
+}
+
+/// The whole stream, unless its head shows another format.
+fn with_known_format(mut source: impl Read) -> anyhow::Result<impl Read> {
     let mut head = Vec::new();
     source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     origin::check_head(&head)?;
-    Ok(backup::read_backup_from(&mut BufReader::new(head.as_slice().chain(source)), &protocols::all())?)
+    Ok(BufReader::new(Cursor::new(head).chain(source)))
 }
 
 /// Reads a backup for the data of one protocol, and refuses it if it has only a part of them.

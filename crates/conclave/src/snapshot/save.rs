@@ -11,14 +11,13 @@ use admin::Report;
 use admin::client::Credentials;
 use admin::source::Source;
 use anyhow::{Context as _, bail, ensure};
-use backup::Backup;
 use http_body_util::BodyExt as _;
 use hyper::Request;
 use hyper::body::Incoming;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::{create, describe, finish, pipe, read_stream, unfinished, warnings};
+use super::{check_stream, create, describe, finish, pipe, read_stream, unfinished, warnings};
 use crate::cluster::Cluster;
 use crate::terminal;
 
@@ -51,6 +50,8 @@ struct Saving<'a> {
     file: &'a File,
     /// The name of that file in errors.
     shown: &'a str,
+    /// The backup's place in the end, or `None` for standard output.
+    target: Option<&'a Path>,
 }
 
 /// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name. After a failure or a signal
@@ -63,7 +64,7 @@ pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::
     // A file that cannot be written is no fault of a member.
     let created = create(unfinished).with_context(|| format!("cannot create {shown}"))?;
     let saved = tokio::select! {
-        saved = fetch(cluster, stale, &created, &shown) => saved,
+        saved = fetch(cluster, stale, &created, &shown, Some(file)) => saved,
         _ = interrupted.recv() => Err(anyhow::anyhow!("SIGINT: no backup was saved")),
         _ = terminated.recv() => Err(anyhow::anyhow!("SIGTERM: no backup was saved")),
     };
@@ -75,7 +76,7 @@ pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::
         // The first error is the one to report, and the next run removes what is left.
         let _ = std::fs::remove_file(unfinished);
     })?;
-    terminal::print(&saved.summary(&file.display().to_string(), file, stale));
+    terminal::print(&saved.summary(stale));
     Ok(())
 }
 
@@ -85,23 +86,24 @@ pub(super) async fn to_output(cluster: &Cluster, stale: bool) -> anyhow::Result<
     let folder = std::env::temp_dir();
     let shown = format!("a temporary file in {} (TMPDIR selects the folder)", folder.display());
     let file = pipe::temporary_file(&folder).with_context(|| format!("cannot create {shown}"))?;
-    let saved = fetch(cluster, stale, &file, &shown).await?;
+    let saved = fetch(cluster, stale, &file, &shown, None).await?;
     pipe::send(&file, &output).context("cannot write the backup to standard output")?;
-    terminal::print_note(saved.summary("(standard output)", Path::new("-"), stale).trim_end());
+    terminal::print_note(saved.summary(stale).trim_end());
     Ok(())
 }
 
 /// A backup that passed its checks.
 struct Saved {
     member: String,
-    backup: Backup,
+    description: String,
+    warnings: String,
     bytes: u64,
 }
 
 impl Saved {
-    fn summary(&self, shown: &str, file: &Path, stale: bool) -> String {
-        let Saved { member, backup, bytes } = self;
-        let text = format!("{} ({bytes} bytes from {member})\n{}", describe(shown, backup), warnings(file, backup));
+    fn summary(&self, stale: bool) -> String {
+        let Saved { member, description, warnings, bytes } = self;
+        let text = format!("{description} ({bytes} bytes from {member})\n{warnings}");
         if !stale {
             return text;
         }
@@ -111,12 +113,18 @@ impl Saved {
     }
 }
 
-async fn fetch(cluster: &Cluster, stale: bool, file: &File, shown: &str) -> anyhow::Result<Saved> {
+async fn fetch(
+    cluster: &Cluster,
+    stale: bool,
+    file: &File,
+    shown: &str,
+    target: Option<&Path>,
+) -> anyhow::Result<Saved> {
     let candidates = candidates(cluster.find_own_first().await?).await?;
     let with_quorum = candidates.iter().filter(|candidate| candidate.has_quorum());
     let acknowledged =
         with_quorum.filter_map(|candidate| Some(candidate.report.as_ref()?.commit)).max().unwrap_or_default();
-    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, file, shown };
+    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, file, shown, target };
     saving.ask_each(&candidates).await
 }
 
@@ -157,13 +165,13 @@ impl Saving<'_> {
         let mut problems = Vec::new();
         for candidate in candidates {
             match self.ask_one(candidate).await {
-                Ok((backup, bytes)) => {
+                Ok(saved) => {
                     for problem in &problems {
                         crate::terminal::print_note(&crate::terminal::printable(&format!(
                             "skipped a member: {problem}"
                         )));
                     }
-                    return Ok(Saved { member: candidate.source.name.clone(), backup, bytes });
+                    return Ok(saved);
                 }
                 Err(problem) => problems.push(format!("{problem:#}")),
             }
@@ -177,7 +185,7 @@ impl Saving<'_> {
         bail!("no backup was saved:\n{}", problems.join("\n"))
     }
 
-    async fn ask_one(&self, candidate: &Candidate) -> anyhow::Result<(Backup, u64)> {
+    async fn ask_one(&self, candidate: &Candidate) -> anyhow::Result<Saved> {
         let Source { admin, name, .. } = &candidate.source;
         let mut body = self.open(&candidate.source).await?;
         let mut acknowledged = self.acknowledged;
@@ -194,13 +202,19 @@ impl Saving<'_> {
             body = self.open(&candidate.source).await?;
         }
         let bytes = self.write(admin, body).await?;
-        let backup = read_stream(self.file).with_context(|| format!("invalid backup from {name}"))?;
-        let index = backup.taken_at.0;
+        let invalid = || format!("invalid backup from {name}");
+        let (index, description, warnings) = if let Some(target) = self.target {
+            let backup = read_stream(self.file).with_context(invalid)?;
+            (backup.taken_at.0, describe(&target.display().to_string(), &backup), warnings(target, &backup))
+        } else {
+            let (index, description) = check_stream("(standard output)", self.file).with_context(invalid)?;
+            (index, description, String::new())
+        };
         ensure!(
             index >= acknowledged,
             "{name} is behind: its backup ends at entry {index}, the cluster at {acknowledged}"
         );
-        Ok((backup, bytes))
+        Ok(Saved { member: name.clone(), description, warnings, bytes })
     }
 
     async fn open(&self, source: &Source) -> anyhow::Result<Incoming> {

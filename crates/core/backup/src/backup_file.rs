@@ -88,14 +88,26 @@ pub fn read_backup_from(source: &mut dyn io::Read, protocols: &[Arc<dyn Protocol
     backup_of(&meta, state)
 }
 
+/// Checks a backup in a stream, in little memory. Returns its [`Backup::taken_at`].
+///
+/// # Errors
+/// Those of [`read_backup`].
+pub fn check_backup_from(source: &mut dyn io::Read) -> io::Result<(u64, u64)> {
+    taken_at(&node::check_stream(source)?)
+}
+
 fn backup_of(meta: &SnapshotMeta, state: State) -> io::Result<Backup> {
+    Ok(Backup { taken_at: taken_at(meta)?, state })
+}
+
+fn taken_at(meta: &SnapshotMeta) -> io::Result<(u64, u64)> {
     // Every leader commits an entry before it serves.
     if meta.last.index == Index::ZERO {
         return Err(io::Error::other(
             "it is empty: its member had no quorum and had not applied its log. Use another backup",
         ));
     }
-    Ok(Backup { taken_at: (meta.last.index.0, meta.last.term.0), state })
+    Ok((meta.last.index.0, meta.last.term.0))
 }
 
 /// Makes the empty data folder of one member of a new ensemble that begins with this state. To be done for every member

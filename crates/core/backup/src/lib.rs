@@ -27,8 +27,8 @@ pub use archive::{
     RestorePoint, Restored, Until, restore as restore_archive, spans as archive_spans, states as archive_states,
 };
 pub use backup_file::{
-    Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, check_target, read_backup,
-    read_backup_from,
+    Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, check_backup_from, check_target,
+    read_backup, read_backup_from,
 };
 pub use beginning::Beginning;
 pub use initial_revision::begin_at;

@@ -69,8 +69,8 @@ pub use shell::{
 pub use shell::{
     DIARY_FOLDER, DamagedSegments, FORMER_FOLDER, IncomingSnapshot, IntactEntries, LOG_FOLDER, LogIndex, LogWriter,
     PEERS_FOLDER, PartialSnapshot, Promises, Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots,
-    TransferAttempts, copy_diary, former_folders, load_stream, recover_from, snapshot_head, snapshot_pieces,
-    unfinished_recovery,
+    TransferAttempts, check_stream, copy_diary, former_folders, load_stream, recover_from, snapshot_head,
+    snapshot_pieces, unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
 pub use slow_readers::{Eviction, Reading, held_bytes};

@@ -64,7 +64,9 @@ pub use self::recovery::{
 use self::scrub::Scrubber;
 pub use self::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
 use self::snapshot_transfer::Store;
-pub use self::snapshots::{IncomingSnapshot, SnapshotFile, Snapshots, load_stream, snapshot_head, snapshot_pieces};
+pub use self::snapshots::{
+    IncomingSnapshot, SnapshotFile, Snapshots, check_stream, load_stream, snapshot_head, snapshot_pieces,
+};
 pub use self::transfer_retry::{PartialSnapshot, TransferAttempts};
 use self::transport::Transport;
 pub use self::usage::resident_bytes;

@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use log::{Storage, crash_site};
 use raft::{Index, LogId, Membership, SnapshotMeta};
-use state::snapshot::{Restore, TableSize};
+use state::snapshot::{Check, Restore, TableSize};
 use state::{State, TableSpec};
 
 use super::snapshot_file::{Blocks, Checking, Loading, at, encode_head, is_damage, refused};
@@ -449,6 +449,20 @@ pub fn load_stream(source: &mut dyn io::Read, specs: &[TableSpec]) -> io::Result
         restore.push(block).map_err(|problem| at(begin, &problem))?;
     }
     Ok((blocks.meta, restore.finish().map_err(refused)?))
+}
+
+/// Checks a snapshot in a stream, with memory for one block.
+///
+/// # Errors
+/// It cannot be read, or is not whole.
+pub fn check_stream(source: &mut dyn io::Read) -> io::Result<SnapshotMeta> {
+    let mut blocks = Blocks::begin(source)?;
+    let mut check = Check::default();
+    while let Some((begin, block)) = blocks.follow(source)? {
+        check.push(block).map_err(|problem| at(begin, &problem))?;
+    }
+    check.finish().map_err(refused)?;
+    Ok(blocks.meta)
 }
 
 /// A snapshot as it stands in a file, piece by piece.
