@@ -26,6 +26,19 @@ pub(crate) fn clickhouse(root: &Path) -> anyhow::Result<ExitCode> {
     run(root, built(root, "clickhouse")?.env("CONCLAVE_CLICKHOUSE", python).env("CONCLAVE_CLICKHOUSE_SERVER", server))
 }
 
+/// `cargo xtask kubernetes`: an API server with its data in Conclave, and then the chart on real kubelets.
+pub(crate) fn kubernetes(root: &Path, without_chart: bool) -> anyhow::Result<ExitCode> {
+    let code = trial(root, "kubernetes", &[])?;
+    if without_chart || code != ExitCode::SUCCESS {
+        return Ok(code);
+    }
+    if !rustix::process::geteuid().is_root() {
+        say("The chart is not tested, because its kubelets need root. Run `cargo xtask chart` as root.");
+        return Ok(code);
+    }
+    trial(root, "chart", &[])
+}
+
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;
@@ -149,6 +162,8 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
         "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
         "chart" => {
             run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?).env("CONCLAVE_HELM", pinned::helm(root, 4)?);
+            run_it.env("CONCLAVE_KUBERNETES_NODE", pinned::kubernetes_node(root)?);
+            run_it.env("CONCLAVE_CONTAINERD", pinned::debian::CONTAINERD.unpack(root)?.join("usr/bin"));
             run_it.env("CONCLAVE_WEED", pinned::seaweedfs(root)?)
         }
         "bench rocketmq" => run_it.env("CONCLAVE_ROCKETMQ", pinned::rocketmq_servers(root)?),
@@ -191,7 +206,8 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
     } else {
         // Two builds, so that the clients add no features to the server's dependencies.
         if server.is_none() {
-            let features = if program == "chart" { &cargo::WITH_S3[..] } else { &[] };
+            // Both runs of `cargo xtask kubernetes` share one build.
+            let features = if matches!(program, "chart" | "kubernetes") { &cargo::WITH_S3[..] } else { &[] };
             build(root, &profile, &[&["--package", "conclave"], features].concat())?;
         }
         build(root, &profile, &["--package", PACKAGE])?;

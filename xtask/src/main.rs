@@ -130,9 +130,13 @@ enum Command {
         #[arg(last = true)]
         arguments: Vec<OsString>,
     },
-    /// Test a real kube-apiserver with its controllers (conda-forge, 250 MB) on three members while leaders are killed
-    Kubernetes,
-    /// Install the Helm chart on a real API server, then grow, upgrade, shrink and lose volumes under writes; needs root
+    /// Test a real kube-apiserver with its controllers (conda-forge, 250 MB) on three members while leaders are killed; as root, then run `chart`
+    Kubernetes {
+        /// Leave out the run of the chart
+        #[arg(long)]
+        without_chart: bool,
+    },
+    /// Install the Helm chart on three real kubelets, then scale, upgrade, drain, and lose nodes and volumes under writes; needs root
     Chart {
         /// The phases to run; by default all (see `-- --help`)
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -201,7 +205,7 @@ fn main() -> ExitCode {
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
-        Command::Kubernetes => long::trial(&root(), "kubernetes", &[]),
+        Command::Kubernetes { without_chart } => long::kubernetes(&root(), without_chart),
         Command::Chart { arguments } => long::trial(&root(), "chart", &arguments),
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),

@@ -69,6 +69,8 @@ pub(crate) const SHELLCHECK: Packages = programs("shellcheck", &["shellcheck=0.9
 
 pub(crate) const PROMETHEUS: Packages = files("prometheus", &["prometheus=2.42.*"]);
 
+pub(crate) const CONTAINERD: Packages = files("containerd", &["containerd=1.6.*"]);
+
 pub(crate) const CLICKHOUSE: Packages = programs(
     "clickhouse",
     &["clickhouse-server=18.16.*", "clickhouse-common=18.16.*"],

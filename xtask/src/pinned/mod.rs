@@ -127,6 +127,8 @@ const MYPY: &str = "mypy==2.5.0";
 
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
+const KUBERNETES_NODE: [&str; 3] = ["runc=1.4.1", "cni-plugins=1.3.0", "coredns=1.8.4"];
+
 /// h2spec has no `go.mod`, so the modules that it is built from are pinned here.
 const H2SPEC: [&str; 4] = [
     "github.com/summerwind/h2spec v2.2.1+incompatible",
@@ -335,9 +337,14 @@ fn project(wanted: &[Jar]) -> String {
     )
 }
 
-/// The folder with kube-apiserver, kube-controller-manager and kubectl.
+/// The folder with the servers of Kubernetes, the kubelet and kubectl.
 pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
     conda(&folder(root).join("kubernetes"), &KUBERNETES)
+}
+
+/// The folder with runc and CoreDNS. The network plugins are in `lib/cni` beside it.
+pub(crate) fn kubernetes_node(root: &Path) -> anyhow::Result<PathBuf> {
+    conda(&folder(root).join("kubernetes-node"), &KUBERNETES_NODE)
 }
 
 /// The program of SeaweedFS, a server of S3.

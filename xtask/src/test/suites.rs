@@ -309,7 +309,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("h2spec", "h2spec"),
     long_run("upgrade", "upgrade"),
     long_run("all-clients", "clients"),
-    long_run("kubernetes", "kubernetes"),
+    long_run("kubernetes", "kubernetes --without-chart"),
     long_run("clickhouse", "clickhouse"),
     long_run("screenshots", "screenshots"),
     // Its pods get the machine's own curl.

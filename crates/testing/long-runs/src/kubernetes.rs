@@ -36,7 +36,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let programs = std::env::var_os("CONCLAVE_KUBERNETES").context("CONCLAVE_KUBERNETES names the programs' folder")?;
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let [address] = free_addresses();
-    let cluster = Cluster::start(PathBuf::from(programs), &address, &ensemble.etcd(), "*")?;
+    let cluster = Cluster::start(PathBuf::from(programs), &address, &ensemble.etcd())?;
     let begun = cluster.caches_begun()?;
     cluster.deploy()?;
     let mut watch = cluster.watch()?;
@@ -83,17 +83,13 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the API server at `address`, and the controllers of this list (`*` is all).
-    pub(crate) fn start(
-        programs: PathBuf,
-        address: &str,
-        etcd: &[String],
-        controllers: &str,
-    ) -> anyhow::Result<Cluster> {
+    /// Starts the API server at `address`, and all controllers.
+    pub(crate) fn start(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
         let (folder, server) = (tempfile::tempdir()?, format!("https://{address}"));
         let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
         let path = |name: &str| cluster.folder.path().join(name).display().to_string();
         let (key, tokens, certificates) = (path("accounts.key"), path("tokens"), path("certificates"));
+        let plugins = path("volume-plugins");
         output_of(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
         std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n"))?;
         let (host, port) = address.rsplit_once(':').context("an address has a port")?;
@@ -103,6 +99,7 @@ impl Cluster {
             ("bind-address", host),
             ("advertise-address", host),
             ("endpoint-reconciler-type", "none"),
+            ("kubelet-preferred-address-types", "InternalIP"),
             ("secure-port", port),
             ("cert-dir", &certificates),
             ("token-auth-file", &tokens),
@@ -120,7 +117,10 @@ impl Cluster {
             ("kubeconfig", kubeconfig.as_str()),
             ("bind-address", "127.0.0.1"),
             ("secure-port", "0"),
-            ("controllers", controllers),
+            // It creates this folder, by default below /usr.
+            ("flex-volume-plugin-dir", &plugins),
+            // A kubelet reports every 10 seconds.
+            ("node-monitor-grace-period", "30s"),
             // There is one. With elections it ends when the storage is away for longer than its lease.
             ("leader-elect", "false"),
             ("service-account-private-key-file", &key),

@@ -1,5 +1,6 @@
-//! Requests to the API server, through `kubectl proxy`. Knows no kind of object.
+//! Requests to the API server, through `kubectl proxy`. Knows no application.
 
+use std::net::Ipv4Addr;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
@@ -29,16 +30,19 @@ impl Api {
         Ok((Api { agent: admin::agent(WAIT_TIMEOUT), proxy }, process))
     }
 
-    /// Sends a request for a path below the namespace, such as `pods/web` or `apps/statefulsets`.
-    /// Returns `None` if the object is missing or has been replaced.
+    /// Sends a request for a path below the namespace, such as `pods/web` or `apps/statefulsets`, or for an absolute path.
+    /// Returns `None` if the object is missing, or exists already.
     pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> anyhow::Result<Option<Value>> {
-        let (group, path) = match path.split_once('/') {
-            Some((group @ ("apps" | "networking.k8s.io"), path)) => (format!("apis/{group}"), path),
-            _ => ("api".to_owned(), path),
+        let path = match path.split_once('/') {
+            Some(("", _)) => path.to_owned(),
+            Some((group, rest)) if group == "apps" || group.ends_with(".k8s.io") => {
+                format!("/apis/{group}/v1/namespaces/{NAMESPACE}/{rest}")
+            }
+            _ => format!("/api/v1/namespaces/{NAMESPACE}/{path}"),
         };
         let request = http::Request::builder()
             .method(method)
-            .uri(format!("http://{}/{group}/v1/namespaces/{NAMESPACE}/{path}", self.proxy))
+            .uri(format!("http://{}{path}", self.proxy))
             .header("content-type", "application/json")
             .body(if body.is_null() { String::new() } else { body.to_string() })?;
         let mut response = self.agent.run(request).with_context(|| format!("{method} {path}"))?;
@@ -58,6 +62,15 @@ impl Api {
     pub(super) fn list(&self, kind: &str) -> anyhow::Result<Vec<Value>> {
         let list = self.get(&format!("{kind}?resourceVersion=0"))?.with_context(|| format!("{kind} is no kind"))?;
         Ok(items(&list["items"]).to_vec())
+    }
+
+    /// The addresses of the ready pods behind a Service.
+    pub(super) fn endpoints(&self, service: &str) -> anyhow::Result<Vec<Ipv4Addr>> {
+        let mut slices = self.list("discovery.k8s.io/endpointslices")?;
+        slices.retain(|slice| slice["metadata"]["labels"]["kubernetes.io/service-name"] == service);
+        let endpoints = slices.iter().flat_map(|slice| items(&slice["endpoints"]));
+        let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] == true);
+        ready.map(|endpoint| Ok(text(&endpoint["addresses"][0]).parse()?)).collect()
     }
 }
 
@@ -86,4 +99,14 @@ pub(super) fn uid(object: &Value) -> &str {
 
 pub(super) fn is_deleted(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Whether a pod or a node is ready.
+pub(super) fn is_ready(object: &Value) -> bool {
+    let conditions = items(&object["status"]["conditions"]);
+    conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+pub(super) fn address(pod: &Value) -> Option<Ipv4Addr> {
+    text(&pod["status"]["podIP"]).parse().ok()
 }

@@ -1,41 +1,40 @@
-//! The installed chart, and an operator's tools: Helm, kubectl and the commands of the manual.
+//! The installed chart: its upgrades, and the checks of its members.
 
-use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::PathBuf;
-use std::process::Command;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::admin;
-use conclave_e2e::process::{CommandOutput, run};
 use conclave_e2e::s3::{self, S3Server};
 use serde_json::{Value, json};
 use test_kit::Wait;
 
-use super::api::{Api, NAMESPACE, items};
-use super::kubelet::Kubelet;
+use super::api::{self, Api, NAMESPACE, items};
+use super::nodes::Nodes;
+use super::operator::{Operator, manual};
 use super::writer::Writer;
-use crate::faults::network::Host;
 
 pub(super) const ADMIN_PORT: u16 = 7281;
-const MANUAL: &str = "docs/kubernetes.md";
 
 /// The number of writes by which a cluster shows that it works.
 const WRITES: usize = 20;
 
+/// No upgrade may pause the writes for longer.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// In an upgrade, each of five pods may wait for the cache of CoreDNS.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
 pub(super) struct Release {
-    pub(super) kubelet: Arc<Kubelet>,
+    pub(super) api: Api,
+    pub(super) nodes: Arc<Nodes>,
+    pub(super) operator: Operator,
     pub(super) writer: Writer,
     pub(super) s3: Option<S3Server>,
     pub(super) replicas: usize,
     pub(super) ignores_backup: bool,
-    api: Api,
-    /// The operator's home and working folder.
-    folder: PathBuf,
-    path: OsString,
 }
 
 /// The name of a member and of its pod.
@@ -43,81 +42,85 @@ pub(super) fn pod(number: usize) -> String {
     format!("conclave-{number}")
 }
 
+pub(super) fn upgrade_command(setting: &str) -> String {
+    format!("helm upgrade conclave packaging/helm/conclave --reuse-values --set {setting}")
+}
+
 impl Release {
-    /// Creates the namespace, with the profile `restricted`.
+    /// Creates the namespace, with the profile `restricted`. Its quota refuses each pod without a CPU limit.
     pub(super) fn new(
         api: Api,
-        kubelet: Arc<Kubelet>,
+        nodes: Arc<Nodes>,
+        operator: Operator,
         s3: Option<S3Server>,
-        kubeconfig: &str,
-        programs: &[PathBuf],
-        folder: PathBuf,
     ) -> anyhow::Result<Release> {
-        fs::create_dir_all(folder.join(".kube"))?;
-        fs::copy(kubeconfig, folder.join(".kube/config"))?;
-        symlink(std::path::absolute("packaging")?, folder.join("packaging"))?;
-        fs::write(folder.join("identity.txt"), format!("{}\n", s3::IDENTITY))?;
-        let path = std::env::join_paths(programs.iter().chain(&["/usr/bin".into(), "/bin".into()]))?;
-        let writer = Writer::start(Arc::clone(&kubelet), "conclave-clients");
-        let release = Release { kubelet, writer, s3, replicas: 0, ignores_backup: false, api, folder, path };
         let profile = "pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted";
-        release
-            .shell(&format!("kubectl create namespace {NAMESPACE}\nkubectl label namespace {NAMESPACE} {profile}"))?;
-        release.shell(&format!("kubectl config set-context --current --namespace {NAMESPACE}"))?;
-        release
-            .until("the default service account", || release.api.get("serviceaccounts/default")?.context("none yet"))?;
+        operator.run(&format!(
+            "kubectl create namespace {NAMESPACE}\n\
+             kubectl label namespace {NAMESPACE} {profile}\n\
+             kubectl config set-context --current --namespace {NAMESPACE}\n\
+             kubectl create quota team --hard=limits.cpu=16"
+        ))?;
+        let writer = Writer::start(api.clone(), "conclave-clients");
+        let release = Release { api, nodes, operator, writer, s3, replicas: 0, ignores_backup: false };
+        release.until("the quota and the default service account", || {
+            let quota = release.api.get("resourcequotas/team")?.context("no quota")?;
+            ensure!(quota["status"]["used"].is_object(), "the quota is not in force");
+            release.api.get("serviceaccounts/default")?.context("no account")
+        })?;
         Ok(release)
     }
 
-    /// Runs each line as a command of the operator. Each must succeed.
-    pub(super) fn shell(&self, script: &str) -> anyhow::Result<()> {
-        for line in script.lines() {
-            self.kubelet.note(&format!("$ {line}"));
-            let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("exec {line}")]).current_dir(&self.folder);
-            let ended = run(shell.env_clear().env("PATH", &self.path).env("HOME", &self.folder), "");
-            self.kubelet.check()?;
-            let CommandOutput { success, output, errors, .. } = ended?;
-            ensure!(success && !errors.contains("PodSecurity"), "`{line}` failed:\n{output}{errors}");
-        }
-        Ok(())
-    }
-
-    /// Runs the `sh` blocks below a heading of the manual, as they are. Only `kubectl logs` is left out: it asks a kubelet.
+    /// Runs the commands below a heading of the manual, as they are.
     pub(super) fn follow_manual(&self, heading: &str) -> anyhow::Result<()> {
-        let page = fs::read_to_string(MANUAL)?;
-        let (_, rest) = page
-            .split_once(&format!("# {heading}\n"))
-            .with_context(|| format!("{MANUAL} has no heading {heading:?}"))?;
-        let section = rest.split("\n##").next().unwrap_or_default();
-        let blocks = section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next());
-        let lines = blocks.flat_map(str::lines).filter(|line| !line.starts_with("kubectl logs "));
-        let script = lines.collect::<Vec<_>>().join("\n");
-        ensure!(!script.is_empty(), "{MANUAL} has no commands below {heading:?}");
-        self.shell(&script)
+        self.operator.run(&manual(heading)?)
     }
 
-    pub(super) fn install(&mut self, replicas: usize) -> anyhow::Result<()> {
-        let mut values = json!({ "replicas": replicas, "minReadySeconds": 0 });
+    /// From now on, the successors of these pods stay pending.
+    pub(super) fn cordon(&self, pods: &[usize]) -> anyhow::Result<()> {
+        self.change_nodes("cordon", pods)
+    }
+
+    pub(super) fn uncordon(&self, pods: &[usize]) -> anyhow::Result<()> {
+        self.change_nodes("uncordon", pods)
+    }
+
+    fn change_nodes(&self, verb: &str, pods: &[usize]) -> anyhow::Result<()> {
+        let names = pods.iter().map(|number| self.nodes.name(*number)).collect::<anyhow::Result<Vec<_>>>()?;
+        self.operator.run(&format!("kubectl {verb} {}", names.join(" ")))
+    }
+
+    pub(super) fn install(&mut self, replicas: usize, one_per_node: bool) -> anyhow::Result<()> {
+        let mut values =
+            json!({ "replicas": replicas, "onePerNode": one_per_node, "minReadySeconds": 0, "cpuLimit": 2 });
         if let Some(server) = &self.s3 {
             let keys = format!(
                 "--from-literal=AWS_ACCESS_KEY_ID={} --from-literal=AWS_SECRET_ACCESS_KEY={}",
                 s3::ACCESS_KEY,
                 s3::SECRET_KEY
             );
-            self.shell(&format!("kubectl create secret generic backup-keys {keys}"))?;
+            self.operator.run(&format!("kubectl create secret generic backup-keys {keys}"))?;
             let url = format!("s3://{}/{NAMESPACE}", s3::BUCKET);
             values["backup"] = json!({ "url": url, "endpoint": server.endpoint(), "credentialsSecret": "backup-keys", "recipients": [s3::RECIPIENT] });
         }
-        fs::write(self.folder.join("values.yaml"), values.to_string())?;
-        self.shell("helm install conclave packaging/helm/conclave --values values.yaml")?;
+        fs::write(self.operator.folder.join("values.yaml"), values.to_string())?;
+        self.operator.run("helm install conclave packaging/helm/conclave --values values.yaml")?;
         self.replicas = replicas;
         self.settle()
     }
 
     fn upgrade(&self, setting: &str) -> anyhow::Result<()> {
-        self.shell(&format!("helm upgrade conclave packaging/helm/conclave --reuse-values --set {setting}"))?;
-        self.settle()
+        let begin = Instant::now();
+        self.operator.run(&upgrade_command(setting))?;
+        self.settle()?;
+        self.check_pause(begin)
+    }
+
+    /// Checks that the writes went on during an upgrade that started at `begin`.
+    pub(super) fn check_pause(&self, begin: Instant) -> anyhow::Result<()> {
+        let pause = self.writer.longest_pause(begin);
+        ensure!(pause <= LONGEST_PAUSE, "the upgrade paused writes for {pause:.1?}; the limit is {LONGEST_PAUSE:?}");
+        Ok(())
     }
 
     /// Sets the key `bootstrap.ignore_backup`. Like any change of the configuration, that must restart each pod.
@@ -157,7 +160,7 @@ impl Release {
                 is_complete && status["observedGeneration"] == set["metadata"]["generation"],
                 "the StatefulSet has {status}"
             );
-            ensure!(self.kubelet.endpoints("conclave-clients").len() == self.replicas, "a pod is not ready");
+            ensure!(self.api.endpoints("conclave-clients")?.len() == self.replicas, "a pod is not ready");
             (0..self.replicas).try_for_each(|number| {
                 let status = self.status(number)?;
                 let members = items(&status["members"]);
@@ -170,47 +173,45 @@ impl Release {
             })
         })?;
         self.writer.resume();
-        let goal = self.writer.record().keys.len() + WRITES;
-        self.until("acknowledged writes", || {
-            (self.writer.record().keys.len() >= goal).then_some(()).context("too few")
-        })?;
+        self.wait_for_writes()?;
         self.check_writes()
     }
 
+    pub(super) fn wait_for_writes(&self) -> anyhow::Result<()> {
+        let goal = self.writer.record().keys.len() + WRITES;
+        self.until("acknowledged writes", || (self.writer.record().keys.len() >= goal).then_some(()).context("too few"))
+    }
+
     pub(super) fn check_writes(&self) -> anyhow::Result<()> {
-        (0..self.replicas).try_for_each(|number| self.writer.check(self.host(number)?).with_context(|| pod(number)))
+        (0..self.replicas).try_for_each(|number| self.writer.check(self.address(number)?).with_context(|| pod(number)))
     }
 
-    /// Repeats a check until it succeeds, or the kubelet has failed.
+    /// Repeats a check until it succeeds, or Kubernetes has failed.
     pub(super) fn until<T>(&self, event: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-        let wait = Wait::new(event).interval(Duration::from_millis(250));
-        wait.until(|| self.kubelet.check().map_or_else(|failure| Ok(Err(failure)), |()| check().map(Ok)))?
+        self.operator.note(&format!("waiting for {event}"));
+        let wait = Wait::new(event).timeout(TIMEOUT).interval(Duration::from_millis(500));
+        wait.until(|| self.nodes.check().map_or_else(|failure| Ok(Err(failure)), |()| check().map(Ok)))?
     }
 
-    fn find(&self, number: usize) -> anyhow::Result<(String, Host)> {
-        self.kubelet.find(&pod(number)).with_context(|| format!("{} does not run", pod(number)))
+    /// The pod with this number.
+    pub(super) fn find(&self, number: usize) -> anyhow::Result<Value> {
+        self.api.get(&format!("pods/{}", pod(number)))?.with_context(|| format!("{} is missing", pod(number)))
     }
 
-    pub(super) fn host(&self, number: usize) -> anyhow::Result<Host> {
-        Ok(self.find(number)?.1)
+    pub(super) fn address(&self, number: usize) -> anyhow::Result<Ipv4Addr> {
+        api::address(&self.find(number)?).with_context(|| format!("{} has no address", pod(number)))
     }
 
-    fn uids(&self) -> anyhow::Result<Vec<String>> {
-        (0..self.replicas).map(|number| Ok(self.find(number)?.0)).collect()
+    pub(super) fn uids(&self) -> anyhow::Result<Vec<String>> {
+        (0..self.replicas).map(|number| Ok(api::uid(&self.find(number)?).to_owned())).collect()
     }
 
     /// A member's status. The timeout is short, because the address of a deleted pod never answers.
     pub(super) fn status(&self, number: usize) -> anyhow::Result<Value> {
-        let url = format!("http://{}/status", self.host(number)?.address(ADMIN_PORT));
+        let url = format!("http://{}:{ADMIN_PORT}/status", self.address(number)?);
         let mut response = admin::agent(Duration::from_secs(5)).get(url).call()?;
         let body = response.body_mut().read_to_string()?;
         ensure!(response.status() == 200, "{}: {body}", pod(number));
         Ok(serde_json::from_str(&body)?)
-    }
-}
-
-impl Drop for Release {
-    fn drop(&mut self) {
-        self.kubelet.fail("the run ends");
     }
 }

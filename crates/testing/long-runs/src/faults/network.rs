@@ -103,12 +103,6 @@ pub(crate) fn remove(host: Host) -> anyhow::Result<()> {
     run(Command::new("ip").args(["-batch", "-"]), &format!("link delete {host}\nnetns delete {host}\n")).map(drop)
 }
 
-/// Replaces the rules of a host for the packets that it receives, in one step.
-pub(crate) fn set_rules(host: Host, rules: &[String]) -> anyhow::Result<()> {
-    let rules: String = rules.iter().map(|rule| format!("\nadd rule inet lab input {rule}")).collect();
-    nft(host, &format!("flush chain inet lab input{rules}"))
-}
-
 /// Stops packets at their receiver, so the sender's system reports no error.
 pub(super) fn filter(receiver: Host, senders: &[Host], cut: Cut) -> anyhow::Result<()> {
     let action = match cut {
@@ -123,7 +117,7 @@ pub(super) fn filter(receiver: Host, senders: &[Host], cut: Cut) -> anyhow::Resu
 }
 
 pub(super) fn heal(host: Host) -> anyhow::Result<()> {
-    set_rules(host, &[])
+    nft(host, "flush chain inet lab input")
 }
 
 fn nft(host: Host, script: &str) -> anyhow::Result<()> {
