@@ -83,7 +83,8 @@ them to the cluster at its next start.
 
 One file can serve all members: omit `member`, and set `conclave serve --member NAME` or the environment variable
 `CONCLAVE_MEMBER` on each one (example: [`packaging/kubernetes.yaml`](../packaging/kubernetes.yaml)). `CONCLAVE_JOIN=true` stands for `join = true`.
-With `CONCLAVE_KEEP_QUORUM=true`, a member that gets SIGTERM [serves on while the quorum needs it](kubernetes.md#a-pod-that-stays-terminating). SIGINT stops it at once.
+With `CONCLAVE_KEEP_QUORUM=true`, a member that gets SIGTERM [serves on while the quorum needs it](kubernetes.md#a-pod-that-stays-terminating).
+SIGINT stops it at once.
 `CONCLAVE_LOG` sets the log level: `error`, `warn`, `info` (the default) or `debug`, or one for each module, as in `info,conclave_node=debug`.
 
 `CONCLAVE_CONFIG` stands for `--config` in all commands. A command with `--admin`, or with the `--data` of `conclave dev`, ignores it.

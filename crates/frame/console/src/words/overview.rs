@@ -80,7 +80,8 @@ super::words! {
     stop_waits(members):
         "{members} was asked to stop, and waits because no voter may fail.",
         "{members} 已收到停止请求，但集群无法再失去投票节点，因此仍在等待。";
-    STOP_WAITS_ADVICE: "Bring the missing member back, or stop all members. After a rollback, delete the pod that is not ready.", "请恢复缺失的节点，或停止所有节点。回滚之后，请删除未就绪的 Pod。";
+    STOP_WAITS_ADVICE: "Bring the missing member back, or stop all members. After a rollback, delete the pod that is not ready.",
+        "请恢复缺失的节点，或停止所有节点。回滚之后，请删除未就绪的 Pod。";
     clock_skew(clocks):
         "Clocks differ: {clocks}.",
         "时钟不一致：{clocks}。";
