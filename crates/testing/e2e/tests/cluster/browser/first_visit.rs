@@ -130,7 +130,6 @@ fn the_page_of_nacos_leads_to_a_login_with_tls() {
         &format!("console.tls_key={key}"),
     ]);
     jobs.browser.use_console(&format!("https://{address}/console/"));
-    jobs.browser.devtools("Security.setIgnoreCertificateErrors", &json!({ "ignore": true })).unwrap();
     for words in &WORDS {
         jobs.browser.devtools("Network.clearBrowserCookies", &json!({})).unwrap();
         jobs.open(&format!("login?lang={}", words.language));

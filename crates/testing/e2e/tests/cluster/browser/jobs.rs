@@ -53,6 +53,8 @@ impl Jobs {
         let nacos = nacos::http::Client::new(&ensemble.member("m1").nacos);
         let token = wait_until("a login to Nacos", || nacos.login(PASSWORD).map_err(|error| error.to_string()));
         let mut browser = Browser::start().unwrap();
+        // Chromium does not know the CA of a test.
+        browser.devtools("Security.setIgnoreCertificateErrors", &json!({ "ignore": true })).unwrap();
         // A cluster whose admin address needs an account prints no one-time link.
         match ensemble.fact("console").unwrap() {
             base if base.ends_with('/') => browser.use_console(base),
