@@ -19,7 +19,7 @@ use super::members::{PAUSE, ask, is_healthy, one_may_stop};
 /// How long a member waits without a sign of a quorum. It covers an election, and a name that cluster DNS has cached.
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// What the others' reports mean for this member.
+/// Whether this member may stop, by the other members' reports.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     MayStop,
