@@ -39,6 +39,26 @@ pub(crate) fn kubernetes(root: &Path, without_chart: bool) -> anyhow::Result<Exi
     trial(root, "chart", &[])
 }
 
+/// `cargo xtask systems`: the runner in `systems`, which calls this program again to install packages.
+pub(crate) fn systems(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let mut runner = Command::new("python3");
+    runner.args(["-m", "runner"]).args(arguments).env("PYTHONPATH", root.join("systems"));
+    runner.env("CONCLAVE_XTASK", std::env::current_exe()?).env("PATH", pinned::search_path(root)?);
+    let has_any = |options: &[&str]| options.iter().any(|option| arguments.iter().any(|argument| argument == option));
+    if has_any(&["-h", "--help", "--page"]) {
+        return run(root, &mut runner);
+    }
+    Tool::Utilities.install(root)?;
+    if let Some(server) = std::env::var_os("CONCLAVE_BINARY") {
+        runner.env("CONCLAVE_BINARY", std::path::absolute(server)?);
+    } else if !has_any(&["--original"]) {
+        let profile = std::env::var(PROFILE).unwrap_or_else(|_| "quick".to_owned());
+        build(root, &profile, &["--package", "conclave"])?;
+        runner.env("CONCLAVE_BINARY", cargo::programs(root, &profile)?.join("conclave"));
+    }
+    run(root, &mut runner)
+}
+
 /// `cargo xtask clients`: clients that take minutes to install, or that the tests have in another version.
 pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = built(root, "clients")?;

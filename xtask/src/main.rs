@@ -144,6 +144,16 @@ enum Command {
     },
     /// Test a real ClickHouse (PyPI, 180 MB) with three members as its Keeper while leaders are killed
     Clickhouse,
+    /// Run real systems such as HDFS, Vault and Celery on three members while leaders are killed (see `--help`)
+    #[command(disable_help_flag = true)]
+    Systems {
+        /// Names of systems, and options of the runner
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Install packages for `systems`, and print their folder
+    #[command(hide = true)]
+    Install { registry: pinned::on_demand::Registry, pins: Vec<String> },
     /// Inject the same faults into Conclave and the originals, in network namespaces; needs root (see `-- --help`)
     Faults {
         /// Test the server of this commit instead
@@ -208,6 +218,11 @@ fn main() -> ExitCode {
         Command::Kubernetes { without_chart } => long::kubernetes(&root(), without_chart),
         Command::Chart { arguments } => long::trial(&root(), "chart", &arguments),
         Command::Clickhouse => long::clickhouse(&root()),
+        Command::Systems { arguments } => long::systems(&root(), &arguments),
+        Command::Install { registry, pins } => pinned::on_demand::install(&root(), registry, &pins).map(|folder| {
+            screen::say(&folder.to_string_lossy());
+            ExitCode::SUCCESS
+        }),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),
         Command::Portable => portable::run(&root()),
@@ -232,7 +247,8 @@ fn scripts() -> BTreeSet<String> {
     let xtask = Arguments::command();
     let benchmarks = xtask.find_subcommand("bench").into_iter().flat_map(clap::Command::get_subcommands);
     let benchmarks = benchmarks.map(|benchmark| format!("bench {}", benchmark.get_name()));
-    xtask.get_subcommands().map(|command| command.get_name().to_owned()).chain(benchmarks).collect()
+    let shown = xtask.get_subcommands().filter(|command| !command.is_hide_set());
+    shown.map(|command| command.get_name().to_owned()).chain(benchmarks).collect()
 }
 
 /// The repository's root.

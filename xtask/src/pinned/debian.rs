@@ -190,45 +190,47 @@ impl Packages {
     /// Unpacks the packages if they are missing, and returns their folder.
     pub(crate) fn unpack(&self, root: &Path) -> anyhow::Result<PathBuf> {
         let unpacked = folder(root).join("debian").join(self.name);
-        install_once(&unpacked, &self.packages.join(" "), || {
-            let archives = unpacked.join("archives");
-            fs::create_dir_all(archives.join("partial"))?;
-            self.download(root, &archives)
-                .context("these packages are those of Debian 12: apt must have its sources")?;
-            for entry in fs::read_dir(&archives)? {
-                let archive = entry?.path();
-                if archive.extension().is_some_and(|extension| extension == "deb") {
-                    must_succeed(Command::new("dpkg-deb").arg("--extract").arg(archive).arg(&unpacked))?;
-                }
-            }
-            Ok(fs::remove_dir_all(archives)?)
-        })?;
+        extract(root, &unpacked, self.packages, self.has_dependencies)?;
         self.programs.iter().try_for_each(|program| write_launcher(root, self.name, program))?;
         Ok(unpacked)
     }
+}
 
-    fn download(&self, root: &Path, archives: &Path) -> anyhow::Result<()> {
-        let state = folder(root).join("debian/apt");
-        let _lock = locked(&state)?;
-        fs::create_dir_all(state.join("lists/partial"))?;
-        let configuration = state.join("apt.conf");
-        let folders =
-            format!("Dir::State::lists {:?};\nDir::Cache {state:?};\nDir::Log {state:?};", state.join("lists"));
-        let caches = "Dir::Cache::pkgcache \"pkgcache.bin\";\nDir::Cache::srcpkgcache \"\";";
-        fs::write(&configuration, format!("{folders}\n{caches}\nDir::Cache::archives {archives:?};{APT}"))?;
-        let apt = || {
-            let mut apt = Command::new("apt-get");
-            apt.args(["-qq", "--config-file"]).arg(&configuration).current_dir(archives);
-            apt
-        };
-        must_succeed(apt().arg("update"))?;
-        if self.has_dependencies {
-            must_succeed(
-                apt().args(["install", "--download-only", "--reinstall", "--allow-downgrades"]).args(self.packages),
-            )
-        } else {
-            must_succeed(apt().arg("download").args(self.packages))
+/// Unpacks these packages into a folder, unless it has them.
+pub(super) fn extract(root: &Path, unpacked: &Path, packages: &[&str], has_dependencies: bool) -> anyhow::Result<()> {
+    install_once(unpacked, &packages.join(" "), || {
+        let archives = unpacked.join("archives");
+        fs::create_dir_all(archives.join("partial"))?;
+        download(root, &archives, packages, has_dependencies)
+            .context("these packages are those of Debian 12: apt must have its sources")?;
+        for entry in fs::read_dir(&archives)? {
+            let archive = entry?.path();
+            if archive.extension().is_some_and(|extension| extension == "deb") {
+                must_succeed(Command::new("dpkg-deb").arg("--extract").arg(archive).arg(unpacked))?;
+            }
         }
+        Ok(fs::remove_dir_all(archives)?)
+    })
+}
+
+fn download(root: &Path, archives: &Path, packages: &[&str], has_dependencies: bool) -> anyhow::Result<()> {
+    let state = folder(root).join("debian/apt");
+    let _lock = locked(&state)?;
+    fs::create_dir_all(state.join("lists/partial"))?;
+    let configuration = state.join("apt.conf");
+    let folders = format!("Dir::State::lists {:?};\nDir::Cache {state:?};\nDir::Log {state:?};", state.join("lists"));
+    let caches = "Dir::Cache::pkgcache \"pkgcache.bin\";\nDir::Cache::srcpkgcache \"\";";
+    fs::write(&configuration, format!("{folders}\n{caches}\nDir::Cache::archives {archives:?};{APT}"))?;
+    let apt = || {
+        let mut apt = Command::new("apt-get");
+        apt.args(["-qq", "--config-file"]).arg(&configuration).current_dir(archives);
+        apt
+    };
+    must_succeed(apt().arg("update"))?;
+    if has_dependencies {
+        must_succeed(apt().args(["install", "--download-only", "--reinstall", "--allow-downgrades"]).args(packages))
+    } else {
+        must_succeed(apt().arg("download").args(packages))
     }
 }
 

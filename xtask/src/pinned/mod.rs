@@ -4,6 +4,7 @@
 pub(crate) mod debian;
 pub(crate) mod eureka;
 pub(crate) mod nacos;
+pub(crate) mod on_demand;
 pub(crate) mod placement;
 pub(crate) mod redis;
 mod tool;
@@ -306,7 +307,7 @@ pub(crate) fn librdkafka(root: &Path) -> anyhow::Result<PathBuf> {
 }
 
 /// The folder with these jars and all that they need.
-fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
+fn copied(folder: &Path, wanted: &[(&str, &str, &str)]) -> anyhow::Result<PathBuf> {
     let jars = folder.join("jars");
     install_once(folder, &format!("{wanted:?}"), || {
         std::fs::write(folder.join("pom.xml"), project(wanted))?;
@@ -320,13 +321,18 @@ fn copied(folder: &Path, wanted: &[Jar]) -> anyhow::Result<PathBuf> {
     Ok(jars)
 }
 
-/// A Maven project that depends on these jars.
-fn project(wanted: &[Jar]) -> String {
-    let dependency = |(group, name, version): &Jar| {
+/// A Maven project that depends on these jars. Each ` !GROUP:NAME` behind a version excludes a dependency.
+fn project(wanted: &[(&str, &str, &str)]) -> String {
+    let exclusion = |(group, name): (&str, &str)| {
+        format!("<exclusion><groupId>{group}</groupId><artifactId>{name}</artifactId></exclusion>")
+    };
+    let dependency = |(group, name, version): &(&str, &str, &str)| {
+        let (version, excluded) = version.split_once(" !").unwrap_or((version, ""));
+        let exclusions: String = excluded.split(" !").filter_map(|jar| jar.split_once(':')).map(exclusion).collect();
         let (name, classifier) = name.split_once(':').unwrap_or((name, ""));
         format!(
             "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version>\
-             <classifier>{classifier}</classifier></dependency>\n"
+             <classifier>{classifier}</classifier><exclusions>{exclusions}</exclusions></dependency>\n"
         )
     };
     format!(

@@ -1,0 +1,61 @@
+"""The process of one trial, in namespaces of its own. All ports are free, no other host can be reached, and no process outlives it."""
+
+import json
+import runpy
+import socket
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from .coordinators import ORIGINALS, Conclave
+from .processes import call, write
+from .trial import System, Trial
+
+TESTS = Path(__file__).resolve().parent.parent / "tests"
+
+# A variant is one of these, or a value of `limits.memory_bytes`.
+DEFAULT = "default"
+ORIGINAL = "original"
+
+TRIAL_SECONDS_MAX = 1800
+
+
+def load(name: str) -> tuple[System, Callable[[Trial], None]]:
+    names = runpy.run_path(str(TESTS / f"{name}.py"))
+    return names["SYSTEM"], names["run"]
+
+
+def run(name: str, variant: str, folder: Path) -> tuple[bool, list[str]]:
+    """Returns whether the trial passed, and the steps that it began."""
+    namespaces = ["unshare", "--map-root-user", "--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    variables = ["env", f"PYTHONPATH={TESTS.parent}", f"HOME={folder}", f"TMPDIR={folder}"]
+    command = [*variables, *namespaces, sys.executable, "-m", __name__, name, variant]
+    try:
+        has_passed = subprocess.run(command, check=False, cwd=folder, timeout=TRIAL_SECONDS_MAX).returncode == 0
+    except subprocess.TimeoutExpired:
+        print(f"  the trial timed out after {TRIAL_SECONDS_MAX} s")
+        has_passed = False
+    steps = folder / "steps.json"
+    return has_passed, json.loads(steps.read_text()) if steps.exists() else []
+
+
+def main(name: str, variant: str) -> None:
+    call("ip", "link", "set", "lo", "up")
+    # Servers announce their host's name, which must resolve here.
+    socket.sethostname("localhost")
+    system, steps = load(name)
+    if variant == ORIGINAL:
+        trial = Trial(system, ORIGINALS[system.protocol](system.original_settings))
+    else:
+        memory = {} if variant == DEFAULT else {"limits.memory_bytes": variant}
+        trial = Trial(system, Conclave({**system.settings, **memory}))
+    try:
+        steps(trial)
+        trial.check_coordinator()
+    finally:
+        write("steps.json", json.dumps(trial.steps))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
