@@ -242,6 +242,7 @@ impl Handle {
         if request.len() > limit {
             let (bytes, limit) = (request.len() as u64, limit as u64);
             self.break_off(stream);
+            self.note_limit("limits.request_bytes");
             return Pending::failed(Failure::NotApplied(Reason::TooLarge { bytes, limit }));
         }
         let weight = request.len();

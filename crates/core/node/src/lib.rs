@@ -25,8 +25,8 @@ mod timings;
 mod traffic;
 
 pub use activity::{
-    ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, Counts, Meter, OpenConnection, Operation, RecentActivity,
-    RequestStages, SLOWEST_MAX, SlowOutcome, SlowRequest, WatchCount,
+    ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, Counts, LimitRefusal, LimitRefusals, Meter, OpenConnection,
+    Operation, RecentActivity, RequestStages, SLOWEST_MAX, SlowOutcome, SlowRequest, WatchCount,
 };
 pub use applied::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
 pub use handle::{Changed, Handle, Renewed, Reply, View};

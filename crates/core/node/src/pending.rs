@@ -47,7 +47,12 @@ impl<T> Pending<T> {
             Ok(receiver) => {
                 Pending { state: PendingState::Waiting(receiver), convert, cutoff, stopwatch, is_answered: false }
             }
-            Err(failure) => Pending::failed(failure),
+            Err(failure) => {
+                if let Some(stopwatch) = stopwatch {
+                    stopwatch.refuse(&failure);
+                }
+                Pending::failed(failure)
+            }
         }
     }
 

@@ -5,16 +5,19 @@
 //! |---|---|
 //! | `meter` | the counters of one connection |
 //! | `connections` | all meters, and their counts of the last minute |
+//! | `refusals` | the limits that have refused clients |
 //! | `stopwatch` | the time of one request, by stage |
 //! | `slowest` | a bounded list of the slowest items of an hour |
 //!
-//! A request takes no lock here unless it is slow.
+//! A request takes no lock here unless it is slow, or a limit refuses it.
 
 mod connections;
 mod meter;
+mod refusals;
 mod slowest;
 mod stopwatch;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -23,6 +26,7 @@ use member::{EntryTrace, Histogram, SharedHistogram};
 use self::connections::Connections;
 pub use self::connections::{ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, OpenConnection, RecentActivity};
 pub use self::meter::{Counts, Meter, WatchCount};
+pub use self::refusals::{LimitRefusal, LimitRefusals};
 pub use self::slowest::SLOWEST_MAX;
 use self::slowest::Slowest;
 pub use self::stopwatch::{Operation, RequestStages, SlowOutcome, SlowRequest};
@@ -35,6 +39,7 @@ pub(crate) struct Activity {
     threshold: Duration,
     submissions: SharedHistogram,
     connections: Mutex<Connections>,
+    refusals: Mutex<BTreeMap<ProtocolId, LimitRefusals>>,
     requests: Mutex<Slowest<SlowRequest>>,
     entries: Mutex<Slowest<EntryTrace>>,
 }
@@ -46,6 +51,7 @@ impl Activity {
             threshold,
             submissions: SharedHistogram::default(),
             connections: Mutex::new(Connections::new(now)),
+            refusals: Mutex::default(),
             requests: Mutex::new(Slowest::new(now)),
             entries: Mutex::new(Slowest::new(now)),
         })

@@ -162,6 +162,9 @@ impl Stopwatch {
 
     /// The connection takes the answer. Without `progress` the member was quick, so the request waited for a thread.
     pub(crate) fn stop(&self, failure: Option<&Failure>, progress: Option<&Progress>) {
+        if let Some(failure) = failure {
+            self.meter.note_failure(failure);
+        }
         let ended = Instant::now();
         let took = ended.saturating_duration_since(self.began);
         if let Some((_, activity)) = self.meter.member.get().filter(|_| self.is_write) {
@@ -177,6 +180,11 @@ impl Stopwatch {
             entry: progress.and_then(|progress| progress.entry),
             ..request
         });
+    }
+
+    /// The inbox has refused the request.
+    pub(crate) fn refuse(&self, failure: &Failure) {
+        self.meter.note_failure(failure);
     }
 
     /// The connection does not wait for the answer any more.
