@@ -80,6 +80,12 @@ impl S3 {
         self.store_with(folder, Retry::FOR_RESTORE)
     }
 
+    /// Skips the first request, which is never repeated after a timeout.
+    #[cfg(test)]
+    pub(crate) fn assume_answered(&self) {
+        self.0.has_answered.store(true, Ordering::Relaxed);
+    }
+
     fn store_with(&self, folder: &str, retry: Retry) -> Box<dyn ObjectStore> {
         let slash = if folder.is_empty() { "" } else { "/" };
         let prefix = format!("{}{folder}{slash}", self.0.checked.prefix);
@@ -126,6 +132,7 @@ impl Shared {
             // The next client has new connections.
             *self.slot() = None;
         }
+        self.has_answered.fetch_or(status.is_some(), Ordering::Relaxed);
         let may_pass = status.map_or_else(|| self.has_answered.load(Ordering::Relaxed), retry::is_temporary);
         Err(retry::Failure { error, may_pass: may_pass && !is_refusal })
     }

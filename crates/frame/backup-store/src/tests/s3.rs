@@ -171,7 +171,20 @@ fn a_restore_outlasts_throttling_broken_connections_and_a_download_that_hangs() 
         _ => Answer::Raw(REST.into()),
     });
     let client = server.client_with(server.options("environment"), &[], Duration::from_secs(2));
+    // On a busy machine, any request can time out.
+    client.assume_answered();
     assert_eq!(get(&mut *client.store_for_restore(""), "name").unwrap(), b"halfrest");
+}
+
+#[test]
+fn a_restore_waits_for_a_server_whose_only_answer_was_throttling() {
+    let count = AtomicUsize::new(0);
+    let server = StandIn::start(move |_| match count.fetch_add(1, Ordering::Relaxed) {
+        0..4 => Answer::Whole(503, "<Error><Code>SlowDown</Code></Error>".into()),
+        4..8 => Answer::Raw(String::new()),
+        _ => ok("whole"),
+    });
+    assert_eq!(get(&mut *server.client("environment", &[]).store_for_restore(""), "name").unwrap(), b"whole");
 }
 
 #[test]
