@@ -209,3 +209,17 @@ fn a_cause_in_words_gets_no_advice_to_ask_why() {
     let shown = screen(&[answer(2, &[1, 2, 3], Summary::default().figure("things", 1_u64).problem(problem))]);
     assert!(shown.contains("(no key fits)") && !shown.contains("conclave why"), "{shown}");
 }
+
+#[test]
+fn refusals_add_up_by_limit_with_the_clients_of_all_members() {
+    let answers = [(1, "a.key"), (2, "b.key"), (3, "a.key")].map(|(id, limit)| {
+        let mut problem = Problem::warning("limit_refusals", limit, "Raise it.").local();
+        problem.limit = Some(limit.to_owned());
+        problem.add(|| format!("10.0.0.{id}"));
+        answer(id, &[1, 2, 3], Summary::default().problem(problem))
+    });
+    let shown = screen(&answers);
+    for line in ["a.key: 2 (last clients: 10.0.0.1, 10.0.0.3), on m1, m3", "b.key: 1 (last clients: 10.0.0.2), on m2"] {
+        assert!(shown.contains(line), "{shown}");
+    }
+}

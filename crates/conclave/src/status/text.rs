@@ -128,7 +128,9 @@ fn problem(open: &OpenProblem, style: Style) -> String {
     let OpenProblem { protocol, problem, members } = open;
     let mut line = protocol.as_ref().map_or_else(String::new, |protocol| format!("{protocol}: "));
     let _ = write!(line, "{}: {}", problem.text, problem.count);
-    if !problem.subjects.is_empty() {
+    if problem.limit.is_some() && !problem.subjects.is_empty() {
+        let _ = write!(line, " (last clients: {})", problem.subjects.join(", "));
+    } else if !problem.subjects.is_empty() {
         let more = if problem.count > problem.subjects.len() as u64 { ", …" } else { "" };
         let _ = write!(line, " ({}{more})", problem.subjects.join(", "));
     }

@@ -15,6 +15,9 @@ pub(crate) struct ClientsReport {
     /// The most connections of all protocols: the configured limit, or what the open files allow.
     pub(crate) client_connections_limit: u64,
     pub(crate) client_memory_limit_bytes: u64,
+    /// Refusals since the start, by protocol and limit.
+    #[serde(skip)]
+    pub(crate) limit_refusals: BTreeMap<(&'static str, String), u64>,
 }
 
 /// One protocol or port. Counters run since the start.
@@ -67,8 +70,15 @@ impl ClientsReport {
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
         clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));
         clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));
+        let mut limit_refusals = BTreeMap::new();
+        for protocol in admin.all_protocols() {
+            for refusal in crate::refusals::all(member, protocol) {
+                *limit_refusals.entry((protocol.scope.name, refusal.limit)).or_insert(0_u64) += refusal.total;
+            }
+        }
         ClientsReport {
             clients,
+            limit_refusals,
             client_connections_limit: admin.connection_limit as u64,
             client_memory_limit_bytes: member.limits().client_memory_bytes as u64,
         }

@@ -13,6 +13,7 @@
 //! | `metrics` | `/metrics` |
 //! | `activity` | `/clients` and `/slow` |
 //! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
+//! | `refusals` | the limits that have refused clients, as problems |
 //! | `item_clients` | the clients of one item, for the console |
 //! | `protocols`, `summary` | calls into a protocol, on its own threads |
 //! | `mount`, `local` | routes that the program adds, and the calls that they may use |
@@ -59,6 +60,7 @@ pub mod preview;
 mod probe;
 mod problems;
 mod protocols;
+mod refusals;
 mod report;
 mod routes;
 mod shell;

@@ -133,16 +133,20 @@ fn by_protocol(page: &mut Families, report: &ClientsReport) {
         let series = report.clients.iter().map(|(protocol, usage)| (label("protocol", protocol), value(usage)));
         page.add(kind, name, help, series);
     }
+    let labels = |protocol: &str, limit: &str| [label("protocol", protocol), label("limit", limit)].join(",");
+    let refusals = report.limit_refusals.iter().map(|((protocol, limit), total)| (labels(protocol, limit), *total));
+    page.add(MetricType::Counter, "limit_refusals", "Requests and connections that a limit refused", refusals);
 }
 
 fn problems(page: &mut Families, view: &ViewReport) {
     let of_protocols = view.protocols.iter().map(|protocol| (protocol.name.as_str(), &protocol.summary.problems));
-    let mut series = Vec::new();
+    // Several limits have problems of one kind.
+    let mut series = std::collections::BTreeMap::<String, u64>::new();
     for (protocol, problems) in std::iter::once(("", &view.problems)).chain(of_protocols) {
         for problem in problems {
             let severity = problem.severity.name();
             let labels = [label("protocol", protocol), label("kind", &problem.kind), label("severity", severity)];
-            series.push((labels.join(","), problem.count));
+            *series.entry(labels.join(",")).or_default() += problem.count;
         }
     }
     page.add(MetricType::Gauge, "problems", "Cases of each problem that conclave status lists", series);

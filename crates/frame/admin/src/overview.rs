@@ -334,13 +334,22 @@ impl OpenProblems {
     fn add(&mut self, protocol: Option<&str>, member: &str, problems: &[Problem], is_current: bool) {
         for problem in problems.iter().filter(|problem| problem.is_local || is_current) {
             let members = Vec::from_iter(problem.is_local.then(|| member.to_owned()));
-            let is_same =
-                |open: &&mut OpenProblem| open.protocol.as_deref() == protocol && open.problem.kind == problem.kind;
+            let is_same = |open: &&mut OpenProblem| {
+                open.protocol.as_deref() == protocol
+                    && open.problem.kind == problem.kind
+                    && open.problem.limit == problem.limit
+            };
             match self.0.iter_mut().find(is_same) {
                 Some(open) => {
                     open.problem.count = open.problem.count.saturating_add(problem.count);
                     open.members.extend(members);
                     open.members.sort();
+                    if problem.limit.is_some() {
+                        open.members.dedup();
+                        open.problem.subjects.extend_from_slice(&problem.subjects);
+                        open.problem.subjects.sort();
+                        open.problem.subjects.dedup();
+                    }
                 }
                 None => self.0.push(OpenProblem {
                     protocol: protocol.map(str::to_owned),

@@ -105,6 +105,7 @@ impl ViewReport {
             };
             if let Some(protocol) = &slot.protocol {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
+                summary.problems.extend(crate::refusals::problems(member, protocol));
             }
             let (name, title) = (slot.name().to_owned(), slot.component.title.to_owned());
             let connections = slot.scope.connections.open() as u64;
@@ -137,7 +138,7 @@ impl ViewReport {
         self
     }
 
-    /// The subjects of a protocol's problems are names of users' data.
+    /// The subjects of a protocol's problems are names of users' data, or clients.
     #[must_use]
     pub fn for_role(mut self, role: Role) -> ViewReport {
         if role < Role::Reader {

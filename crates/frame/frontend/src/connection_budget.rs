@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+/// The configuration key of the budget. The limit on open files can lower it.
+pub const KEY: &str = "limits.client_connections";
+
 /// The connections of one member.
 #[derive(Clone, Debug)]
 pub struct ConnectionBudget {
@@ -93,6 +96,12 @@ impl ConnectionShare {
     /// Counts a refused connection.
     pub(crate) fn count_refusal(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The step that gives the budget more room, as a sentence without its full stop.
+    #[must_use]
+    pub fn remedy(&self) -> &'static str {
+        self.budget.remedy
     }
 
     /// The log line for a refused connection.

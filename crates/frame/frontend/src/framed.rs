@@ -121,7 +121,11 @@ impl FramedConnection {
         // The read is tried first, so bytes that came while the member stood still are in time.
         match timeout_at(deadline, self.fill()).await {
             Ok(filled) => Ok(filled?),
-            Err(_) if self.is_waiting() => Err(self.late("limits.client_memory_bytes had no room for a request")),
+            Err(_) if self.is_waiting() => {
+                self.connection.meter.note_limit("limits.client_memory_bytes");
+                Err(self.late("limits.client_memory_bytes had no room for a request"))
+            }
+            // Port scanners and dead clients end here too, so no refusal is noted.
             Err(_) => Err(self.late("the client did not send its whole request")),
         }
     }
@@ -175,11 +179,22 @@ impl FramedConnection {
             if let Some(result) = poll_once(written.as_mut()).await {
                 return Ok(result?);
             }
-            let unread = |reason| Closed::Limit(format!("the client does not read its answers: {reason}"));
-            let _charge = charge(&self.share).map_err(unread)?;
-            timeout(self.timeout, written).await
+            match charge(&self.share) {
+                Ok(_charge) => Ok(timeout(self.timeout, written).await),
+                Err(reason) => Err(reason),
+            }
         };
-        Ok(sent.map_err(|_| self.late("the client did not read its answer"))??)
+        match sent {
+            Ok(Ok(result)) => Ok(result?),
+            Ok(Err(_)) => {
+                self.connection.meter.note_limit(&format!("{}.receive_timeout", self.section));
+                Err(self.late("the client did not read its answer"))
+            }
+            Err(reason) => {
+                self.connection.meter.note_limit("limits.client_memory_bytes");
+                Err(Closed::Limit(format!("the client does not read its answers: {reason}")))
+            }
+        }
     }
 
     fn late(&self, cause: &str) -> Closed {

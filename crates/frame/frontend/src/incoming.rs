@@ -190,6 +190,8 @@ impl Incoming {
             Err(error) => {
                 if let Some(scope) = &self.scope {
                     scope.connections.count_refusal();
+                    let key = format!("{}.{}", scope.name, error.limit);
+                    scope.refused_connections.note(Instant::now(), &key, client.ip(), None);
                 }
                 refused(&|| error.to_string());
                 return None;
@@ -199,6 +201,7 @@ impl Incoming {
             scope.paths.accepted(client.ip());
             permit.budget = scope.connections.admit();
             if permit.budget.is_none() {
+                scope.refused_connections.note(Instant::now(), crate::connection_budget::KEY, client.ip(), None);
                 refused(&|| scope.connections.refusal(scope.name));
                 return None;
             }
@@ -403,6 +406,8 @@ mod tests {
         let permits = [1, 2, 3].map(|port| incoming.permit(SocketAddr::from(([127, 0, 0, 1], port))));
         assert_eq!(permits.each_ref().map(Option::is_some), [true, false, false]);
         assert_eq!((share.open(), share.refused()), (1, 2));
+        let noted = incoming.scope.as_ref().unwrap().refused_connections.read().remove(0);
+        assert_eq!((noted.limit.as_str(), noted.count), ("test.connections_per_address", 2));
     }
 
     #[tokio::test]

@@ -58,7 +58,7 @@ impl ConnectionPermit {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many connections: {limit} = {value}")]
 pub struct TooManyConnections {
-    limit: &'static str,
+    pub(crate) limit: &'static str,
     value: usize,
 }
 

@@ -24,6 +24,8 @@ pub struct Scope {
     pub name: &'static str,
     /// Its share of the connections of all protocols.
     pub connections: Arc<ConnectionShare>,
+    /// The connections that a limit has refused. They have no meter.
+    pub refused_connections: node::LimitRefusals,
     /// The paths to its clients.
     pub paths: ClientPaths,
     /// How long a new connection may be silent.
@@ -59,6 +61,7 @@ impl Scope {
         Arc::new(Scope {
             name,
             connections,
+            refused_connections: node::LimitRefusals::default(),
             paths: ClientPaths::default(),
             first_byte_timeout,
             logins,

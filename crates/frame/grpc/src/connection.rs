@@ -315,6 +315,7 @@ impl<H: Handler> Task<H> {
             return;
         }
         let Settings { section, max_waiting_request_bytes: limit, .. } = self.server.settings;
+        self.account.note_limit(&format!("{section}.max_waiting_request_bytes"));
         tracing::warn!(
             client = %self.socket.client(),
             calls = streams.len(),

@@ -38,6 +38,7 @@ const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r
 /// Serves a connection until it ends, or the member stops and its request is answered.
 pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl Handler, shutdown: Receiver<bool>) {
     let Ok(_permit) = server.http1_permits.try_acquire() else {
+        socket.meter().note_limit("limits.client_memory_bytes");
         // To close a socket with unread bytes discards what the client has not received yet.
         let refuse = async {
             socket.write_all(REFUSAL).await?;
@@ -75,8 +76,9 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         // The connection comes first: `stalled` looks at the result of its last write.
         biased;
         ended = &mut connection => ended,
-        () = stalled(handler.account(), server.settings.unread_timeout) => return server.log_stalled(address),
+        () = stalled(handler.account(), server.settings.unread_timeout) => return server.note_stalled(&meter),
         () = outgrown(&intake, head_bytes, &server.http1_permits) => {
+            meter.note_limit("limits.client_memory_bytes");
             return tracing::debug!(%address, "a connection is closed: limits.client_memory_bytes has no room for its long head");
         }
         () = gate.before(wait_for_shutdown(shutdown)) => {

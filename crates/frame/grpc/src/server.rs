@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use frontend::{Connection, Incoming, serve_connections};
-use node::LogThrottle;
+use node::{LogThrottle, Meter};
 use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
@@ -63,7 +63,9 @@ impl Server {
         }
     }
 
-    pub(crate) fn log_stalled(&self, client: SocketAddr) {
+    pub(crate) fn note_stalled(&self, meter: &Meter) {
+        meter.note_limit("limits.client_memory_bytes");
+        let client = meter.address;
         let Settings { section, unread_timeout, .. } = self.settings;
         tracing::warn!(
             %client,
@@ -95,6 +97,7 @@ pub async fn serve<H: Handler>(
     let serve_one = move |connection: Connection| {
         let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
         let account = Arc::clone(handler.account());
+        account.set_meter(&connection.meter);
         let socket = Socket::new(connection, &traffic, Arc::clone(&account));
         async move {
             tokio::select! {

@@ -62,6 +62,7 @@ async fn collect(
 ) -> Result<(Bytes, Option<Reserved>), BodyError> {
     let BodyLimits { section, max_request_bytes: limit, copies, .. } = limits;
     let too_large = |bytes: usize| {
+        account.note_limit(&format!("{section}.max_request_bytes"));
         BodyError::TooLarge(format!(
             "the request has {bytes} bytes or more, and {section}.max_request_bytes is {limit}: raise it"
         ))

@@ -129,6 +129,11 @@ super::words! {
         "The leader {members} cannot reach brokers or servers that other members reach.",
         "领导者 {members} 无法访问其他节点可以访问的 Broker 或服务器。";
     CANNOT_REACH_ADVICE: "Check the leader's network and firewall.", "请检查领导者的网络和防火墙。";
+    limit_refusals(limit, cases, members): "Refusals by {limit}: {cases}, on {members}.", "因 {limit} 被拒绝 {cases} 次，位于 {members}。";
+    last_clients(problem, clients): "{problem} Last clients: {clients}.", "{problem}最近的客户端：{clients}。";
+    LIMIT_ADVICE:
+        "Raise the limit on all members if it has a key, or change the client. The warning ends an hour after the last refusal.",
+        "如果该限制有配置项，请在所有节点上调高，或者修改客户端。最后一次拒绝的一小时后，此警告消失。";
     clients_silent(members):
         "Most clients of {members} stopped answering without closing their connections.",
         "{members} 的多数客户端已无响应，且未关闭连接。";

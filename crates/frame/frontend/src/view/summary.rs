@@ -12,7 +12,7 @@ const SUBJECTS_MAX: usize = 3;
 pub struct Summary {
     /// Figures of the replicated state. They fit on one line, and have no names of users' data.
     pub figures: Fields,
-    /// Open problems, one of each kind.
+    /// Open problems, one of each kind and [limit](Problem::limit).
     pub problems: Vec<Problem>,
 }
 
@@ -83,6 +83,9 @@ pub struct Problem {
     /// The subjects are causes in words instead, which `conclave why` does not take.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lists_causes: bool,
+    /// The limit that has refused clients. The subjects are then these clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<String>,
     /// Only this member knows it. Other problems follow from the replicated state.
     pub is_local: bool,
     /// The cluster itself fails at its work. Other problems of a protocol are those of its applications, brokers or workers.
@@ -108,6 +111,7 @@ impl Problem {
             advice: cut(advice),
             subjects: Vec::new(),
             lists_causes: false,
+            limit: None,
             is_local: false,
             is_of_cluster: false,
         }

@@ -14,13 +14,13 @@ mod resident;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 use bytes::Bytes;
-use node::{Charge, LogThrottle, Memory, ProtocolId, Share};
+use node::{Charge, LogThrottle, Memory, Meter, ProtocolId, Share};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::Status;
@@ -57,6 +57,8 @@ pub struct Account {
     budget: Arc<Budget>,
     share: Share,
     client: SocketAddr,
+    /// It is weak, because the details of a meter may hold this account.
+    meter: OnceLock<Weak<Meter>>,
     resident: Mutex<usize>,
     streams: AtomicUsize,
     waiting: AtomicUsize,
@@ -101,6 +103,7 @@ impl Budget {
             budget: Arc::clone(self),
             share,
             client,
+            meter: OnceLock::new(),
             resident: Mutex::new(0),
             streams: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
@@ -191,8 +194,20 @@ impl Account {
         self.streams.store(count, Ordering::Relaxed);
     }
 
+    pub(crate) fn set_meter(&self, meter: &Arc<Meter>) {
+        self.meter.get_or_init(|| Arc::downgrade(meter));
+    }
+
+    /// [`Meter::note_limit`] for this connection.
+    pub fn note_limit(&self, limit: &str) {
+        if let Some(meter) = self.meter.get().and_then(Weak::upgrade) {
+            meter.note_limit(limit);
+        }
+    }
+
     /// Counts and logs that it got no resident memory. Returns the protocol's status for that.
     pub(crate) fn refuse(&self) -> Status {
+        self.note_limit("limits.client_memory_bytes");
         self.budget.refusals.fetch_add(1, Ordering::Relaxed);
         if self.budget.refusal_lines.allows(std::time::Instant::now()) {
             let (client, held_bytes, streams) = (self.client, self.resident_bytes(), self.streams());

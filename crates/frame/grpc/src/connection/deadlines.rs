@@ -102,7 +102,7 @@ impl<H: Handler> Task<H> {
         }
         let (is_blocked, unread) = (self.account.is_blocked(), self.http2.waiting_with(SMALL_BYTES));
         if is_blocked || !unread.is_empty() {
-            self.server.log_stalled(self.socket.client());
+            self.server.note_stalled(self.socket.meter());
         }
         for stream in unread {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);

@@ -73,6 +73,7 @@ impl<S: Service> Link<'_, S> {
                 // An unread reply may need the whole share.
                 drop(charge);
                 if let Some(reply) = reply {
+                    self.note_limit(&reply);
                     self.put_messages().await?;
                     self.put(reply).await?;
                 }
@@ -112,9 +113,24 @@ impl<S: Service> Link<'_, S> {
         let too_large = |limit: String| ProtocolError::new(format!("the command is too large: the limit is {limit}"));
         take_command(&mut self.output.framed, scanner, limit, self.client.member.share()).map_err(|cause| match cause {
             Unreadable::Invalid(error) => error,
-            Unreadable::TooLarge if is_admitted => too_large(format!("{}.max_request_bytes = {limit}", options.name)),
+            Unreadable::TooLarge if is_admitted => {
+                let key = format!("{}.max_request_bytes", options.name);
+                self.client.member.note_limit(&key);
+                too_large(format!("{key} = {limit}"))
+            }
             Unreadable::TooLarge => too_large(format!("{limit} bytes before AUTH")),
         })
+    }
+
+    /// Notes the limit that a reply names. An error has a number in place of the key if its limit is fixed.
+    fn note_limit(&self, reply: &Value) {
+        let Value::Error(error) = reply else { return };
+        match error.split_once("the limit is ") {
+            Some((_, limit)) if limit.starts_with(|first: char| first.is_ascii_digit()) => {
+                self.client.member.note_limit("a fixed limit that the error names");
+            }
+            _ => self.client.member.note_limit_in(error, S::LIMITS),
+        }
     }
 
     /// The reply to a command. `None`: the command has sent its own replies.
@@ -217,6 +233,7 @@ impl<S: Service> Link<'_, S> {
         match answer {
             Answer::Reply(reply) => Ok(Some(reply)),
             Answer::Reserved(reply, charge) => {
+                self.note_limit(&reply);
                 self.put_messages().await?;
                 self.output.put_reserved(reply, self.client.version, charge).await?;
                 Ok(None)

@@ -141,6 +141,7 @@ impl<S: Service> Link<'_, S> {
             Gap::Overflow => {
                 count(&server.counters.slow_subscribers);
                 let section = server.options.name;
+                self.client.member.note_limit(&format!("{section}.subscriber_bytes"));
                 End::Limit(format!(
                     "its unread messages exceed {section}.subscriber_bytes or limits.client_memory_bytes"
                 ))

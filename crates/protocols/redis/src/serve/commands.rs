@@ -42,6 +42,22 @@ pub(crate) struct Session {
 impl Service for Shared {
     type Session = Session;
 
+    const LIMITS: &'static [&'static str] = &[
+        "redis.max_key_bytes",
+        "redis.max_value_bytes",
+        "redis.max_elements",
+        "redis.max_waiters",
+        "redis.max_reply_bytes",
+        "redis.max_work",
+        "redis.max_script_bytes",
+        "redis.max_script_steps",
+        "redis.max_script_memory_bytes",
+        "redis.max_request_bytes",
+        "redis.subscriptions",
+        "redis.pattern_bytes",
+        "limits.client_memory_bytes",
+    ];
+
     const MODE: Mode = Mode::Standalone;
     const ANSWERS_PUBSUB: bool = true;
 

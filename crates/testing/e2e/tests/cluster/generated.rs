@@ -86,6 +86,7 @@ its subject is missing, such as a problem or a group.
 /// A page names each of its metrics also without a series, except that ZooKeeper's names some only on the leader.
 const RARE: &[(&str, &[&str])] = &[
     ("conclave_disk_*", &[]),
+    ("conclave_limit_refusals*", &["protocol", "limit"]),
     ("conclave_memory_*", &[]),
     ("conclave_placement_awaited_reports", &["group"]),
     ("conclave_placement_hand_overs", &["group"]),

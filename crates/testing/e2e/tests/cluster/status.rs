@@ -1,5 +1,7 @@
 //! `conclave status`, the typed view behind it, and the roles of the admin address.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::process::Command;
 
 use conclave_e2e::admin::{get, post};
@@ -127,10 +129,35 @@ async fn a_reader_lists_resources_in_pages_sees_a_problem_of_a_protocol_and_chan
     while etcd.put(format!("small{number}"), vec![7; 200], None).await.is_ok() {
         number += 1;
     }
-    wait_for_screen(&ensemble, &["quotas that are full: 1 (etcd.quota_bytes)"]);
+    wait_for_screen(&ensemble, &["quotas that are full: 1 (etcd.quota_bytes)", "etcd: refusals by etcd.quota_bytes"]);
     etcd.alarm(AlarmAction::Activate, AlarmType::Nospace, None).await.unwrap();
     wait_for_screen(&ensemble, &["critical  etcd: alarms", "See: conclave why etcd/"]);
     wait_for_metric(&member.admin, r#"conclave_problems{protocol="etcd",kind="alarms",severity="critical"} 1"#);
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn status_names_the_limit_and_the_client_of_a_refusal_but_no_port_scanner() {
+    let ensemble = Ensemble::start_with(1, &["redis.max_key_bytes=64B"]).unwrap();
+    let member = &ensemble.members()[0];
+    let address = page(&member.admin, "/status")["members"][0]["client"]["redis"].as_str().unwrap().to_owned();
+    let ask = |request: &str| -> std::io::Result<String> {
+        let mut socket = TcpStream::connect(&address)?;
+        socket.write_all(request.as_bytes())?;
+        BufReader::new(socket).lines().next().unwrap_or_else(|| Ok(String::new()))
+    };
+    for (request, error) in [
+        ("x".repeat(9000), "too big inline request"),
+        (format!("SET {} v\r\n", "k".repeat(65)), "redis.max_key_bytes"),
+        ("*2\r\n$4\r\nECHO\r\n$99999999\r\n".to_owned(), "redis.max_request_bytes"),
+    ] {
+        wait_until(error, || ask(&request).is_ok_and(|reply| reply.contains(error)));
+    }
+    let line = "warning   redis: refusals by redis.max_key_bytes: 1 (last clients: 127.";
+    wait_for_screen(&ensemble, &[line, "Raise redis.max_key_bytes", "refusals by redis.max_request_bytes: 1"]);
+    wait_for_metric(&member.admin, r#"conclave_problems{protocol="redis",kind="limit_refusals",severity="warning"} 2"#);
+    wait_for_metric(&member.admin, r#"conclave_limit_refusals_total{protocol="redis",limit="redis.max_key_bytes"} 1"#);
+    wait_until("the member is ready", || get(&member.admin, "/health").unwrap().0 == 200);
     ensemble.stop().unwrap();
 }
 

@@ -70,7 +70,8 @@ fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
     if is_by_member && open.protocol.is_none() {
         return None;
     }
-    let mut task = of_frame(language, open).unwrap_or_else(|| of_protocol(input, open));
+    let mut task =
+        of_limit(input, open).or_else(|| of_frame(language, open)).unwrap_or_else(|| of_protocol(input, open));
     if let Some(protocol) = &open.protocol {
         task.sentence = words::of_protocol(language, input.title(protocol), task.sentence);
     }
@@ -78,6 +79,21 @@ fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
     task.fails_requests =
         !task.is_of_users && problem.severity == Severity::Critical && (open.protocol.is_some() || !problem.is_local);
     Some(task)
+}
+
+/// The refusals by one limit. `None` for other problems.
+fn of_limit(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
+    let language = input.language;
+    let problem = &open.problem;
+    let limit = problem.limit.as_deref()?;
+    let comma = language.of(why::COMMA);
+    let mut sentence = words::limit_refusals(language, limit, problem.count, open.members.join(comma));
+    if input.shows_names && !problem.subjects.is_empty() {
+        sentence = words::last_clients(language, sentence, problem.subjects.join(comma));
+    }
+    // The English advice has the step for this limit.
+    let advice = if language == Language::English { problem.advice.as_str() } else { language.of(words::LIMIT_ADVICE) };
+    Some(Task { is_of_users: true, ..Task::new(Tone::Warning, sentence, advice) })
 }
 
 /// The problems that `admin` finds. `None` for other kinds.
