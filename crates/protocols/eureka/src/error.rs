@@ -6,6 +6,15 @@ use axum::http::{HeaderValue, Response, StatusCode};
 use grpc::BodyError;
 use node::{Failure, Reason};
 
+/// The keys of the limits that errors name, for [`node::Handle::note_limit_in`]. The reader of a request notes the limit on its size.
+pub(crate) const LIMITS: &[&str] = &[
+    "eureka.applications",
+    "eureka.instances_per_application",
+    "eureka.metadata_bytes",
+    "eureka.metadata_entries",
+    "eureka.body_depth",
+];
+
 /// Why a request is refused. The text is the body of the answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Error {

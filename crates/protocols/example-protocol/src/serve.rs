@@ -87,7 +87,10 @@ impl Client {
         let mut client = Client { framed, shared, mailbox: member.mailbox(), member, watched: Vec::new() };
         match client.member.share().try_reserve(LINE_COPIES * line_bytes) {
             Ok(_lines) => client.serve(line_bytes).await,
-            Err(reason) => client.say(format!("error: {reason}")).await,
+            Err(reason) => {
+                client.member.note_limit("limits.client_memory_bytes");
+                client.say(format!("error: {reason}")).await
+            }
         }
     }
 
@@ -96,6 +99,7 @@ impl Client {
         loop {
             let end = self.framed.input().iter().position(|byte| *byte == b'\n');
             if end.unwrap_or(self.framed.input().len()) > limit {
+                self.member.note_limit("counter.max_request_bytes");
                 self.framed.connection.meter.count_requests(1);
                 return self
                     .say(format!("error: line too long: the limit is counter.max_request_bytes = {limit}"))

@@ -3,6 +3,33 @@
 use axum::http::StatusCode;
 use node::{Failure, Reason};
 
+/// The keys of the limits that errors name, for [`node::Handle::note_limit_in`]. The reader of a request notes the limit on its size.
+pub(crate) const LIMITS: &[&str] = &[
+    "nacos.max_setup_bytes",
+    "nacos.max_zip_bytes",
+    "nacos.max_zip_entries",
+    "nacos.logins_waiting",
+    "nacos.max_accounts",
+    "nacos.max_grants",
+    "nacos.max_locks",
+    "nacos.max_content_bytes",
+    "nacos.max_details_bytes",
+    "nacos.max_variants",
+    "nacos.max_listeners_per_connection",
+    "nacos.max_config_patterns",
+    "nacos.max_config_matches",
+    "nacos.max_namespaces",
+    "nacos.services",
+    "nacos.instances_per_service",
+    "nacos.instances_per_connection",
+    "nacos.metadata_bytes",
+    "nacos.subscriptions_per_connection",
+    "nacos.cluster_filters",
+    "nacos.service_patterns",
+    "nacos.service_pattern_matches",
+    "limits.client_memory_bytes",
+];
+
 /// Why a request is refused. The text is the message that the client gets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Error {

@@ -20,7 +20,7 @@ use node::Handle;
 
 use super::routes::{Operation, Route};
 use super::{Response, Shared, instances, lists, peers};
-use crate::error::Error;
+use crate::error::{Error, LIMITS};
 use crate::front_end::PROTOCOL;
 
 /// A body is in memory as bytes, as an instance, and as a command.
@@ -64,7 +64,8 @@ impl grpc::Handler for Handler {
             let route = Route::of(&head.method, head.uri.path(), caller.shared.settings.context_path.as_deref());
             let operation = route.as_ref().map_or(Operation::Other, Route::operation);
             let is_read = matches!(route, Ok(Route::Read(_)));
-            let response = caller.answer(route, &head, body).await.unwrap_or_else(Error::into_response);
+            let answered = caller.answer(route, &head, body).await;
+            let response = answered.inspect_err(|error| caller.note_limit(error)).unwrap_or_else(Error::into_response);
             if is_read {
                 caller.member.note_local_read(started, || node::Operation::new(operation.name()).on(head.uri.path()));
             }
@@ -100,6 +101,13 @@ impl Caller {
             Route::SetStatus(target) => Box::pin(instances::set_status(self, &target, query, false)).await,
             Route::RemoveStatus(target) => Box::pin(instances::set_status(self, &target, query, true)).await,
             Route::Metadata(target) => Box::pin(instances::merge_metadata(self, &target, query)).await,
+        }
+    }
+
+    /// Notes the limit that an error names.
+    pub(super) fn note_limit(&self, error: &Error) {
+        if let Error::Invalid(message) | Error::TooLarge(message) | Error::OverLimit(message) = error {
+            self.member.note_limit_in(message, LIMITS);
         }
     }
 

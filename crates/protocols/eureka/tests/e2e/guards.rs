@@ -88,6 +88,16 @@ async fn each_limit_names_its_key() {
     let head = "POST /eureka/apps/ORDERS HTTP/1.1\r\nhost: h\r\ncontent-length: 65537\r\n\r\n";
     let answer = until_closed(&mut connect(&member).await, head).await;
     assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("eureka.max_request_bytes"), "{answer}");
+    let limits: Vec<String> = member.handle().limit_refusals().into_iter().map(|refusal| refusal.limit).collect();
+    assert_eq!(
+        limits,
+        [
+            "eureka.applications",
+            "eureka.instances_per_application",
+            "eureka.max_request_bytes",
+            "eureka.metadata_bytes"
+        ]
+    );
 }
 
 #[tokio::test]

@@ -240,3 +240,14 @@ async fn fuzzy_watches_have_limits_that_clients_know() {
     client.ok("ConfigFuzzyWatchRequest", cancel).await;
     client.ok("ConfigFuzzyWatchRequest", watching("public>>*>>b*", &[])).await;
 }
+
+#[tokio::test]
+async fn a_refusal_by_a_limit_is_noted_once_over_grpc_and_http() {
+    let member = Member::alone(&[("nacos.max_content_bytes", "1KiB")]).await;
+    let client = Client::connect(&member, "config").await;
+    let large = "x".repeat(1025);
+    client.call("ConfigPublishRequest", publication("a", &large, &Value::Null)).await;
+    member.http("POST", "/nacos/v1/cs/configs", &[("dataId", "a"), ("group", "G"), ("content", &large)]).await;
+    let noted = member.handle().limit_refusals().remove(0);
+    assert_eq!((noted.limit.as_str(), noted.count), ("nacos.max_content_bytes", 2));
+}

@@ -160,6 +160,8 @@ async fn a_refused_listener_silences_no_other() {
     assert_eq!(answer["changedConfigs"], json!([names[2]]));
     let refused = ["config/dev/G/no\u{fffd}name", "config/dev/G/surplus", "config/secret/G/a"];
     assert_eq!(problems(&member, "listeners_refused"), refused);
+    let limits: Vec<String> = member.handle().limit_refusals().into_iter().map(|refusal| refusal.limit).collect();
+    assert_eq!(limits, ["nacos.max_listeners_per_connection"]);
     for name in ["tenant=secret&dataId=a", "tenant=dev&dataId=b"] {
         assert_eq!(
             status(&member, &admin, "POST", &format!("/nacos/v1/cs/configs?{name}&group=G&content=1")).await,

@@ -92,6 +92,7 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
     let body = plain(headers, body, limit).map_err(Error::Invalid)?;
     let items = peer::parse::<Batch>(&body).map_err(|error| Error::Invalid(error.to_string()))?.replication_list;
     if items.len() > ITEMS_MAX {
+        caller.member.note_limit("the fixed limit of 1,000 items in a batch");
         return Err(Error::TooLarge(format!("the batch has {} items: send at most {ITEMS_MAX}", items.len())));
     }
     *lock(&shared.peers.last_batch) = Some(std::time::Instant::now());
@@ -99,10 +100,14 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
     caller.member.barrier().await?;
 
     let mut response_list: Vec<Reply> = items.iter().map(|_| Reply::default()).collect();
+    let refuse = |error: Error| {
+        caller.note_limit(&error);
+        error.status()
+    };
     for wave in waves(&items) {
         let (view, mut places, mut actions) = (caller.member.view(), Vec::new(), Vec::new());
         for place in wave {
-            match step(caller, &view, &items[place]).unwrap_or_else(|error| Step::Reply(reply(error.status()))) {
+            match step(caller, &view, &items[place]).unwrap_or_else(|error| Step::Reply(reply(refuse(error)))) {
                 Step::Reply(reply) => response_list[place] = reply,
                 Step::Commit(action) => {
                     places.push(place);
@@ -112,7 +117,7 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
         }
         drop(view);
         for (place, result) in places.into_iter().zip(commit_all(shared, &caller.member, actions).await?) {
-            response_list[place] = reply(result.map_or_else(|error| error.status(), |()| StatusCode::OK));
+            response_list[place] = reply(result.map_or_else(refuse, |()| StatusCode::OK));
         }
     }
     let mut response = Response::new(Body::from(peer::encode(&Replies { response_list })));

@@ -169,15 +169,23 @@ async fn add(
     // If the member had the client's contents earlier, each difference is a newer change.
     let is_confirmed = is_known || catch_up(shared).await;
     let (mut added, mut differs) = (Vec::with_capacity(admitted.len()), false);
+    let mut is_over_limit = false;
     for listen in admitted {
         match add_one(shared, caller, owner, &listen, is_confirmed) {
-            Err(error @ Error::OverLimit(_)) => refuse(&listen, error),
+            Err(error @ Error::OverLimit(_)) => {
+                is_over_limit = true;
+                refuse(&listen, error);
+            }
             result => {
                 differs |= result?;
                 added.push(listen);
             }
         }
         tokio::task::coop::consume_budget().await;
+    }
+    // The response is then a success, which names no limit.
+    if is_over_limit && !added.is_empty() {
+        caller.member.note_limit("nacos.max_listeners_per_connection");
     }
     match refusal {
         Some(error) if added.is_empty() => Err(error),

@@ -21,6 +21,7 @@ use super::push::Maker;
 use super::reader::{Reader, incomplete};
 use super::transit::{Pieces, UNREAD};
 use super::{Push, Session, Stage};
+use crate::error::LIMITS;
 use crate::serve::transport::Transport;
 use crate::serve::{config, naming, ports};
 use crate::wire::connection::{Acknowledgement, SETUP_ACKNOWLEDGEMENT, Setup};
@@ -143,6 +144,7 @@ impl Registration {
     async fn serve(mut self, reader: &mut Reader, output: &Output) -> Result<&'static str, Status> {
         let transport = Arc::clone(&self.transport);
         let (setup, client_ip, _labels) = Box::pin(read_setup(&transport, reader)).await.inspect_err(|status| {
+            transport.member.note_limit_in(status.message(), LIMITS);
             if status.code() != Code::Cancelled {
                 info!(client = %transport.peer, "gRPC set-up refused: {}", status.message());
             }

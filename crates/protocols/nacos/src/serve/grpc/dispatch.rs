@@ -18,7 +18,7 @@ use super::reader::Reader;
 use super::transit::{Loan, Pieces};
 use super::{Call, Session, Stage, config, locks, naming, unknown};
 use crate::auth::{Credentials, authenticate};
-use crate::error::Error;
+use crate::error::{Error, LIMITS};
 use crate::serve::transport::Transport;
 use crate::serve::{Caller, ports};
 use crate::wire::connection::ServerCheck;
@@ -86,7 +86,8 @@ pub(in crate::serve) async fn answer_message(transport: Arc<Transport>, message:
 pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body) -> Response<Body> {
     let answered = async {
         let limit = ("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes);
-        let (message, reserved) = Reader::new(body, limit).charged_message(&transport).await?;
+        let note = |status: &Status| transport.member.note_limit_in(status.message(), &[limit.0]);
+        let (message, reserved) = Reader::new(body, limit).charged_message(&transport).await.inspect_err(note)?;
         answer(&transport, message, reserved).await
     };
     match answered.await {
@@ -130,6 +131,7 @@ async fn answer(
     }
     if payload.is_refusal() {
         transport.member.count_refusal();
+        transport.member.note_limit_in(&String::from_utf8_lossy(&payload.body.value), LIMITS);
     }
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {

@@ -114,6 +114,7 @@ impl Session {
         let is_full = queue.len() > self.queue_limit;
         drop(queue);
         if is_full {
+            self.member.note_limit("nacos.waiting_pushes");
             self.close(TOO_MANY_PUSHES);
         }
         self.pushed.notify_one();

@@ -10,7 +10,7 @@ use super::archive::{self, Limits};
 use super::manifest::{self, Contents, Item};
 use super::{ids, inspect, namespace, set_header, source_user, without_names};
 use crate::auth::{self, Action, Resource};
-use crate::error::Error;
+use crate::error::{Error, LIMITS};
 use crate::serve::config::{self, Config, ConfigKey, Details, Policy, Publication};
 use crate::serve::http::response::{self, Refusal, Reply, Response, excerpt, timestamp};
 use crate::serve::http::{Call, Version};
@@ -119,7 +119,10 @@ pub(super) async fn import(call: &Call) -> Reply {
     let (contents, _charge) = unpacked.await?;
     let (publications, unrecognized) = match contents {
         Ok(contents) => contents,
-        Err((code, problem)) => return Ok(failure(code, &problem)),
+        Err((code, problem)) => {
+            call.caller.member.note_limit_in(&problem, LIMITS);
+            return Ok(failure(code, &problem));
+        }
     };
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
     Ok(call.wrapped(Some("import success"), &Report::new(&imported, &unrecognized)))
