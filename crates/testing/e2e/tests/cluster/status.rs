@@ -140,9 +140,8 @@ async fn a_reader_lists_resources_in_pages_sees_a_problem_of_a_protocol_and_chan
 fn status_names_the_limit_and_the_client_of_a_refusal_but_no_port_scanner() {
     let ensemble = Ensemble::start_with(1, &["redis.max_key_bytes=64B"]).unwrap();
     let member = &ensemble.members()[0];
-    let address = page(&member.admin, "/status")["members"][0]["client"]["redis"].as_str().unwrap().to_owned();
     let ask = |request: &str| -> std::io::Result<String> {
-        let mut socket = TcpStream::connect(&address)?;
+        let mut socket = TcpStream::connect(&member.redis)?;
         socket.write_all(request.as_bytes())?;
         BufReader::new(socket).lines().next().unwrap_or_else(|| Ok(String::new()))
     };
