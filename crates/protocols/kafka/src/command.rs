@@ -66,6 +66,10 @@ structure! {
         /// The names of deleted topics.
         deleted: Vec<String>;
     }
+    tagged {
+        /// A fixed limit on items, records or the answer has refused the request.
+        0 is_too_large: bool = false;
+    }
 }
 
 /// The last byte of a [`Command::Fence`] without evidence. The value 1 is reserved.
@@ -99,6 +103,8 @@ pub(crate) enum Command {
     Trim { before: i64 },
     /// Periodic work: preferred leaders, unclean elections where they are allowed.
     Tick,
+    /// The same without preferred leaders: it finishes interrupted work. Older leaders reply [`Reply::Malformed`].
+    Resume,
     /// The log is quiet: it gets a record without content.
     Idle,
     /// An order of the operator, or steps of a plan.
@@ -162,6 +168,7 @@ impl Command {
                 before.write(&mut out, 0);
             }
             Command::Tick => out.push(4),
+            Command::Resume => out.push(8),
             Command::Idle => out.push(5),
             Command::Balance(command) => {
                 out.push(7);
@@ -202,6 +209,7 @@ impl Command {
             4 => Command::Tick,
             5 => Command::Idle,
             7 => Command::Balance(BalanceCommand::read(input, 0)?),
+            8 => Command::Resume,
             _ => return Err(Malformed),
         };
         if input.is_empty() { Ok(command) } else { Err(Malformed) }
@@ -278,6 +286,7 @@ mod tests {
             Command::Fence { broker: 1, epoch: 30, evidence: Some("refused".into()) },
             Command::Trim { before: 100 },
             Command::Tick,
+            Command::Resume,
             Command::Idle,
         ];
         let step = |action| PartitionStep { action, cause: "a drain".into(), ..PartitionStep::default() };
@@ -304,7 +313,7 @@ mod tests {
         }
         let reported = Reply::Reported(
             b"answer"[..].into(),
-            Report { mutations: 3, denied: "no".into(), deleted: vec!["a".into()] },
+            Report { mutations: 3, denied: "no".into(), deleted: vec!["a".into()], is_too_large: true },
         );
         for reply in
             [Reply::Answer(b"answer"[..].into()), reported, Reply::Done, Reply::Malformed, Reply::Refused("no".into())]

@@ -1,10 +1,11 @@
-//! Metrics under the names of Kafka's controllers: those that the JMX exporter makes of `kafka.controller:type=KafkaController`, in
+//! Metrics under the names of Kafka's controllers: those that the JMX exporter makes of `kafka.controller`, in
 //! lower case. Those of balancing have names of their own.
 
 use frontend::MetricsPage;
 
 use crate::balance::{Observed, moves_under_way};
 use crate::records::NO_LEADER;
+use crate::serve::Shared;
 use crate::tables::{TOPICS, Tables};
 
 /// Writes the metrics of Kafka's controllers. `is_active`: this member is the active controller.
@@ -36,6 +37,39 @@ pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool)
     gauge("server_raftmetrics_current_leader", "Controller ID of the leader", quorum.leader.into());
     gauge("server_raftmetrics_current_epoch", "Epoch of the leader", quorum.epoch.into());
     gauge("server_raftmetrics_high_watermark", "End of the metadata log", quorum.end_offset);
+}
+
+/// Writes the metrics that each member counts for itself. Kafka declares all but the first one as gauges.
+pub(crate) fn write_counters(page: &mut MetricsPage, shared: &Shared) {
+    let counters = *shared.counters();
+    let status = shared.member.status();
+    page.counter(
+        "kafka_controller_controllerstats_uncleanleaderelections_total",
+        "Elections of a partition leader that may lack records",
+        counters.unclean_elections,
+    );
+    // The age of the last record would grow without a fault, because a quiet log gets no records.
+    let lag = counters.leaderless_since.map_or(0, |since| since.elapsed().as_millis());
+    page.gauge(
+        "kafka_controller_kafkacontroller_lastappliedrecordlagms",
+        "Milliseconds for which this member has followed no leader",
+        lag,
+    );
+    page.gauge(
+        "kafka_controller_kafkacontroller_metadataerrorcount",
+        "Times that the state of this member differed from the leader's",
+        status.counters.healed.max(u64::from(status.diverged)),
+    );
+    page.gauge(
+        "kafka_controller_kafkacontroller_newactivecontrollerscount",
+        "New active controllers that this member has seen",
+        counters.new_controllers,
+    );
+    page.gauge(
+        "kafka_controller_kafkacontroller_timedoutbrokerheartbeatcount",
+        "Heartbeats of brokers whose decision timed out",
+        counters.timed_out_heartbeats,
+    );
 }
 
 /// Only the active controller knows the planned moves.

@@ -49,9 +49,12 @@ impl ProtocolView for KafkaView {
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
-        let is_active = *self.active.borrow();
         let view = self.shared.member.view();
+        // The first epoch begins only with the first broker. That is no fault, so the leader counts until then.
+        let awaits_brokers = Tables(&view).quorum().is_none() && self.shared.member.is_confirmed_leader();
+        let is_active = awaits_brokers || *self.active.borrow();
         metrics::write(page, Tables(&view), is_active);
+        metrics::write_counters(page, &self.shared);
         metrics::write_balancing(page, Tables(&view), &self.shared.balance.observed());
     }
 

@@ -86,15 +86,15 @@ impl Decision<'_, '_> {
         Ok(())
     }
 
-    /// Periodic work: preferred leaders lead again, and partitions without a leader get one if their topic's rules allow one.
-    pub(super) fn tick(&mut self) -> Result<(), ApiError> {
+    /// Periodic work: preferred leaders lead again if `rebalances`, and partitions without a leader get one if their topic's rules allow one.
+    pub(super) fn tick(&mut self, rebalances: bool) -> Result<(), ApiError> {
         if !self.progress.is_at(Walk::Elect) {
             self.reconcile_moves();
         }
         self.repair_access_index()?;
         self.walk(Walk::Elect, |decision, partition| {
             let is_offline = partition.leader == NO_LEADER;
-            if is_offline || decision.cluster.rules.rebalance_leaders && !is_balanced(&partition) {
+            if is_offline || rebalances && !is_balanced(&partition) {
                 let mut change = Change::new(&decision.cluster, &partition);
                 if is_offline {
                     change = change.by_topic_rules();

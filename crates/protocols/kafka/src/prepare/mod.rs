@@ -56,6 +56,7 @@ pub(crate) use self::elections::ELECTIONS;
 pub(crate) use self::epoch::{KAFKA_3_9, SUPPORTED_FEATURES, skip_ahead};
 pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
+pub(crate) use self::partition::RECOVERING;
 pub(crate) use self::replay::replay;
 pub(crate) use self::risks::{below_min_in_sync, partition_at_risk_without};
 pub(crate) use self::topics::is_topic_name;
@@ -223,8 +224,11 @@ impl Kafka {
                 }
             }
             Command::Trim { before } => Unfinished::unless(epoch::trim(transaction, before))?,
-            Command::Tick => {
-                self.change(context, transaction, Request::default(), cursor, |decision| drop(decision.tick()))?;
+            Command::Tick | Command::Resume => {
+                let rebalances = command == Command::Tick && self.rules.rebalance_leaders;
+                self.change(context, transaction, Request::default(), cursor, |decision| {
+                    drop(decision.tick(rebalances));
+                })?;
                 epoch::note_revision(transaction);
             }
             Command::Idle => self.write(context, transaction, [NoOpRecord::default().into()])?,
@@ -409,6 +413,7 @@ impl<'s, 't> Decision<'s, 't> {
         let version = self.request.version;
         let message: M = decode_request(body, version).ok()?;
         if A::items(&message) > RECORDS {
+            self.progress.report.is_too_large = true;
             let text = format!("The request names too many items: the limit is {RECORDS}.");
             return encode(&A::refused(&message, &ApiError::new(ResponseError::PolicyViolation, text)), version);
         }
@@ -428,6 +433,7 @@ impl<'s, 't> Decision<'s, 't> {
             is_whole.then_some(answer).ok_or_else(|| ApiError::new(ResponseError::PolicyViolation, message))
         });
         let answer = decided.unwrap_or_else(|refusal| {
+            self.progress.report.is_too_large = refusal.code == ResponseError::PolicyViolation;
             self.records.clear();
             self.reassigned.clear();
             self.events.clear();

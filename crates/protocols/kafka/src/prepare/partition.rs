@@ -11,7 +11,7 @@ use super::cluster::{Cluster, TopicRules};
 use crate::records::{NO_LEADER, PartitionChangeRecord, PartitionRecord, SAME_LEADER};
 
 /// The leader of this partition was elected uncleanly, and has yet to recover.
-pub(super) const RECOVERING: i8 = 1;
+pub(crate) const RECOVERING: i8 = 1;
 
 /// From this `metadata.version` on, a smaller in-sync set needs no new leader epoch.
 const NO_EPOCH_FOR_SHRINKING: i16 = 12;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use frontend::{Connection, wait_for_shutdown};
 use kafka_protocol::messages::ApiKey;
+use node::Meter;
 use tokio::sync::watch::Receiver;
 use tracing::{debug, warn};
 
@@ -60,7 +61,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
         let answered = {
             let answered = async {
                 held.acquire_permit(&shared.pools, key, bytes.len()).await;
-                match parse_request(shared, bytes, client).await? {
+                match parse_request(shared, &meter, bytes, client).await? {
                     Ok(frame) => {
                         answer(shared, &mut caller, &frame, &mut held).await.map(|body| (frame.answer(&[]), body))
                     }
@@ -94,11 +95,19 @@ fn limit(settings: &Settings, key: Option<ApiKey>) -> Limit {
 }
 
 /// The request in these bytes, or the answer for a client that is too new. `None`: they are none, and the connection closes.
-pub(super) async fn parse_request(shared: &Shared, bytes: Bytes, client: SocketAddr) -> Option<Result<Frame, Bytes>> {
+pub(super) async fn parse_request(
+    shared: &Shared,
+    meter: &Meter,
+    bytes: Bytes,
+    client: SocketAddr,
+) -> Option<Result<Frame, Bytes>> {
     match read_frame(bytes).await {
         Ok(frame) => Some(Ok(frame)),
         Err(FrameError::TooNew { correlation_id }) => answer_too_new(correlation_id, api_versions(shared, 0)).map(Err),
         Err(error) => {
+            if let Some(limit) = error.limit() {
+                meter.note_limit(limit);
+            }
             warn!(%client, "connection closed: {error}");
             None
         }

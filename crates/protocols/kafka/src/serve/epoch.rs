@@ -9,6 +9,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
+use super::followers::note_followers;
 use super::shared::{Shared, SubmitError};
 use super::warnings;
 use crate::command::{Command, Voter};
@@ -43,6 +44,9 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
     log_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut chores = interval(shared.settings.rebalance_interval);
     chores.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // Preferred leaders wait for a whole interval: brokers still look for this controller, and would learn of them late.
+    chores.reset();
+    shared.unfinished.notify_one();
     loop {
         let voters = voters(shared);
         let leader = shared.controller_id(shared.member.status().id);
@@ -67,9 +71,11 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
                 // A new epoch keeps no suspicion.
                 shared.detector.forget_disconnected();
                 shared.observers().clear();
+                shared.followers().clear();
                 leading = Some(ActiveGuard::new(shared));
             }
         }
+        note_followers(shared);
         let command = tokio::select! {
             changed = status.changed() => match changed {
                 Ok(()) => continue,
@@ -77,10 +83,16 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
             },
             _ = log_check.tick() => trim(shared).await,
             _ = chores.tick() => Some(Command::Tick),
-            () = shared.unfinished.notified() => Some(Command::Tick),
+            () = shared.unfinished.notified() => Some(Command::Resume),
         };
-        if let Some(command) = command {
-            work(shared, &command).await;
+        if let Some(command) = command
+            && work(shared, &command).await
+        {
+            match command {
+                Command::Tick => chores.reset_immediately(),
+                Command::Resume => shared.unfinished.notify_one(),
+                _ => {}
+            }
         }
     }
 }
@@ -100,20 +112,22 @@ pub(super) async fn append_no_ops(shared: &Shared) {
     }
 }
 
-/// Has periodic work done. A leader of an older release stops after a round of elections, so there may be more.
-async fn work(shared: &Shared, command: &Command) {
+/// Has periodic work done, and tells whether there may be more. A leader of an older release stops after a round of elections.
+async fn work(shared: &Shared, command: &Command) -> bool {
     let end = || shared.quorum().map_or(0, |quorum| quorum.end_offset);
     let before = end();
-    match shared.submit(command).await {
+    let mut decided = shared.submit(command).await;
+    if *command == Command::Resume && matches!(decided, Err(SubmitError::Malformed)) {
+        decided = shared.submit(&Command::Tick).await;
+    }
+    match decided {
         // The steps so far stay, and the next round finds less to do.
-        Err(SubmitError::Failed(Failure::Unknown(Reason::TimedOut { .. })))
-            if *command == Command::Tick && end() > before =>
-        {
-            shared.unfinished.notify_one();
+        Err(SubmitError::Failed(Failure::Unknown(Reason::TimedOut { .. }))) if end() > before => true,
+        Err(error) => {
+            warn!("periodic work of the Kafka controllers failed: {error}");
+            false
         }
-        Err(error) => warn!("periodic work of the Kafka controllers failed: {error}"),
-        Ok(_) if *command == Command::Tick && end() - before >= ELECTIONS as i64 => shared.unfinished.notify_one(),
-        Ok(_) => {}
+        Ok(_) => end() - before >= ELECTIONS as i64,
     }
 }
 

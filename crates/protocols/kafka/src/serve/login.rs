@@ -85,7 +85,7 @@ impl Login<'_> {
             };
             // The request is read as a broker's: a tool's request ends the connection here.
             request.held.acquire_permit(&self.shared.pools, None, request.bytes.len()).await;
-            let next = match parse_request(self.shared, request.bytes, client).await {
+            let next = match parse_request(self.shared, self.meter, request.bytes, client).await {
                 Some(Ok(frame)) => self.take(&frame),
                 Some(Err(answer)) => Some(Next::Answer(answer)),
                 None => None,

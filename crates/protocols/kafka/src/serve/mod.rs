@@ -2,10 +2,12 @@
 
 mod audit;
 mod connection;
+mod counters;
 mod epoch;
 mod fast_fencing;
 mod fencing_log;
 mod fetch;
+mod followers;
 mod heartbeat;
 mod login;
 mod memory;
@@ -88,6 +90,7 @@ impl OpenedFrontEnd for Service {
             tokio::select! {
                 () = served => {}
                 () = leading => {}
+                () = counters::count(&shared) => {}
                 () = shared.witnesses.run(Arc::clone(&shared)) => {}
             }
         };

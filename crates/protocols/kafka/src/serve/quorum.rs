@@ -12,9 +12,9 @@ use kafka_protocol::messages::describe_quorum_response::{
 };
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeQuorumRequest};
 use kafka_protocol::protocol::StrBytes;
-use node::MemberStatus;
 
 use super::fetch::METADATA_TOPIC;
+use super::followers::note_followers;
 use super::shared::{Shared, endpoint};
 use crate::prepare::SUPPORTED_FEATURES;
 use crate::tables::{Quorum, Tables};
@@ -121,27 +121,28 @@ fn replicas(shared: &Shared, quorum: &Quorum, version: i16) -> PartitionData {
         let elapsed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
     };
-    let status = shared.member.status();
+    let ago = |time: std::time::Instant| unix(now.checked_sub(time.elapsed()).unwrap_or(now));
+    note_followers(shared);
+    let followers = shared.followers().clone();
     let voters = quorum.voters.iter().map(|voter| {
-        let is_member = |member: &&MemberStatus| shared.controller_id(member.id) == voter.id;
-        let member = status.members.iter().find(is_member);
-        let has_all = voter.id == quorum.leader
-            || member.is_some_and(|member| member.connected && member.matched >= Some(status.commit));
         let state = ReplicaState::default().with_replica_id(BrokerId(voter.id));
         let state = if version >= 2 { state.with_replica_directory_id(voter.directory) } else { state };
-        if has_all {
+        if voter.id == quorum.leader {
             let now = unix(now);
             state
                 .with_log_end_offset(quorum.end_offset)
                 .with_last_fetch_timestamp(now)
                 .with_last_caught_up_timestamp(now)
         } else {
-            state.with_log_end_offset(-1)
+            let follower = followers.get(&voter.id).copied().unwrap_or_default();
+            state
+                .with_log_end_offset(follower.reached.map_or(-1, |reached| reached.end_offset.min(quorum.end_offset)))
+                .with_last_fetch_timestamp(follower.last_fetch.map_or(-1, ago))
+                .with_last_caught_up_timestamp(follower.reached.map_or(-1, |reached| ago(reached.time)))
         }
     });
     let observers = shared.observers();
     let observers = observers.iter().map(|(&broker, observer)| {
-        let ago = |time: std::time::Instant| unix(now.checked_sub(time.elapsed()).unwrap_or(now));
         let state = ReplicaState::default()
             .with_replica_id(BrokerId(broker))
             .with_log_end_offset(observer.end_offset)

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use kafka_protocol::protocol::Decodable as _;
+use node::Handle;
 use tracing::{info, warn};
 
 use super::shared::Shared;
@@ -11,9 +12,12 @@ use crate::prepare::{KAFKA_3_9, has_room_for};
 use crate::settings::Rules;
 use crate::tables::{METADATA_VERSION, Tables};
 
+const LIMIT_KEY: &str = "kafka.registration_bytes";
+
 /// Notes a registration, and logs its outcome.
 pub(super) fn explain_refusal(
     shared: &Shared,
+    member: &Handle,
     host: &str,
     request: &BrokerRegistrationRequest,
     answer: &Bytes,
@@ -26,6 +30,9 @@ pub(super) fn explain_refusal(
         None => info!(broker, host, epoch = response.broker_epoch, "broker registered"),
         Some(error) => {
             let cause = cause(Tables(&shared.member.view()), &shared.settings.rules, request, error);
+            if cause.starts_with(LIMIT_KEY) {
+                member.note_limit(LIMIT_KEY);
+            }
             warn!(broker, host, code = response.error_code, "broker refused: {cause}");
         }
     }
@@ -59,7 +66,7 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
         }
         ResponseError::InvalidRegistration if !has_room_for(tables.brokers().iter(), request, rules) => {
             let limit = rules.registration_bytes.unwrap_or_default();
-            format!("kafka.registration_bytes = {limit} exceeded. Unregister former brokers, or raise it")
+            format!("{LIMIT_KEY} = {limit} exceeded. Unregister former brokers, or raise it")
         }
         error => error.to_string(),
     }

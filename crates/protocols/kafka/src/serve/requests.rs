@@ -214,7 +214,10 @@ fn log_denial(shared: &Shared, principal: &str, host: &str, key: ApiKey, right: 
     super::audit::refuse(principal, host, key, right);
 }
 
-fn log_report(shared: &Shared, principal: &str, host: &str, key: ApiKey, report: &Report) {
+fn log_report(shared: &Shared, member: &Handle, principal: &str, host: &str, key: ApiKey, report: &Report) {
+    if report.is_too_large {
+        member.note_limit("the fixed limit on the items of a request or its answer");
+    }
     if !report.denied.is_empty() {
         log_denial(shared, principal, host, key, &report.denied);
     }
@@ -228,12 +231,16 @@ pub(super) fn has_right(shared: &Shared, principal: &str, host: &str, operation:
 }
 
 /// Tells tools of ACLs and settings.
-fn describe(shared: &Shared, RequestContext { principal, host, .. }: &RequestContext, frame: &Frame) -> Option<Bytes> {
+fn describe(
+    shared: &Shared,
+    RequestContext { member, principal, host }: &RequestContext,
+    frame: &Frame,
+) -> Option<Bytes> {
     let id = shared.controller_id(shared.member.status().id);
     let controller = Controller { id, settings: shared.settings.of_controller(id) };
     let view = shared.member.view();
     let (answer, report) = look_up(Tables(&view), &shared.settings.rules, &controller, (principal, host), frame)?;
-    log_report(shared, principal, host, frame.key, &report);
+    log_report(shared, member, principal, host, frame.key, &report);
     Some(answer)
 }
 
@@ -341,6 +348,7 @@ pub(super) async fn decide(
     let line = super::audit::begin(member, principal, host, frame).await;
     let decided = submit(member, &command).await;
     super::audit::end(line, member, frame, &decided);
+    count_timeout(shared, frame.key, decided.as_ref().err());
     if let Err(SubmitError::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
         &decided
         && let Some(answer) =
@@ -358,13 +366,22 @@ pub(super) async fn decide(
         }
         code
     })?;
-    log_report(shared, principal, host, frame.key, &report);
+    log_report(shared, member, principal, host, frame.key, &report);
     match frame.key {
-        ApiKey::BrokerRegistration => explain_refusal(shared, host, &body(frame), &answer, frame.version),
+        ApiKey::BrokerRegistration => explain_refusal(shared, member, host, &body(frame), &answer, frame.version),
         ApiKey::UpdateFeatures => warnings::log_for_features(shared, min_in_sync),
         _ => {}
     }
     Ok((answer, report))
+}
+
+fn count_timeout(shared: &Shared, key: ApiKey, error: Option<&SubmitError>) {
+    if let Some(SubmitError::Failed(Failure::NotApplied(reason) | Failure::Unknown(reason))) = error
+        && matches!(reason, Reason::TimedOut { .. })
+        && key == ApiKey::BrokerHeartbeat
+    {
+        shared.counters().timed_out_heartbeats += 1;
+    }
 }
 
 /// NotController has the broker repeat the request. That does no harm, also if the first one was decided.
@@ -409,6 +426,9 @@ async fn forwarded(shared: &Arc<Shared>, member: &Handle, envelope: &EnvelopeReq
     let frame = match read_frame(envelope.request_data.clone()).await {
         Ok(frame) => frame,
         Err(error) => {
+            if let Some(limit) = error.limit() {
+                member.note_limit(limit);
+            }
             warn!("forwarded request refused: {error}");
             return refused(ResponseError::UnsupportedVersion);
         }

@@ -12,8 +12,10 @@ use node::{Failure, Handle, NodeId, Operation, StreamId};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
+use super::counters::Counters;
 use super::fast_fencing::{WITNESS_TIMEOUT, policy};
 use super::fencing_log::Causes;
+use super::followers::Follower;
 use super::memory::MemoryPools;
 use super::snapshots::Snapshots;
 use super::throttle::Buckets;
@@ -48,6 +50,9 @@ pub(crate) struct Shared {
     /// Ends the waiting fetches, so that living brokers send their next ones at once.
     pub(super) end_fetches: Notify,
     observers: Mutex<BTreeMap<i32, Observer>>,
+    /// By controller ID.
+    followers: Mutex<BTreeMap<i32, Follower>>,
+    counters: Mutex<Counters>,
 }
 
 /// A broker as a reader of the metadata log.
@@ -93,6 +98,8 @@ impl Shared {
             contacts: Mutex::default(),
             end_fetches: Notify::new(),
             observers: Mutex::default(),
+            followers: Mutex::default(),
+            counters: Mutex::default(),
         }
     }
 
@@ -134,6 +141,14 @@ impl Shared {
 
     pub(crate) fn contacts(&self) -> MutexGuard<'_, Contacts> {
         self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn counters(&self) -> MutexGuard<'_, Counters> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn followers(&self) -> MutexGuard<'_, BTreeMap<i32, Follower>> {
+        self.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn observers(&self) -> MutexGuard<'_, BTreeMap<i32, Observer>> {

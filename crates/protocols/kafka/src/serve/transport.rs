@@ -14,6 +14,9 @@ use tracing::{info, warn};
 
 use super::memory::RequestMemory;
 
+/// Kafka's own limit. A larger length is the start of another protocol, such as TLS or HTTP, and no reason to raise a key.
+const PLAUSIBLE_BYTES: usize = 100 << 20;
+
 /// A limit on the size of requests: its name for the log, and its bytes.
 pub(super) type Limit = (&'static str, usize);
 
@@ -59,6 +62,9 @@ impl Transport {
         let key = number.and_then(|number| ApiKey::try_from(number).ok());
         let (limit, most) = limit_of(key);
         if length > most {
+            if length <= PLAUSIBLE_BYTES {
+                self.socket.get_ref().meter.note_limit(limit);
+            }
             let hint = if length >> 16 == 0x1603 { ". The client uses TLS, and the port does not" } else { "" };
             warn!(%client, "connection closed: request of {length} bytes, {limit} = {most}{hint}");
             return Ok(None);

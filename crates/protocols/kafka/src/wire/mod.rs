@@ -40,6 +40,13 @@ pub(crate) enum FrameError {
     Invalid(anyhow::Error),
 }
 
+impl FrameError {
+    /// The limit that has refused the request, if one has.
+    pub(crate) fn limit(&self) -> Option<&'static str> {
+        self.to_string().contains(bounded_decode::TOO_MANY).then_some("the fixed limit on the elements of a request")
+    }
+}
+
 impl Frame {
     /// Reads the header, and checks that the body is the request that the header names.
     pub(crate) fn read(mut bytes: Bytes) -> Result<Frame, FrameError> {

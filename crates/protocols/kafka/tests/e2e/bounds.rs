@@ -3,7 +3,7 @@
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::{AlterPartitionRequest, ApiVersionsRequest};
 use kafka_protocol::protocol::Message as _;
-use test_kit::within;
+use test_kit::{eventually, within};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -65,4 +65,17 @@ async fn half_sent_requests_stay_within_the_budget_and_heartbeats_pass() {
     assert!(!member.connect().await.ask(&ApiVersionsRequest::default(), 4).await.api_keys.is_empty());
     drop(sockets);
     member.wait_for_memory(|used| used.bytes == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refusals_by_limits_are_reported() {
+    let member = Member::start(&[("kafka.max_request_bytes", "64KiB"), ("kafka.session_timeout", "10m")]).await;
+    let is_reported =
+        |limit: &str| member.running.handle().limit_refusals().iter().any(|one| one.limit.contains(limit));
+    let mut broker = member.connect().await;
+    broker.start_broker(1, member.address).await;
+    assert_eq!(broker.ask(&creation("wide", 10_001), 7).await.topics[0].error_code, 44);
+    assert!(is_reported("the items of a request"));
+    let _socket = half_sent(&member, 8).await;
+    eventually("the key is reported", async || is_reported("kafka.max_request_bytes")).await;
 }

@@ -10,5 +10,6 @@ mod following;
 mod guards;
 mod log_lines;
 mod login;
+mod metrics;
 mod refusals;
 mod stalled;

@@ -204,3 +204,16 @@ fn a_replica_that_was_removed_is_no_longer_eligible_as_leader() {
     assert_eq!((&partition.replicas[..], &partition.isr[..]), (&[3][..], &[3][..]));
     assert_eq!(partition.eligible_leader_replicas.unwrap_or_default(), Vec::<i32>::new());
 }
+
+#[test]
+fn the_first_work_of_a_new_controller_moves_no_preferred_leader() {
+    let mut leader = three_brokers();
+    let topic = leader.create("orders", &[1, 2], &[]);
+    assert!(leader.heartbeat(1, true, false).is_fenced);
+    assert!(!leader.heartbeat(1, false, false).is_fenced);
+    assert_eq!(leader.alter_isr(topic, &[2, 1]), 0);
+    assert_eq!(leader.command(&Command::Resume), Reply::Done);
+    assert_eq!(leader.partition(topic).leader, 2);
+    leader.command(&Command::Tick);
+    assert_eq!(leader.partition(topic).leader, 1);
+}
