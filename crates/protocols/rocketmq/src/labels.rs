@@ -8,8 +8,8 @@ frontend::labels! {
             "迁移或恢复后仍在等待副本的 Broker 组";
             advice: "Take the next step that conclave why shows.", "请执行 conclave why 给出的下一步操作。";
         UNDER_REPLICATED_SETS = "under_replicated_sets": "broker sets with replicas that are not in sync", "有副本未同步的 Broker 组";
-            advice: "Start these brokers, or delete their IDs with mqadmin cleanBrokerMetadata.",
-                "请启动这些 Broker，或用 mqadmin cleanBrokerMetadata 删除它们的 ID。";
+            advice: "Start these brokers, or restart those that run and copy nothing. Delete the IDs of former ones with mqadmin cleanBrokerMetadata.",
+                "请启动这些 Broker；正在运行却不复制消息的，请重启。已下线 Broker 的 ID 请用 mqadmin cleanBrokerMetadata 删除。";
         ROUTE_LIMITS = "route_limits": "limits that refuse new brokers or topics", "导致新 Broker 或主题被拒绝的上限";
             advice: "Delete topics, or raise rocketmq.brokers, rocketmq.topics or rocketmq.route_bytes.",
                 "请删除主题，或调大 rocketmq.brokers、rocketmq.topics 或 rocketmq.route_bytes。";

@@ -58,7 +58,7 @@ async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
     stream.write_all(&bytes).await
 }
 
-/// Tells the living replicas and the former master of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
+/// Tells the connected replicas and the former master of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
 /// member loses no message.
 pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
     let mailbox = shared.member.mailbox();
@@ -96,7 +96,7 @@ pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
             }
             log_change(&name, &set);
             let message = message(&set);
-            for address in recipients(&shared.member.view(), &name, &set, former) {
+            for address in recipients(shared, &shared.member.view(), &name, &set, former) {
                 while messages.len() >= MESSAGES_MAX {
                     messages.join_next().await;
                 }
@@ -132,7 +132,13 @@ impl Master {
 
 /// A former master that hangs finds the message when it wakes up. The message names no set, so an address that a broker of another
 /// set has taken gets none.
-fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option<String>) -> Vec<String> {
+fn recipients(
+    shared: &Shared,
+    state: &state::State,
+    name: &str,
+    set: &ReplicaSet,
+    former: Option<String>,
+) -> Vec<String> {
     // A new replica asks for the master itself. Told before its first heartbeat, it would drop the messages that it brings.
     let is_new = |id: &u64| set.replicas.get(id).is_some_and(|replica| replica.is_new);
     let living = tables::live_replicas(state).into_iter().filter(|(of, id, ..)| of == name && !is_new(id));
@@ -141,7 +147,12 @@ fn recipients(state: &state::State, name: &str, set: &ReplicaSet, former: Option
         tables::live_replicas(state).iter().any(|(_, _, known, _)| known == address)
             || tables::sets(state).iter().any(has_route)
     };
-    living.map(|(_, _, address, _)| address).chain(former.filter(|former| !is_taken(former))).collect()
+    // A lease can outlast its process, as after a power cut. Only an open connection with heartbeats proves that a broker has read its ID.
+    let knows_id =
+        |address: &String| shared.liveness.detector.is_connected(address) || former.as_ref() == Some(address);
+    let mut addresses: Vec<String> = living.map(|(_, _, address, _)| address).filter(knows_id).collect();
+    addresses.extend(former.filter(|former| !is_taken(former)));
+    addresses
 }
 
 fn log_change(name: &str, set: &ReplicaSet) {

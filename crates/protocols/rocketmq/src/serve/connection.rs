@@ -29,6 +29,8 @@ const WAITING_MAX: usize = 64;
 const WRITE_BYTES: usize = 16 << 10;
 /// A buffer above this size is given back once it is empty.
 const KEPT_BYTES: usize = 32 << 10;
+/// The highest `rocketmq.max_request_bytes`. A larger length is the start of another protocol, such as TLS or HTTP.
+const PLAUSIBLE_BYTES: u32 = 64 << 20;
 /// How often the leases of a connection are renewed while the member does not read it. The shortest lease has a second.
 const TOUCH_PAUSE: Duration = Duration::from_millis(200);
 /// A client keeps its name server until the connection closes. A member without a leader may have old routes, so it closes the
@@ -71,6 +73,9 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     match state.run().await {
         Ok(()) | Err(End::Closed(Closed::Lost(_))) => {}
         Err(end) => {
+            if matches!(end, End::Garbage(FrameError::TooLong { bytes, .. }) if bytes <= PLAUSIBLE_BYTES) {
+                state.client.member.note_limit("rocketmq.max_request_bytes");
+            }
             shared.counters.garbage.fetch_add(u64::from(matches!(end, End::Garbage(_))), Ordering::Relaxed);
             info!(client = %address, "connection closed: {end}");
         }
@@ -158,8 +163,10 @@ impl ConnectionState {
                 let share = self.client.member.share();
                 match charge.map_or_else(|| share.try_reserve(WAITING_BYTES.max(2 * length)), Ok) {
                     Ok(request) => {
+                        let client = Arc::clone(&self.client);
                         self.waiting.spawn(async move {
                             let (answer, charge) = later.answer(request).await;
+                            client.note_answer(&answer);
                             is_answered.then_some((opaque, answer, charge))
                         });
                         return Ok(());
@@ -168,6 +175,7 @@ impl ConnectionState {
                 }
             }
         };
+        self.client.note_answer(&answer);
         if is_answered { self.put(opaque, answer, false).await } else { Ok(()) }
     }
 

@@ -9,6 +9,7 @@ mod liveness;
 mod master_check;
 mod previous_controllers;
 mod problems;
+mod refusals;
 mod register;
 mod requests;
 mod store_check;

@@ -88,6 +88,7 @@ fn refused(broker: &str, remark: String) -> Response {
 impl Registering {
     fn log_left_out(&self, checked: &Checked) {
         if let Some((topic, cause)) = &checked.first_left_out {
+            self.client.note_remark(cause);
             let (broker, topics) = (&self.address, checked.left_out);
             warn!(?broker, topics, "topic {topic:?} is left out of the registration: {cause}");
         }

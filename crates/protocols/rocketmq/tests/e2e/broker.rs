@@ -31,6 +31,7 @@ pub(crate) struct Broker {
     port: JoinHandle<()>,
     hangs: Arc<AtomicBool>,
     messages: mpsc::UnboundedReceiver<Response>,
+    known_epochs: Vec<String>,
     /// Connections without any request: a member looked whether the port is open.
     examinations: mpsc::UnboundedReceiver<()>,
 }
@@ -64,14 +65,19 @@ impl Broker {
             port,
             hangs,
             messages,
+            known_epochs: Vec::new(),
             examinations,
         }
     }
 
     /// Connects with all members and sends them heartbeats from now on. Each member has answered the first one.
     pub(crate) async fn connect(&mut self, ensemble: &Ensemble) {
-        for address in ensemble.addresses() {
-            let mut client = Client::of(&address).await;
+        let mut clients = ensemble.clients().await;
+        // All members know the connection before a heartbeat with an ID can cause an election.
+        for client in &mut clients {
+            client.ask(904, self.fields(json!({"brokerId": "-1"})), Value::Null).await;
+        }
+        for mut client in clients {
             client.ask(904, self.heartbeat(), Value::Null).await;
             let heartbeat = frame(904, 2, &self.heartbeat(), b"");
             let hangs = self.hangs.clone();
@@ -126,15 +132,21 @@ impl Broker {
         }
     }
 
-    /// The next new master that a member tells: its ID and its epoch. Every member tells it, and a broker heeds the first.
+    /// The next new master that a member tells: its ID and its epoch. Every connected member tells it, and a broker heeds the first.
     pub(crate) async fn is_told_of_master(&mut self) -> (String, String) {
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         let told = |message: &Response| (text(&message.fields["masterBrokerId"]), text(&message.fields["masterEpoch"]));
-        let first = told(&timeout(TEST_TIMEOUT, self.messages.recv()).await.unwrap().unwrap());
-        for _ in 1..3 {
-            assert_eq!(told(&timeout(TEST_TIMEOUT, self.messages.recv()).await.unwrap().unwrap()), first);
+        let mut news = Vec::new();
+        while news.len() < self.heartbeats.len().max(1) {
+            let master = told(&timeout(TEST_TIMEOUT, self.messages.recv()).await.unwrap().unwrap());
+            if !self.known_epochs.contains(&master.1) {
+                news.push(master);
+            }
         }
-        first
+        let last = news.pop().unwrap();
+        assert!(news.iter().all(|master| *master == last), "{news:?}, {last:?}");
+        self.known_epochs.push(last.1.clone());
+        last
     }
 
     /// A member looked whether the port is open.

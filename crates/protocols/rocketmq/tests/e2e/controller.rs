@@ -69,8 +69,32 @@ async fn a_new_replica_is_told_of_no_master_before_its_first_heartbeat() {
     for code in [1013, 1003] {
         assert_eq!(two.ask(code, json!({}), Value::Null).await.code, 0);
     }
+    // This makes its connection known, and tells nothing of its messages.
+    two.ask(904, json!({"brokerId": "-1"}), Value::Null).await;
     one.ask(1002, json!({}), Value::Null).await;
     assert_eq!(one.is_told_of_master().await.0, "1");
+    two.joins().await;
+    let in_sync = json!({"syncStateSet": [1, 2], "syncStateSetEpoch": 1});
+    assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), in_sync).await.code, 0);
+    assert_eq!(two.ask(1002, json!({"designateElect": "true"}), Value::Null).await.code, 0);
+    assert_eq!(two.is_told_of_master().await.0, "2", "the first message names the second master");
+    ensemble.stop().await;
+}
+
+/// After a power cut, its lease still runs while it starts. Told before it has read its ID, it would never copy the master.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_with_a_lease_from_before_its_start_is_told_of_no_master() {
+    let mut ensemble = Ensemble::start_with(1, &[("rocketmq.fast_failover", "false")]).await;
+    let mut one = Broker::start_silent(1, &ensemble).await;
+    let mut two = Broker::start_silent(2, &ensemble).await;
+    one.joins().await;
+    two.joins().await;
+    ensemble.restart().await;
+    one.connect(&ensemble).await;
+    one.joins().await;
+    assert_eq!(one.ask(1002, json!({}), Value::Null).await.code, 0);
+    assert_eq!(one.is_told_of_master().await.0, "1");
+    two.connect(&ensemble).await;
     two.joins().await;
     let in_sync = json!({"syncStateSet": [1, 2], "syncStateSetEpoch": 1});
     assert_eq!(one.ask(1001, json!({"masterBrokerId": "1", "masterEpoch": "1"}), in_sync).await.code, 0);

@@ -62,6 +62,7 @@ async fn a_registration_beyond_the_limit_keeps_its_broker_and_tells_the_key() {
     let broker = broker(&test_kit::free_address());
     let answer = client.ask(103, broker.clone(), topics(5000)).await;
     assert!(answer.code == 1 && answer.remark.as_str().unwrap().contains("rocketmq.topics = 10"), "{answer:?}");
+    assert!(ensemble.handle().limit_refusals().iter().any(|refusal| refusal.limit == "rocketmq.topics"));
     assert_eq!(client.ask(206, json!({}), Value::Null).await.body["topicList"].as_array().unwrap().len(), 10);
     assert_eq!(client.ask(322, broker, json!({})).await.fields["changed"], "false", "the last part has arrived");
     ensemble.stop().await;
