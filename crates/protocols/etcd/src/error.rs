@@ -236,6 +236,9 @@ pub(crate) fn refusal_of(failure: &Failure) -> Refusal {
 /// The metadata that names the limit a request has met: the texts are a contract and cannot.
 pub(crate) const LIMIT: &str = "conclave-limit";
 
+/// The limit of a gRPC message, as `conclave status` names it.
+pub(crate) const MESSAGE_LIMIT: &str = "the fixed limit of 4 GiB for a response";
+
 /// The metadata that names the bytes of each protocol when a quota refuses a request.
 const USAGE: &str = "conclave-bytes-by-protocol";
 

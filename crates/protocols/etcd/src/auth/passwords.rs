@@ -4,11 +4,15 @@ use frontend::credentials::{self, HashError};
 use tonic::Status;
 
 use crate::error::{Refusal, limited};
+use crate::serve::call;
 
 /// The status of a request whose password was not hashed or checked.
 pub(crate) fn refusal(error: HashError) -> Status {
     match error {
-        HashError::Busy { waiting } => limited(Refusal::TooManyRequests, "etcd.logins_waiting", waiting as u64),
+        HashError::Busy { waiting } => {
+            call::note_limit("etcd.logins_waiting");
+            limited(Refusal::TooManyRequests, "etcd.logins_waiting", waiting as u64)
+        }
         HashError::NoThread(error) => {
             tracing::warn!(%error, "cannot start a thread");
             Refusal::TooManyRequests.into()

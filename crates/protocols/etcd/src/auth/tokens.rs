@@ -193,10 +193,7 @@ impl Tokens {
     pub(crate) fn read(&self, settings: &Settings, token: &str, now_seconds: u64) -> Option<Caller> {
         match &self.kind {
             Kind::Simple { ttl_seconds, used } => {
-                let (body, seal) = token.split_once('.')?;
-                let (body, seal) = (URL_SAFE_NO_PAD.decode(body).ok()?, URL_SAFE_NO_PAD.decode(seal).ok()?);
-                hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
-                let sealed = SimpleClaims::decode(body.as_slice()).ok()?;
+                let (sealed, seal) = unseal(settings, token)?;
                 let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
                 let last = used.get(&seal).copied().unwrap_or(0).max(sealed.made_seconds);
                 if now_seconds > last.saturating_add(*ttl_seconds) {
@@ -217,6 +214,26 @@ impl Tokens {
             }
         }
     }
+
+    /// The same for a keep-alive, which takes a simple token of any age. This member cannot know that the token was in use at another
+    /// one, and some clients never log in again for keep-alives. An expired token stays expired for all other calls.
+    pub(crate) fn read_for_renewal(&self, settings: &Settings, token: &str, now_seconds: u64) -> Option<Caller> {
+        self.read(settings, token, now_seconds).or_else(|| {
+            let (sealed, _) = unseal(settings, token)?;
+            // Without a generation, a new password would not end the token.
+            let is_revocable = matches!(self.kind, Kind::Simple { .. }) && sealed.generation != 0;
+            is_revocable.then_some(Caller { user: sealed.user, generation: sealed.generation, revision: 0 })
+        })
+    }
+}
+
+/// The claims and the seal of a simple token, if this cluster made it.
+fn unseal(settings: &Settings, token: &str) -> Option<(SimpleClaims, Vec<u8>)> {
+    let (body, seal) = token.split_once('.')?;
+    let body = URL_SAFE_NO_PAD.decode(body).ok()?;
+    let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
+    hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
+    Some((SimpleClaims::decode(body.as_slice()).ok()?, seal))
 }
 
 #[cfg(test)]
@@ -243,6 +260,16 @@ mod tests {
             assert_eq!(other.read(&settings(b"one"), garbage, 100), None);
         }
         assert_ne!(tokens.make(&settings(b"one"), "alice", &user, 100, 2).unwrap(), token);
+    }
+
+    #[test]
+    fn an_old_simple_token_renews_leases_and_nothing_else() {
+        let tokens = Tokens::new(&TokenKind::Simple, Duration::from_secs(10)).unwrap();
+        let user = StoredUser { generation: 4, ..StoredUser::default() };
+        let token = tokens.make(&settings(b"one"), "alice", &user, 100, 1).unwrap();
+        assert_eq!(tokens.read_for_renewal(&settings(b"one"), &token, 200).unwrap().generation, 4);
+        assert_eq!(tokens.read(&settings(b"one"), &token, 200), None);
+        assert_eq!(tokens.read_for_renewal(&settings(b"two"), &token, 200), None);
     }
 
     #[test]

@@ -26,6 +26,9 @@ use crate::wire::DESCRIPTIONS;
 
 const UNARY: &str = "unary";
 
+/// Methods that are slow by design: they wait for another client, or hash a password. Their times would raise etcd's alert for slow requests.
+const UNTIMED: [&str; 3] = ["Lock", "Campaign", "Authenticate"];
+
 /// What is known of one method's calls.
 #[derive(Debug)]
 pub(crate) struct Method {
@@ -39,6 +42,7 @@ pub(crate) struct Method {
     answered: [AtomicU64; CODES.len()],
     /// How long they took.
     pub(crate) took: SharedHistogram,
+    is_timed: bool,
 }
 
 impl Method {
@@ -50,6 +54,7 @@ impl Method {
             sent: AtomicU64::new(0),
             answered: Default::default(),
             took: SharedHistogram::default(),
+            is_timed: true,
         }
     }
 
@@ -58,9 +63,11 @@ impl Method {
         CODES.into_iter().zip(&self.answered).map(|(code, count)| (code, count.load(Ordering::Relaxed)))
     }
 
-    fn end(&self, code: Code, began: Instant) {
+    fn end(&self, code: Code, took: Duration) {
         self.answered[code as usize].fetch_add(1, Ordering::Relaxed);
-        self.took.note(began.elapsed());
+        if self.is_timed {
+            self.took.note(took);
+        }
     }
 }
 
@@ -91,7 +98,13 @@ impl Counters {
     pub(crate) fn begin(&self) -> Call {
         self.method.started.fetch_add(1, Ordering::Relaxed);
         self.version[usize::from(self.method.kind != UNARY)].fetch_add(1, Ordering::Relaxed);
-        Call { method: Arc::clone(&self.method), answer: None, began: Instant::now(), allowed: self.allowed }
+        Call {
+            method: Arc::clone(&self.method),
+            answer: None,
+            began: Instant::now(),
+            took: None,
+            allowed: self.allowed,
+        }
     }
 }
 
@@ -118,7 +131,8 @@ impl Default for Calls {
                     (true, _) => "bidi_stream",
                 };
                 let path = format!("/{}/{}", service.full_name(), method.name());
-                methods.insert(path, Arc::new(Method::new(kind)));
+                let is_timed = !UNTIMED.contains(&method.name());
+                methods.insert(path, Arc::new(Method { is_timed, ..Method::new(kind) }));
             }
         }
         Calls { methods, versions: Mutex::default() }
@@ -185,6 +199,8 @@ pub(crate) struct Call {
     /// The code of the answer, once it is known.
     answer: Option<Code>,
     began: Instant,
+    /// The time until the answer of a unary call began. A slow download is no slow call.
+    took: Option<Duration>,
     allowed: Option<GrpcTimeout>,
 }
 
@@ -207,6 +223,7 @@ impl Call {
 
     /// Counts what an answer says as it passes.
     pub(crate) fn follow(mut self, response: Response) -> Response {
+        self.took = (self.method.kind == UNARY).then(|| self.began.elapsed());
         // A refusal says so at once, and an answer behind all else.
         self.answer = Status::from_header_map(response.headers()).map(|status| status.code());
         response.map(|body| Body::new(Sent { body, frames: MessageCounter::default(), call: self }))
@@ -217,7 +234,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         let is_late = self.allowed.is_some_and(|allowed| allowed.is_over(self.began.elapsed()));
         let given_up = if is_late { Code::DeadlineExceeded } else { Code::Cancelled };
-        self.method.end(self.answer.unwrap_or(given_up), self.began);
+        self.method.end(self.answer.unwrap_or(given_up), self.took.unwrap_or_else(|| self.began.elapsed()));
     }
 }
 
@@ -342,6 +359,16 @@ mod tests {
     }
 
     #[test]
+    fn the_wait_for_a_lock_is_counted_but_not_timed() {
+        let calls = Calls::default();
+        for path in ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"] {
+            calls.begin(path, None).unwrap().note_sent();
+            assert_eq!(answers(&calls.methods()[path]), [("OK", 1)]);
+            assert_eq!(calls.methods()[path].took.read().count(), 0);
+        }
+    }
+
+    #[test]
     fn codes_stand_at_their_numbers() {
         for (number, name) in (0..).zip(CODES) {
             let code = Code::from_i32(number);
@@ -356,7 +383,7 @@ mod tests {
         let give_up = |began: Instant, allowed: &str, answer: Option<Code>| {
             let headers = [("grpc-timeout".parse().unwrap(), allowed.parse().unwrap())].into_iter().collect();
             let method = Arc::new(Method::new(UNARY));
-            drop(Call { method: Arc::clone(&method), answer, began, allowed: GrpcTimeout::of(&headers) });
+            drop(Call { method: Arc::clone(&method), answer, began, took: None, allowed: GrpcTimeout::of(&headers) });
             answers(&method)[0].0
         };
         let second_ago = Instant::now().checked_sub(std::time::Duration::from_secs(1)).unwrap();

@@ -32,14 +32,12 @@ pub(super) fn server(page: &mut MetricsPage, shared: &Shared, status: &Status) {
     page.gauge("etcd_server_proposals_committed_total", "Last committed entry", status.commit);
     page.gauge("etcd_server_proposals_applied_total", "Last applied entry", status.applied);
     page.gauge("etcd_server_proposals_pending", "Committed entries that are not applied yet", pending);
-    page.counter("etcd_server_proposals_failed_total", "Requests that failed", counters.failed);
     let late = counters.late_heartbeats;
     let help = "Heartbeats sent late as leader";
     page.counter("etcd_server_heartbeat_send_failures_total", help, late);
     let turns = shared.handle.turns();
     let slow = turns.count() - turns.within(TURN_SLOW);
     page.counter("etcd_server_slow_apply_total", "Turns of the core that took longer than 0.1 seconds", slow);
-    page.gauge("etcd_server_quota_backend_bytes", "quota.hard_bytes", status.quota_hard_bytes);
     page.head("etcd_server_id", "gauge", "Member ID");
     let id = member_id(&status.ensemble, status.id);
     page.line("etcd_server_id", &format!("server_id=\"{id:x}\""), 1);

@@ -21,8 +21,9 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use frontend::metrics::{CONTENT_TYPE, MetricsPage};
 use grpc::Traffic;
-use node::SharedHistogram;
+use node::{Failure, SharedHistogram};
 
+use crate::error::{Refusal, refusal_of};
 use crate::serve::Shared;
 use calls::Calls;
 use checks::HealthChecks;
@@ -42,6 +43,8 @@ pub(crate) struct Metrics {
     pub(crate) deletes: AtomicU64,
     /// Of more than one operation.
     transactions: AtomicU64,
+    /// Writes that got no decision.
+    proposals_failed: AtomicU64,
     /// Keys and values of puts.
     put_bytes: AtomicU64,
     /// How long ranges took that were answered, and those that were refused.
@@ -94,6 +97,30 @@ impl Metrics {
         }
         if began.elapsed() > BARRIER_SLOW {
             Metrics::add(&self.barriers_slow);
+        }
+    }
+}
+
+/// A write on its way to the leader. As in etcd, it also counts as failed if its client gives up.
+pub(crate) struct Proposal<'m>(Option<&'m Metrics>);
+
+impl<'m> Proposal<'m> {
+    pub(crate) fn new(metrics: &'m Metrics) -> Proposal<'m> {
+        Proposal(Some(metrics))
+    }
+
+    /// A refusal for its size or for the quota is no failure of the cluster.
+    pub(crate) fn end(mut self, failure: Option<&Failure>) {
+        if matches!(failure.map(refusal_of), None | Some(Refusal::NoSpace | Refusal::RequestTooLarge)) {
+            self.0.take();
+        }
+    }
+}
+
+impl Drop for Proposal<'_> {
+    fn drop(&mut self) {
+        if let Some(metrics) = self.0 {
+            Metrics::add(&metrics.proposals_failed);
         }
     }
 }
@@ -173,6 +200,15 @@ mod tests {
         assert_eq!(now(), 1);
         drop(one);
         assert_eq!(now(), 0);
+    }
+
+    #[test]
+    fn a_write_without_a_decision_is_a_failed_proposal() {
+        let metrics = Metrics::default();
+        Proposal::new(&metrics).end(None);
+        Proposal::new(&metrics).end(Some(&Failure::NotApplied(node::Reason::NoLeader)));
+        drop(Proposal::new(&metrics));
+        assert_eq!(metrics.proposals_failed.load(Ordering::Relaxed), 2);
     }
 
     #[test]

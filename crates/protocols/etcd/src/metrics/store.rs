@@ -6,6 +6,7 @@ use frontend::metrics::{Buckets, MetricsPage};
 use node::Status;
 
 use super::Metrics;
+use crate::prepare::alarms::Space;
 use crate::serve::Shared;
 use crate::tables::{KEYS, PROTOCOL};
 
@@ -14,8 +15,9 @@ const RANGE: Buckets = Buckets::Doubled(0.0001, 20);
 /// The keys, and who watches them.
 pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
     let tables = shared.handle.view();
-    let bytes = tables.bytes();
-    page.gauge("etcd_mvcc_db_total_size_in_bytes", "Bytes of live keys, rows and leases, of all protocols", bytes);
+    let Space { bytes, quota_bytes } = Space::of(&tables, shared.handle.limits());
+    page.gauge("etcd_server_quota_backend_bytes", "The quota that refuses writes of etcd clients first", quota_bytes);
+    page.gauge("etcd_mvcc_db_total_size_in_bytes", "Bytes that count for etcd_server_quota_backend_bytes", bytes);
     page.gauge(
         "etcd_mvcc_db_total_size_in_use_in_bytes",
         "Equal to the total size: nothing needs defragmentation",
@@ -61,6 +63,11 @@ pub(super) fn requests(page: &mut MetricsPage, metrics: &Metrics) {
             "etcd_server_slow_read_indexes_total",
             "Linearizable reads that waited longer than 0.5 seconds for the leader",
             &metrics.barriers_slow,
+        ),
+        (
+            "etcd_server_proposals_failed_total",
+            "Writes of etcd clients without a decision of the leader",
+            &metrics.proposals_failed,
         ),
         ("etcd_server_health_success", "Successful health checks", &metrics.health_successes),
         ("etcd_server_health_failures", "Failed health checks", &metrics.health_failures),

@@ -26,6 +26,27 @@ pub(crate) fn raised(state: &State, kind: AlarmType) -> Vec<AlarmMember> {
     alarms
 }
 
+/// A quota, and the size of the data as that quota counts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Space {
+    pub(crate) bytes: u64,
+    pub(crate) quota_bytes: u64,
+}
+
+impl Space {
+    /// The quota that refuses etcd's writes first. `quota.hard_bytes` refuses none while etcd's reserve has room.
+    pub(crate) fn of(state: &State, limits: &node::Limits) -> Space {
+        let room = |space: &Space| space.quota_bytes.saturating_sub(space.bytes);
+        let bytes = node::bytes_used(state, PROTOCOL, TABLES);
+        let reserve =
+            Space { bytes: bytes + limits.row_overhead(state, TABLES), quota_bytes: limits.quota_reserve_bytes() };
+        let hard = Space { bytes: limits.counted_bytes(state), quota_bytes: limits.quota_hard_bytes };
+        let shared = if room(&reserve) > room(&hard) { reserve } else { hard };
+        let own = limits.quota_bytes_of(PROTOCOL).map(|quota_bytes| Space { bytes, quota_bytes });
+        own.filter(|own| room(own) <= room(&shared)).unwrap_or(shared)
+    }
+}
+
 /// Whether etcd's data have nearly the size that they may have. Below its reserve, etcd has room whatever other protocols hold.
 pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
     let own = node::bytes_used(state, PROTOCOL, TABLES);
@@ -202,9 +223,20 @@ mod tests {
         put(&mut state, other.id, 16_000);
         put(&mut state, crate::tables::KEYS, 500);
         assert!(!is_short_of_space(&state, &shared), "half of the reserve is left");
+        assert_eq!(Space::of(&state, &shared).quota_bytes, 1000);
         assert!(is_short_of_space(&state, &node::Limits { protocol_quotas: &OWN, ..node::Limits::default() }));
         put(&mut state, crate::tables::KEYS, 980);
         assert!(is_short_of_space(&state, &shared));
+    }
+
+    #[test]
+    fn the_size_counts_rows_as_the_quota_does() {
+        let mut ensemble = Ensemble::new();
+        ensemble.decide(&put()).unwrap();
+        let limits = node::Limits { quota_row_bytes: 96, ..node::Limits::default() };
+        let space = Space::of(ensemble.state(), &limits);
+        assert!(space.bytes >= ensemble.state().bytes() + 96);
+        assert_eq!(space.quota_bytes, limits.quota_hard_bytes);
     }
 
     #[test]

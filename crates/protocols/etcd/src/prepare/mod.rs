@@ -18,7 +18,7 @@ use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use state::{LeaseId, State, TableSpec, Transaction};
 
 pub(crate) use cost::Cost;
-pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, read};
+pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, outline, read, working_bytes};
 
 use self::records::Requester;
 use crate::auth::authorize;

@@ -26,6 +26,15 @@ use crate::wire::etcdserverpb::{
 /// Ranges that can be compared in the time of reading a row.
 const RANGES_PER_COST: u64 = 8;
 
+/// The memory of one operation while the response is sent in pieces: the request, and its place in the response.
+const OPERATION_BYTES: usize = 512;
+
+/// The operations that the memory of each such response covers.
+const COVERED_OPERATIONS: usize = 256;
+
+/// Answers one range of a transaction.
+type ReadRange = fn(&State, &RangeRequest) -> Result<RangeResponse, Refusal>;
+
 /// Whether no branch of the transaction writes.
 pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
     operations(request).all(|operation| match &operation.request {
@@ -70,8 +79,33 @@ pub(crate) fn read(
     if let Err(refusal) = chosen.verify_size(state, max_answer_bytes) {
         return Some(Err(refusal));
     }
-    let answer = chosen.read(state)?;
+    let answer = chosen.read(state, range::answer)?;
     Some(answer.map(|response| TxnResponse { header: header(state.revision()), ..response }))
+}
+
+/// The response to a transaction that only reads, with empty ranges and an empty header.
+pub(crate) fn outline(state: &State, request: &TxnRequest) -> Result<TxnResponse, Refusal> {
+    Branch::new(state, request).read(state, |_, _| Ok(RangeResponse::default())).ok_or(Refusal::Unreadable)?
+}
+
+/// The memory that such a transaction needs beside the pieces of its response. Its ranges are sorted one at a time.
+pub(crate) fn working_bytes(state: &State, request: &TxnRequest) -> usize {
+    let mut unvisited = vec![request];
+    let mut count: usize = 0;
+    let mut sorting_bytes: usize = 0;
+    while let Some(request) = unvisited.pop() {
+        for operation in operations(request) {
+            count += 1;
+            match &operation.request {
+                Some(Request::RequestRange(read)) => {
+                    sorting_bytes = sorting_bytes.max(range::sorting_bytes(read, range::cost(state, read)));
+                }
+                Some(Request::RequestTxn(nested)) => unvisited.push(nested),
+                Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) | None => {}
+            }
+        }
+    }
+    sorting_bytes.saturating_add(count.saturating_sub(COVERED_OPERATIONS) * OPERATION_BYTES)
 }
 
 /// Decides and carries out a transaction.
@@ -240,14 +274,14 @@ impl<'r> Branch<'r> {
         self.respond(self.steps.iter().map(step).collect())
     }
 
-    fn read(&self, state: &State) -> Option<Result<TxnResponse, Refusal>> {
+    fn read(&self, state: &State, answer: ReadRange) -> Option<Result<TxnResponse, Refusal>> {
         let mut responses = Vec::with_capacity(self.steps.len());
         for step in &self.steps {
             let response = match step {
-                Step::Range(request) => revision_is_there(state, request)
-                    .and_then(|()| range::answer(state, request))
-                    .map(Response::ResponseRange),
-                Step::Nested(nested) => nested.read(state)?.map(Response::ResponseTxn),
+                Step::Range(request) => {
+                    revision_is_there(state, request).and_then(|()| answer(state, request)).map(Response::ResponseRange)
+                }
+                Step::Nested(nested) => nested.read(state, answer)?.map(Response::ResponseTxn),
                 Step::Put(_) | Step::DeleteRange(_) => return None,
             };
             match response {

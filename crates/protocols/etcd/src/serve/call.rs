@@ -16,6 +16,7 @@ use node::{Failure, Handle, Meter, Operation, Pending, Reply, StreamId, View};
 use tokio::sync::OnceCell;
 use tonic::Status;
 
+use crate::error::Refusal;
 use crate::settings::EtcdOptions;
 use crate::tables::PROTOCOL;
 
@@ -89,7 +90,7 @@ pub(crate) fn client() -> Result<Arc<Client>, Status> {
     with(|call| Arc::clone(&call.client)).ok_or_else(|| Status::internal("the call has no connection"))
 }
 
-/// The call came through the gateway, which holds each answer whole and as text.
+/// The call came through the gateway, which holds an answer whole and as text unless it comes in pieces.
 pub(crate) fn mark_json() {
     with(|call| call.is_json = true);
 }
@@ -121,6 +122,23 @@ pub(super) fn audit(kind: audit::Kind) -> Audit {
 /// The call is one of this user.
 pub(crate) fn note_user(user: &str) {
     with(|call| call.client.meter.note_user(user));
+}
+
+/// This limit refuses the call. See [`Meter::note_limit`].
+pub(crate) fn note_limit(limit: &'static str) {
+    with(|call| call.client.handle.note_limit(limit));
+}
+
+/// Notes the limit behind a refusal of the call, if it has one.
+pub(crate) fn refused(refusal: Refusal) -> Refusal {
+    match refusal {
+        Refusal::TooManyOperations => note_limit("etcd.max_txn_operations"),
+        Refusal::AnswerTooLarge => note_limit("etcd.max_txn_answer_bytes"),
+        Refusal::TooManyKeys => note_limit("etcd.max_txn_keys"),
+        Refusal::TooManyDeletions => note_limit("etcd.max_deleted_keys"),
+        _ => {}
+    }
+    refusal
 }
 
 /// The call has read the state. See [`Meter::note_read`].

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::{Eviction, Reading};
+use node::{Eviction, Meter, Reading};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tonic::Status;
 
-use super::Shared;
+use super::{Shared, call};
 use crate::error::{Refusal, limited};
 
 /// How often an answer that waits for its client for too long looks whether its place is needed.
@@ -28,6 +28,8 @@ pub(super) struct ChunkSender<T> {
     /// Resolves while memory is short, also for the reader that `eviction` spares.
     shortage: Eviction,
     runtime: Handle,
+    /// The meter of the connection, if a call made this value.
+    meter: Option<Arc<Meter>>,
 }
 
 /// The end at which the connection takes them out.
@@ -55,7 +57,8 @@ pub(super) fn pieces<T>(
     let last_word = sender.clone().try_reserve_owned().ok();
     let (places, place_count) = (Arc::clone(places), place_count as u64);
     let runtime = Handle::current();
-    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, shortage, runtime }, taken)
+    let meter = call::client().ok().map(|client| Arc::clone(&client.meter));
+    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, shortage, runtime, meter }, taken)
 }
 
 impl<T> ChunkSender<T> {
@@ -71,13 +74,20 @@ impl<T> ChunkSender<T> {
                 room = self.sender.reserve() => Ok(room.map(|room| room.send(Ok(piece))).is_ok()),
                 () = outstayed(self.time_limit, &self.places) => {
                     tracing::info!("slow client: large response cancelled (etcd.unread_timeout)");
-                    Err(limited(Refusal::TooManyRequests, "etcd.max_large_ranges", self.place_count))
+                    let limit = "etcd.max_large_ranges";
+                    Err((limit, limited(Refusal::TooManyRequests, limit, self.place_count)))
                 }
-                () = &mut self.eviction => Err(evicted()),
-                () = after(self.time_limit, &mut self.shortage) => Err(evicted()),
+                () = &mut self.eviction => Err(("limits.memory_bytes", evicted())),
+                () = after(self.time_limit, &mut self.shortage) => Err(("limits.memory_bytes", evicted())),
             }
         });
-        sent.map_err(|reason| self.end(reason)).unwrap_or(false)
+        sent.unwrap_or_else(|(limit, reason)| {
+            if let Some(meter) = &self.meter {
+                meter.note_limit(limit);
+            }
+            self.end(reason);
+            false
+        })
     }
 
     /// Says why the answer ends before it is whole.
@@ -109,6 +119,7 @@ pub(crate) async fn after(time_limit: Duration, shortage: impl Future<Output = (
 
 /// Logs the end of a call whose old state has no room, and returns its status.
 pub(super) fn evicted() -> Status {
+    call::note_limit("limits.memory_bytes");
     tracing::info!("large response cancelled: limits.memory_bytes has no room for its old state");
     Refusal::TooManyRequests.into()
 }

@@ -144,7 +144,7 @@ impl Shared {
         credentials: &Credentials,
         request: TxnRequest,
     ) -> Result<Response<TxnResponse>, Status> {
-        validation::transaction(&request, self.options.max_txn_operations)?;
+        validation::transaction(&request, self.options.max_txn_operations).map_err(call::refused)?;
         let caller = self.identify(credentials)?;
         if !prepare::is_read_only(&request) {
             let estimate = reply::of_transaction(&self.handle.view(), &request);
@@ -194,27 +194,22 @@ impl Shared {
                     return Ok((Read::Done(response), bytes));
                 }
             }
-            Ok((Read::Large(Arc::clone(view)), large::HELD_BYTES + range::sorting_bytes(&request, cost)))
+            Ok((Read::Large(Arc::clone(view)), large::reservation(range::sorting_bytes(&request, cost))))
         };
         match self.within_budget(view, read).await? {
             Read::Done(response) => Ok(Response::new(response)),
             // Boxed, so that the future of every other range stays small.
-            Read::Large(view) => Box::pin(large::answer(self, view, request)).await,
+            Read::Large(view) => Box::pin(large::range(self, view, request)).await,
         }
     }
 
-    /// Evaluates a transaction that only reads: here if it is small, and on a thread of its own if it would keep others waiting.
+    /// Evaluates a transaction that only reads: here if it is small, and piece by piece otherwise.
     async fn read_transaction(
         &self,
         view: Arc<View>,
         caller: &Caller,
         request: TxnRequest,
     ) -> Result<Response<TxnResponse>, Status> {
-        let most = self.options.max_txn_answer_bytes;
-        let evaluate = move |view: &View, request: &TxnRequest| {
-            let response = prepare::read(view, request, most).ok_or(Refusal::Unreadable)??;
-            Ok::<_, Refusal>((response, view.term))
-        };
         let read = |view: &Arc<View>| {
             audit::read(
                 caller,
@@ -222,25 +217,25 @@ impl Shared {
                 crate::command::first_key(&request),
                 authorize::transaction(view, caller, &request),
             )?;
-            if Cost::of_transaction(view, &request).read > self.options.range_inline_keys {
-                return Ok((Read::Large(Arc::clone(view)), most));
+            if Cost::of_transaction(view, &request).read <= self.options.range_inline_keys {
+                let read = prepare::read(view, &request, large::WHOLE_BYTES).ok_or(Refusal::Unreadable)?;
+                if !matches!(read, Err(Refusal::AnswerTooLarge)) {
+                    let mut response = read?;
+                    self.complete(&mut response, view.term);
+                    let bytes = response.encoded_len();
+                    return Ok((Read::Done(response), bytes));
+                }
             }
-            let answer = evaluate(view, &request)?;
-            let bytes = answer.0.encoded_len();
-            Ok((Read::Done(answer), bytes))
+            Ok((Read::Large(Arc::clone(view)), large::reservation(prepare::working_bytes(view, &request))))
         };
-        let ((mut response, term), request) = match self.within_budget(view, read).await? {
-            Read::Done(answer) => (answer, request),
-            Read::Large(view) => {
-                let (answer, request) = self.run_in_background(move || (evaluate(&view, &request), request)).await?;
-                let answer = answer?;
-                call::note_answer(answer.0.encoded_len());
-                (answer, request)
+        match self.within_budget(view, read).await? {
+            Read::Done(response) => {
+                self.metrics.transaction(&request, &response);
+                Ok(Response::new(response))
             }
-        };
-        self.metrics.transaction(&request, &response);
-        self.complete(&mut response, term);
-        Ok(Response::new(response))
+            // Boxed, so that the future of every other transaction stays small.
+            Read::Large(view) => Box::pin(large::transaction(self, view, request)).await,
+        }
     }
 
     /// Sends a range piece by piece, all of one view, so that it never lies in memory whole.

@@ -1,9 +1,9 @@
-//! Ranges that are too large to lie in memory: one message like any other, but measured first and then made and sent piece
+//! Reads that are too large to lie in memory: one message like any other, but measured first and then made and sent piece
 //! by piece, all of one view. A client that reads slowly holds a thread and a few pieces, and nobody else. It knows
-//! ranges, and nothing of connections.
+//! ranges and transactions that only read, and nothing of connections.
 //!
 //! The service gives back an empty message with the pieces beside it ([`Held`]); a layer around all services puts them in
-//! the place of its body ([`unfold`]).
+//! the place of its body ([`unfold`]). The gateway takes its pieces by [`text`].
 
 use std::ops::ControlFlow;
 use std::pin::Pin;
@@ -14,21 +14,19 @@ use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::Extensions;
 use axum::middleware::Next;
-use bytes::{BufMut, Bytes, BytesMut};
-use http_body::Frame;
+use bytes::{Bytes, BytesMut};
+use http_body::{Frame, SizeHint};
 use node::View;
-use prost::Message;
-use prost::encoding::message as field;
-use state::State;
 use tokio::sync::oneshot;
-use tonic::{Response, Status};
+use tonic::{Code, Response, Status};
 
 use super::Shared;
 use super::chunks::{ChunkReceiver, ChunkSender};
-use crate::error::Refusal;
-use crate::range::Answer;
+use super::layout::{Format, Layout};
+use crate::error::{MESSAGE_LIMIT, Refusal};
+use crate::prepare;
 use crate::serve::call;
-use crate::wire::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
+use crate::wire::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 
 /// Answers up to this are made in one go, and hold no thread while they are sent.
 pub(super) const WHOLE_BYTES: usize = 1024 * 1024;
@@ -42,86 +40,113 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// Pieces that may wait for the connection.
 const PIECES_AHEAD: usize = 4;
 
-/// The field of the keys in the answer.
-const KVS: u32 = 2;
-
-/// What stands before a message of gRPC: not compressed, and so long.
-const FRAME_BYTES: usize = 5;
-
 /// The pieces of a message.
 pub(crate) struct Large {
     pieces: ChunkReceiver<Bytes>,
     /// Bytes that are still to come.
     left: usize,
     ended: bool,
+    format: Format,
 }
 
 /// The body of an answer on its way out of a service.
 #[derive(Clone)]
 struct Held(Arc<Mutex<Option<Body>>>);
 
+/// The same with JSON. It passes the gateway's gRPC client beside the empty message.
+#[derive(Clone)]
+struct Text(Held);
+
+impl Held {
+    fn new(body: Body) -> Held {
+        Held(Arc::new(Mutex::new(Some(body))))
+    }
+
+    fn take(&self) -> Option<Body> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+/// Takes the length of a body, or the reason why there is none.
+type LengthSender = oneshot::Sender<Result<usize, Status>>;
+
+/// The bytes to reserve for an answer in pieces. The gateway's reservations are multiplied for copies that it does not make here.
+pub(super) fn reservation(working_bytes: usize) -> usize {
+    HELD_BYTES.saturating_add(working_bytes) / if call::is_json() { call::JSON_FACTOR } else { 1 }
+}
+
 /// Answers a range piece by piece.
-pub(super) async fn answer(
+pub(super) async fn range(
     shared: &Shared,
     view: Arc<View>,
     request: RangeRequest,
 ) -> Result<Response<RangeResponse>, Status> {
-    let (tell_length, length) = oneshot::channel();
-    let (sender, pieces) = shared.pieces(PIECES_AHEAD, node::Reading::Response);
     let header = shared.header_at(crate::tables::signed(view.revision()), view.term);
-    shared.spawn_background(move || send(&view.state, &request, header, tell_length, sender)).await?;
-    let left = length.await.map_err(|_| Refusal::Stopped)??;
-    if call::is_json() && left <= shared.options.max_gateway_answer_bytes + FRAME_BYTES {
-        // The gateway gathers all pieces. It refuses a longer message at its first one.
-        call::reserve_answer(left).await?;
+    answer(shared, move |format, length, pieces| {
+        send(Layout::of_range(&view.state, format, &request, header), length, pieces);
+    })
+    .await
+}
+
+/// Answers a transaction that only reads, piece by piece.
+pub(super) async fn transaction(
+    shared: &Shared,
+    view: Arc<View>,
+    request: TxnRequest,
+) -> Result<Response<TxnResponse>, Status> {
+    let header = Some(shared.header_at(crate::tables::signed(view.revision()), view.term));
+    let metrics = Arc::clone(&shared.metrics);
+    answer(shared, move |format, length, pieces| {
+        let layout = match prepare::outline(&view.state, &request) {
+            Ok(outline) => {
+                metrics.transaction(&request, &outline);
+                Layout::of_transaction(&view.state, format, &request, &TxnResponse { header, ..outline })
+            }
+            Err(refusal) => Err(refusal.into()),
+        };
+        send(layout, length, pieces);
+    })
+    .await
+}
+
+async fn answer<M: Default>(
+    shared: &Shared,
+    work: impl FnOnce(Format, LengthSender, ChunkSender<Bytes>) + Send + 'static,
+) -> Result<Response<M>, Status> {
+    let format = if call::is_json() { Format::Json } else { Format::Grpc };
+    let (tell_length, length) = oneshot::channel::<Result<usize, Status>>();
+    let (sender, pieces) = shared.pieces(PIECES_AHEAD, node::Reading::Response);
+    shared.spawn_background(move || work(format, tell_length, sender)).await?;
+    let left = length.await.map_err(|_| Refusal::Stopped)?.inspect_err(|status| {
+        if status.code() == Code::ResourceExhausted {
+            call::note_limit(MESSAGE_LIMIT);
+        }
+    })?;
+    let body = Body::new(Large { pieces, left, ended: false, format });
+    let mut response = Response::new(M::default());
+    if format == Format::Json {
+        response.extensions_mut().insert(Text(Held::new(body)));
+    } else {
+        hold(response.extensions_mut(), body);
     }
-    let mut response = Response::new(RangeResponse::default());
-    hold(response.extensions_mut(), Body::new(Large { pieces, left, ended: false }));
     Ok(response)
 }
 
-/// Measures the answer, says how long its message is, and makes it.
-fn send(
-    state: &State,
-    request: &RangeRequest,
-    header: ResponseHeader,
-    length: oneshot::Sender<Result<usize, Status>>,
-    mut pieces: ChunkSender<Bytes>,
-) {
-    let measured = Answer::new(state, request).and_then(|answer| {
-        let mut bytes = 0;
-        let more = answer.each(|kv| {
-            bytes += field::encoded_len(KVS, &kv);
-            ControlFlow::Continue(())
-        })?;
-        Ok((answer, bytes, more))
-    });
-    let (answer, kvs_bytes, more) = match measured {
-        Ok(measured) => measured,
-        // Whoever asked may be gone.
-        Err(refusal) => return drop(length.send(Err(refusal.into()))),
+/// Says how long the body is, and makes it.
+fn send(layout: Result<Layout<'_>, Status>, length: LengthSender, mut pieces: ChunkSender<Bytes>) {
+    let layout = match layout {
+        Ok(layout) => layout,
+        // The client may be gone.
+        Err(status) => return drop(length.send(Err(status))),
     };
-    let head = RangeResponse { header: Some(header), ..RangeResponse::default() };
-    let tail = RangeResponse { more, header: None, ..answer.frame() };
-    let bytes = head.encoded_len() + kvs_bytes + tail.encoded_len();
-    let Ok(message_bytes) = u32::try_from(bytes) else {
-        let status = Status::resource_exhausted(format!(
-            "etcdserver: the answer has {bytes} bytes, a message of gRPC holds {} at most: set a limit, or use RangeStream",
-            u32::MAX
-        ));
-        return drop(length.send(Err(status)));
-    };
-    if length.send(Ok(FRAME_BYTES + bytes)).is_err() {
+    let bytes = layout.bytes();
+    if length.send(Ok(bytes)).is_err() {
         return;
     }
-    let capacity = if bytes <= WHOLE_BYTES { FRAME_BYTES + bytes } else { 2 * PIECE_BYTES };
+    let capacity = if bytes <= WHOLE_BYTES { bytes } else { 2 * PIECE_BYTES };
     let piece_bytes = if bytes <= WHOLE_BYTES { usize::MAX } else { PIECE_BYTES };
     let mut buffer = BytesMut::with_capacity(capacity);
-    buffer.put_u8(0);
-    buffer.put_u32(message_bytes);
-    head.encode_raw(&mut buffer);
-    let sent = answer.each(|kv| {
-        field::encode(KVS, &kv, &mut buffer);
+    let is_whole = layout.write(&mut buffer, |buffer| {
         // A large value goes in several pieces, so the next one is not copied before it has nearly left.
         while buffer.len() >= piece_bytes {
             if !pieces.send(buffer.split_to(buffer.len().min(2 * piece_bytes)).freeze()) {
@@ -130,8 +155,7 @@ fn send(
         }
         ControlFlow::Continue(())
     });
-    if sent.is_ok() {
-        tail.encode_raw(&mut buffer);
+    if is_whole && !buffer.is_empty() {
         // A client that left needs no end.
         pieces.send(buffer.freeze());
     }
@@ -148,13 +172,17 @@ pub(super) async fn unfold(request: Request, next: Next) -> axum::response::Resp
 
 /// Gives an answer a body that takes the place of its message: whole frames of gRPC, and the status behind them.
 pub(super) fn hold(extensions: &mut Extensions, body: Body) {
-    extensions.insert(Held(Arc::new(Mutex::new(Some(body)))));
+    extensions.insert(Held::new(body));
 }
 
 /// The body that an answer was given.
 pub(super) fn held(extensions: &mut Extensions) -> Option<Body> {
-    let Held(held) = extensions.remove()?;
-    held.lock().unwrap_or_else(PoisonError::into_inner).take()
+    extensions.remove::<Held>()?.take()
+}
+
+/// The JSON that stands for the empty message of a large answer to the gateway.
+pub(super) fn text(extensions: &mut Extensions) -> Option<Body> {
+    extensions.remove::<Text>()?.0.take()
 }
 
 impl HttpBody for Large {
@@ -171,7 +199,7 @@ impl HttpBody for Large {
                 axum::http::HeaderValue::from_static("0"),
             )]);
             let ended = std::mem::replace(&mut large.ended, true);
-            return Poll::Ready((!ended).then(|| Ok(Frame::trailers(trailers))));
+            return Poll::Ready((!ended && large.format == Format::Grpc).then(|| Ok(Frame::trailers(trailers))));
         }
         large.pieces.poll_recv(context).map(|piece| match piece {
             Some(Ok(piece)) => {
@@ -182,20 +210,27 @@ impl HttpBody for Large {
             None => Some(Err(Refusal::Stopped.into())),
         })
     }
+
+    fn size_hint(&self) -> SizeHint {
+        if self.format == Format::Json { SizeHint::with_exact(self.left as u64) } else { SizeHint::default() }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use state::LeaseId;
+    use prost::Message as _;
+    use state::{LeaseId, State};
     use tokio::sync::Semaphore;
 
     use super::*;
     use crate::serve::chunks::pieces;
     use crate::tables::{KEYS, TABLES};
+    use crate::wire::etcdserverpb::ResponseHeader;
 
     const COUNT: u32 = 100_000;
+    const FRAME_BYTES: usize = 5;
 
     /// Pieces of an answer whose place nobody else needs.
     fn unhurried(runtime: &tokio::runtime::Runtime) -> (ChunkSender<Bytes>, ChunkReceiver<Bytes>) {
@@ -215,7 +250,8 @@ mod tests {
             }
             all
         });
-        send(state, request, ResponseHeader { raft_term: 7, ..ResponseHeader::default() }, tell_length, sender);
+        let header = ResponseHeader { raft_term: 7, ..ResponseHeader::default() };
+        send(Layout::of_range(state, Format::Grpc, request, header), tell_length, sender);
         (length.blocking_recv().unwrap().unwrap(), reader.join().unwrap())
     }
 
@@ -249,7 +285,7 @@ mod tests {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let (sender, mut pieces) = unhurried(&runtime);
         let future = RangeRequest { key: "a".into(), revision: 99, ..RangeRequest::default() };
-        send(&state, &future, ResponseHeader::default(), tell_length, sender);
+        send(Layout::of_range(&state, Format::Grpc, &future, ResponseHeader::default()), tell_length, sender);
         assert_eq!(length.blocking_recv().unwrap().unwrap_err().message(), Refusal::FutureRevision.text());
         assert!(pieces.try_recv().is_err());
     }

@@ -52,7 +52,8 @@ impl Maintenance for Shared {
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         self.require_user(&request)?;
         let standing = self.handle.status();
-        let bytes = signed(self.handle.view().bytes());
+        let space = alarms::Space::of(&self.handle.view(), self.handle.limits());
+        let bytes = signed(space.bytes);
         let no_leader = standing.leader.is_none().then(|| Refusal::NoLeader.text().to_owned());
         let alarms = self.alarms(AlarmType::None).into_iter().map(|alarm| {
             let name = alarm.alarm().as_str_name();
@@ -70,7 +71,7 @@ impl Maintenance for Shared {
             db_size_in_use: bytes,
             is_learner: standing.role == MemberRole::Learner,
             storage_version: API_VERSION.to_owned(),
-            db_size_quota: signed(self.handle.limits().quota_hard_bytes),
+            db_size_quota: signed(space.quota_bytes),
             downgrade_info: Some(DowngradeInfo::default()),
         }))
     }

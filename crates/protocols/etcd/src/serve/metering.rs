@@ -39,6 +39,12 @@ pub(super) fn incomplete(timeout: Duration) -> Status {
     naming_limit(status, "etcd.receive_timeout", u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX))
 }
 
+/// Refuses such a request of this client.
+pub(super) fn overdue(client: &Client) -> Status {
+    client.handle.note_limit("etcd.receive_timeout");
+    incomplete(client.options.receive_timeout)
+}
+
 /// Runs a call of a client, and charges its answer.
 pub(super) fn serve<F: Future<Output = Response>>(
     client: Arc<Client>,
@@ -157,9 +163,10 @@ impl Messages {
             deadline.ticks += 1;
             deadline.silent_ticks += 1;
             if period * deadline.ticks >= options.receive_timeout {
-                return Poll::Ready(incomplete(options.receive_timeout));
+                return Poll::Ready(overdue(&self.client));
             }
             if self.is_admitted && period * deadline.silent_ticks > options.unread_timeout && account.is_contended() {
+                self.client.handle.note_limit("etcd.unread_timeout");
                 let milliseconds = u64::try_from(options.unread_timeout.as_millis()).unwrap_or(u64::MAX);
                 return Poll::Ready(limited(Refusal::TooManyRequests, "etcd.unread_timeout", milliseconds));
             }

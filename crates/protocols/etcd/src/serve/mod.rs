@@ -13,6 +13,7 @@ mod handler;
 mod health;
 mod kv;
 mod large;
+mod layout;
 mod leader;
 mod lease;
 mod lock;
@@ -139,10 +140,9 @@ fn routes(shared: &Shared) -> Routes {
         .layer(axum::middleware::from_fn_with_state(shared.options.listener.max_request_bytes, match_etcd_responses))
         .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::caught_up))
         .layer(axum::middleware::from_fn_with_state(shared.clone(), leader::required));
-    let gateway = gateway::router(&Routes::from(services.clone()), limit, &shared.options);
-    let counted = services
-        .layer(axum::middleware::map_request(metering::admit))
-        .layer(axum::middleware::from_fn_with_state(shared.clone(), calls::count));
+    let count = |router: Router| router.layer(axum::middleware::from_fn_with_state(shared.clone(), calls::count));
+    let gateway = gateway::router(&Routes::from(count(services.clone())), limit, &shared.options);
+    let counted = count(services.layer(axum::middleware::map_request(metering::admit)));
     Routes::from(counted.merge(gateway).merge(pages(shared)).fallback(not_found))
 }
 
@@ -194,6 +194,7 @@ async fn match_etcd_responses(State(max_request_bytes): State<usize>, mut reques
     if let Some(status) = Status::from_header_map(response.headers())
         && let Some(status) = too_long(&status, max_request_bytes)
     {
+        call::note_limit("etcd.max_request_bytes");
         // Digits and letters can stand in a header.
         let _ = status.add_header(response.headers_mut());
     }

@@ -21,7 +21,7 @@ use super::{EtcdService, audit};
 use crate::auth::{Caller, Tokens, accounts, permit};
 use crate::command::{Command, HasHeader, decode_reply, encode, encode_allowing, encode_from};
 use crate::error::{Refusal, limited, status_of, status_of_read_failure};
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, Proposal};
 use crate::serve::background::spawn_background;
 use crate::settings::EtcdOptions;
 use crate::tables::{PROTOCOL, signed};
@@ -233,11 +233,13 @@ impl Shared {
         encoded: Bytes,
     ) -> Result<Result<Response<S::Response>, Refusal>, Status> {
         let line = audit::begin(caller, request);
+        let proposal = Proposal::new(&self.metrics);
         let reply = call::submit(&self.handle, encoded).named(request.operation()).await;
+        proposal.end(reply.as_ref().err());
         audit::end(line, caller, request, &reply);
         let reply = reply.map_err(|failure| status_of(&failure))?;
         call::note_answer(reply.bytes.len());
-        Ok(decode_reply::<S>(reply.bytes).map(|mut response| {
+        Ok(decode_reply::<S>(reply.bytes).map_err(call::refused).map(|mut response| {
             self.complete(&mut response, reply.view.term);
             Response::new(response)
         }))
@@ -291,6 +293,7 @@ impl Shared {
             // `work` holds a state while it waits.
             () = self.handle.slow_reader(node::Reading::Response) => return Err(super::chunks::evicted()),
         };
+        let place = place.inspect_err(|_| call::note_limit("etcd.max_large_ranges"));
         let place = place.map_err(|_| limited(Refusal::TooManyRequests, "etcd.max_large_ranges", limit))?;
         let done = spawn_background(move || {
             let _place = place;
@@ -313,6 +316,7 @@ impl Shared {
         if bytes <= limit {
             return Ok(());
         }
+        call::note_limit("etcd.max_request_bytes");
         Err(limited(Refusal::RequestTooLarge, "etcd.max_request_bytes", limit as u64))
     }
 
@@ -352,6 +356,19 @@ impl Shared {
     /// # Errors
     /// [`Refusal::InvalidAuthToken`].
     pub(crate) fn identify(&self, credentials: &Credentials) -> Result<Caller, Refusal> {
+        self.identify_by(credentials, Tokens::read)
+    }
+
+    /// The same for a keep-alive. See [`Tokens::read_for_renewal`].
+    pub(super) fn identify_for_renewal(&self, credentials: &Credentials) -> Result<Caller, Refusal> {
+        self.identify_by(credentials, Tokens::read_for_renewal)
+    }
+
+    fn identify_by(
+        &self,
+        credentials: &Credentials,
+        read: impl FnOnce(&Tokens, &accounts::Settings, &str, u64) -> Option<Caller>,
+    ) -> Result<Caller, Refusal> {
         let view = self.handle.view();
         if !accounts::enabled(&view) {
             return Ok(Caller::anonymous());
@@ -359,7 +376,7 @@ impl Shared {
         if let Some(token) = &credentials.token {
             let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
             let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
-            let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
+            let read = read(&self.tokens, &accounts::settings(&view), token, unix_seconds());
             if read.is_none() {
                 audit::of(Kind::Refusal, "").operation("token").end(Outcome::Denied);
             }

@@ -54,10 +54,10 @@ settings::section! {
         max_large_ranges: usize = 32 => Count(1, 400);
         /// Time after which an unread large response or a half-sent large request is cancelled, if others wait for its thread or memory.
         unread_timeout or "unread_patience": Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));
-        // Plain ranges are sent piece by piece, and need no such limit.
-        /// Maximum size of the response to a transaction, or to a delete with previous values. For writes, at most 62 MiB apply.
+        // Ranges and transactions that only read are sent piece by piece, and need no such limit.
+        /// Maximum size of the response to a writing transaction, or to a delete with previous values. At most 62 MiB apply.
         max_txn_answer_bytes: usize = 8 << 20 => Bytes(KIB, 1024 * MIB);
-        /// Maximum size of a response of the JSON gateway, before encoding.
+        /// Maximum size of a response of the JSON gateway, before encoding. Large ranges and large transactions that only read are exempt.
         max_gateway_answer_bytes: usize = 32 << 20 => Bytes(KIB, 1024 * MIB);
         /// Interval of keep-alive pings on idle connections (`--grpc-keepalive-interval`).
         keepalive_interval: Duration = seconds(2 * 60 * 60) => Time(seconds(1), seconds(86_400));
@@ -67,7 +67,7 @@ settings::section! {
         metrics_listen: Vec<String> = Vec::new() => Addresses;
         /// Type of authentication tokens: `simple`, or `jwt,sign-method=…,priv-key=FILE,pub-key=FILE,ttl=5m` (`--auth-token`).
         tokens: String = "simple".to_owned() => Text;
-        /// Lifetime of a simple token after its last use (`--auth-token-ttl`).
+        /// Lifetime of a simple token after its last use (`--auth-token-ttl`). Keep-alives of leases also take older ones.
         token_ttl: Duration = seconds(300) => Time(seconds(1), seconds(31_536_000));
         /// Cost of the password hash; each step doubles the CPU time (`--bcrypt-cost`).
         bcrypt_cost: u32 = 10 => Count(4, 31);

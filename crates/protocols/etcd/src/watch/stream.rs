@@ -140,6 +140,8 @@ pub(crate) struct Stream {
     next_id: i64,
     outbox: VecDeque<QueuedResponse>,
     progress_asked: bool,
+    /// The key of the limit that has refused a watch, until the task takes it.
+    pub(super) exceeded_limit: Option<&'static str>,
 }
 
 /// The reason for which a watch from a negative revision is refused.
@@ -157,6 +159,7 @@ impl Stream {
             next_id: 0,
             outbox: VecDeque::new(),
             progress_asked: false,
+            exceeded_limit: None,
         }
     }
 
@@ -215,6 +218,7 @@ impl Stream {
         let start = u64::try_from(request.start_revision).map_err(|_| NEGATIVE_START.to_owned())?;
         let limit = self.limits.watches;
         if self.watches.len() >= limit {
+            self.exceeded_limit = Some("etcd.max_watches_per_stream");
             return Err(format!("etcdserver: the stream has {limit} watches, max_watches_per_stream allows no more"));
         }
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key };
@@ -224,6 +228,7 @@ impl Stream {
         }
         let limit = self.limits.key_bytes;
         if self.key_bytes + range.bytes() > limit {
+            self.exceeded_limit = Some("etcd.max_watched_key_bytes");
             return Err(format!(
                 "etcdserver: the keys that the stream's watches name would have more than {limit} bytes, \
                  max_watched_key_bytes allows no more"

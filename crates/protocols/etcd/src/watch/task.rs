@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use grpc::Gate;
 use grpc::budget::Resident;
-use node::{Delivery, Mailbox};
+use node::{Delivery, Mailbox, Meter};
 use prost::Message as _;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
@@ -21,7 +21,7 @@ use super::stream::NEGATIVE_START;
 use super::unread::UnreadEvents;
 use super::unsynced::interest;
 use super::{NewWatch, Stream, StreamLimits};
-use crate::error::{Refusal, too_long};
+use crate::error::{MESSAGE_LIMIT, Refusal, too_long};
 use crate::metrics::{GaugeGuard, Metrics};
 use crate::serve::call::Client;
 use crate::serve::{Credentials, Shared, StreamGuard};
@@ -116,7 +116,8 @@ pub(crate) async fn serve_stream(
                     if unreadable.code() != Code::Cancelled {
                         Metrics::add(&shared.metrics.watch_stream_failures);
                     }
-                    return responses.end(too_long(&unreadable, shared.options.listener.max_request_bytes).unwrap_or(unreadable));
+                    let refusal = too_long(&unreadable, shared.options.listener.max_request_bytes);
+                    return responses.end(refusal.inspect(|_| session.meter.note_limit("etcd.max_request_bytes")).unwrap_or(unreadable));
                 }
                 ControlEvent::Tick => session.tick().await,
                 ControlEvent::Accounts(changes) => {
@@ -155,6 +156,7 @@ struct Session<'d> {
     /// The memory of its watches, and that of the last step of catching up.
     watches: Resident,
     gathered: Resident,
+    meter: Arc<Meter>,
     is_json: bool,
 }
 
@@ -177,6 +179,7 @@ impl<'d> Session<'d> {
             stream,
             watches: Resident::new(&client.account),
             gathered: Resident::new(&client.account),
+            meter: Arc::clone(&client.meter),
             permissions: Permissions::new(shared, client, credentials),
             is_json,
         }
@@ -202,6 +205,7 @@ impl<'d> Session<'d> {
         match large::send(&due, frame, sizes, responses).await {
             Ok(events) => drop(self.shared.metrics.events.fetch_add(events as u64, Ordering::Relaxed)),
             Err(TooLarge(bytes)) => {
+                self.meter.note_limit(if self.is_json { limit } else { MESSAGE_LIMIT });
                 let reason = format!(
                     "etcdserver: response too large: {bytes} bytes exceed {limit} = {message_bytes}; watch with `fragment`, or fewer keys"
                 );
@@ -266,6 +270,9 @@ impl<'d> Session<'d> {
                     return self.stream.refuse(NO_MEMORY.to_owned(), now);
                 }
                 let opening = self.stream.open(request, now);
+                if let Some(limit) = self.stream.exceeded_limit.take() {
+                    self.meter.note_limit(limit);
+                }
                 self.watches.resize(self.stream.resident_bytes(None));
                 if let Some(opening) = opening {
                     self.permissions.opened(&opening, caller);

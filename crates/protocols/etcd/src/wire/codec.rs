@@ -74,7 +74,7 @@ impl<T, U: Message + Default + 'static> Decoder for CountingCodec<T, U> {
         // The buffer is one piece.
         let (bytes, elements) = (buffer.remaining(), elements::<U>(buffer.chunk()));
         if elements > ELEMENTS_MAX && elements > 3 * call::client()?.options.max_txn_operations {
-            return Err(Refusal::TooManyOperations.into());
+            return Err(call::refused(Refusal::TooManyOperations).into());
         }
         let reserved = elements.min(RESERVED_ELEMENTS);
         call::note_decoded(2 * bytes + reserved * ELEMENT_BYTES, (elements - reserved) * ELEMENT_BYTES)?;

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 
 /// Keys with values that together are several times what is made in one piece.
-async fn fill(live: &TestServer, keys: usize, value_bytes: usize) {
+pub(super) async fn fill(live: &TestServer, keys: usize, value_bytes: usize) {
     for first in (0..keys).step_by(100) {
         let success = (first..keys.min(first + 100)).map(|key| RequestOp {
             request: Some(request_op::Request::RequestPut(PutRequest {
@@ -19,7 +19,7 @@ async fn fill(live: &TestServer, keys: usize, value_bytes: usize) {
     }
 }
 
-fn all() -> RangeRequest {
+pub(super) fn all() -> RangeRequest {
     RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() }
 }
 
@@ -52,13 +52,19 @@ async fn a_range_larger_than_memory_should_hold_comes_whole() {
 async fn what_a_transaction_would_answer_with_is_refused_by_its_limit() {
     let live = TestServer::start().await;
     fill(&live, 6000, 2000).await;
-    let success = vec![RequestOp { request: Some(request_op::Request::RequestRange(all())) }];
+    let put = request_op::Request::RequestPut(PutRequest { key: "a".into(), ..PutRequest::default() });
+    let success =
+        vec![RequestOp { request: Some(request_op::Request::RequestRange(all())) }, RequestOp { request: Some(put) }];
     let refused = within(live.kv().txn(TxnRequest { success, ..TxnRequest::default() })).await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert!(refused.message().contains("etcd.max_txn_answer_bytes"), "{refused}");
     let large = PutRequest { key: "a".into(), value: vec![0; 1_600_000].into(), ..PutRequest::default() };
     let refused = live.kv().put(large).await.unwrap_err();
     assert_eq!(refused.metadata().get("conclave-limit").unwrap(), "etcd.max_request_bytes = 1572864");
+    let refusals = live.member.handle().limit_refusals();
+    for limit in ["etcd.max_txn_answer_bytes", "etcd.max_request_bytes"] {
+        assert!(refusals.iter().any(|refusal| refusal.limit == limit), "{limit}");
+    }
     live.stop().await;
 }
 

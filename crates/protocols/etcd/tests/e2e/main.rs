@@ -6,6 +6,7 @@
 mod auth;
 mod authority;
 mod browser;
+mod gateway;
 mod leader;
 mod limits;
 mod transport;

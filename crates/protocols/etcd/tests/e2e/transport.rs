@@ -11,7 +11,7 @@ use frontend::{Listen, Port, bind};
 use super::*;
 
 /// Asks by HTTP/1.1, as a probe does. The code, and all that follows the first line.
-async fn ask(address: &str, method: &str, path: &str, body: &str) -> (u16, String) {
+pub(super) async fn ask(address: &str, method: &str, path: &str, body: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let length = body.len();
     let request =
@@ -73,9 +73,9 @@ async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
     // Only its last byte is too much, so the server reads all of it before it closes.
     let endless = format!(r#"{{"key":"{}"#, "A".repeat(1_050_624 - 7));
     let named = "etcdserver: request is too large: etcd.max_request_bytes = 1024 allows 1050624 bytes of JSON";
-    for (path, expected) in [("/v3/kv/put", 400), ("/v3/watch", 200), ("/v3/lease/keepalive", 200)] {
+    for path in ["/v3/kv/put", "/v3/watch", "/v3/lease/keepalive"] {
         let (code, answer) = ask(address, "POST", path, &endless).await;
-        assert!(code == expected && answer.contains(named), "{path}: {code} {answer}");
+        assert!(code == 400 && answer.contains(named), "{path}: {code} {answer}");
     }
     // Smaller ones get the texts of etcd, and the key in a header.
     for (length, text) in [(4000, r#""etcdserver: request is too large""#), (800_000, "message larger than max")] {

@@ -11,6 +11,7 @@ mod requests;
 mod writer;
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::Router;
@@ -19,13 +20,13 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
-use tokio::sync::mpsc::channel;
+use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt, once};
 use tonic::metadata::{AsciiMetadataKey, MetadataMap};
 use tonic::service::Routes;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Request, Status, Streaming};
 
 use codec::Raw;
 use paths::{PATHS, PREFIXES};
@@ -34,7 +35,8 @@ use requests::{content_length, read_body, read_requests};
 use crate::error::{LIMIT, Refusal, naming_limit};
 use crate::metrics::calls;
 use crate::serve::background::spawn_background;
-use crate::serve::call;
+use crate::serve::call::{self, Client};
+use crate::serve::large;
 use crate::settings::EtcdOptions;
 use crate::wire::DESCRIPTIONS;
 
@@ -144,13 +146,14 @@ impl Gateway {
         let (mut client, path) = self.client(method).await?;
         if method.is_server_streaming() {
             let responses = client.server_streaming(request, path, Raw).await?;
-            return Ok(self.lines(method, responses.into_inner()));
+            return lines(method, Box::pin(responses.into_inner().fuse())).await;
         }
-        let response = client
-            .unary(request, path, Raw)
-            .await
-            .map_err(|status| name_limit(status, self.max_answer_bytes))?
-            .into_inner();
+        let connection = call::client()?;
+        let mut response = client.unary(request, path, Raw).await.map_err(|status| name_limit(status, &connection))?;
+        if let Some(text) = large::text(response.extensions_mut()) {
+            return Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response());
+        }
+        let response = response.into_inner();
         let text = convert(response.len(), move || json::write(&output, &response, [""; 2])).await?;
         Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
     }
@@ -169,24 +172,7 @@ impl Gateway {
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;
         let responses = client.streaming(request, path, Raw).await?.into_inner();
-        // Either of the two ends the answer, by `None`.
-        let both = responses.map(Some).chain(once(None)).merge(ReceiverStream::new(refusals));
-        Ok(self.lines(method, both.map_while(|response| response)))
-    }
-
-    /// One line of JSON a response, and one for the error if there is one.
-    fn lines(
-        &self,
-        method: &MethodDescriptor,
-        responses: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
-    ) -> Response {
-        let (output, limit) = (method.output(), self.max_answer_bytes);
-        let lines = responses.map(move |response| {
-            let line = response.and_then(|message| json::write(&output, &message, ["{\"result\":", "}\n"]));
-            let error = |status| (stream_error(&name_limit(status, limit)).to_string() + "\n").into_bytes();
-            Ok::<_, std::convert::Infallible>(line.unwrap_or_else(error))
-        });
-        ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(lines)).into_response()
+        lines(method, merged(responses, refusals)).await
     }
 
     async fn client(
@@ -202,6 +188,29 @@ impl Gateway {
     }
 }
 
+/// The encoded responses of a stream. It may be polled after its end.
+type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
+
+/// Either of the two ends the answer, by `None`.
+fn merged(responses: Streaming<Bytes>, refusals: Receiver<Option<Result<Bytes, Status>>>) -> Responses {
+    let both = responses.map(Some).chain(once(None)).merge(ReceiverStream::new(refusals));
+    Box::pin(both.map_while(|response| response).fuse())
+}
+
+/// One line of JSON a response, and one for the error if there is one. An error in the first line sets the HTTP status.
+async fn lines(method: &MethodDescriptor, mut responses: Responses) -> Result<Response, Status> {
+    let output = method.output();
+    let client = call::client()?;
+    let first = responses.next().await.map(|first| first.map_err(|status| name_limit(status, &client)));
+    let code = if let Some(Err(status)) = &first { status.code() } else { Code::Ok };
+    let lines = tokio_stream::iter(first).chain(responses).map(move |response| {
+        let line = response.and_then(|message| json::write(&output, &message, ["{\"result\":", "}\n"]));
+        let error = |status| (stream_error(&name_limit(status, &client)).to_string() + "\n").into_bytes();
+        Ok::<_, std::convert::Infallible>(line.unwrap_or_else(error))
+    });
+    Ok((http_status(code), [(header::CONTENT_TYPE, "application/json")], Body::from_stream(lines)).into_response())
+}
+
 /// Converts `bytes` of JSON or protobuf: here if they are few, and on a thread of its own if that would keep others waiting.
 async fn convert<T: Send + 'static>(
     bytes: usize,
@@ -211,10 +220,12 @@ async fn convert<T: Send + 'static>(
 }
 
 /// An answer that is too long is found to be by its first bytes, and refused in words that name no limit of ours.
-fn name_limit(status: Status, limit: usize) -> Status {
+fn name_limit(status: Status, client: &Client) -> Status {
     if !status.message().contains("decoded message length too large") {
         return status;
     }
+    client.handle.note_limit("etcd.max_gateway_answer_bytes");
+    let limit = client.options.max_gateway_answer_bytes;
     let status = Status::resource_exhausted(format!(
         "etcdserver: response too large: etcd.max_gateway_answer_bytes = {limit} exceeded; request fewer keys, or use gRPC"
     ));
@@ -266,9 +277,12 @@ fn http_status(code: Code) -> StatusCode {
 fn metadata_of(headers: &HeaderMap) -> MetadataMap {
     let mut metadata = MetadataMap::new();
     for (name, value) in headers {
-        let name = name.as_str();
-        let key =
-            if name == header::AUTHORIZATION.as_str() { Some("token") } else { name.strip_prefix(METADATA_PREFIX) };
+        let key = match name.as_str() {
+            "authorization" => Some("token"),
+            // The metrics need it to tell a late call from a cancelled one.
+            name @ "grpc-timeout" => Some(name),
+            name => name.strip_prefix(METADATA_PREFIX),
+        };
         let key = key.and_then(|key| AsciiMetadataKey::from_bytes(key.as_bytes()).ok());
         let value = value.to_str().ok().and_then(|value| value.parse().ok());
         if let (Some(key), Some(value)) = (key, value) {

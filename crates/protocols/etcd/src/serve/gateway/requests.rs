@@ -15,7 +15,7 @@ use tonic::Status;
 use super::json::{self, Splitter};
 use crate::error::naming_limit;
 use crate::serve::call::{self, Client, JSON_FACTOR};
-use crate::serve::metering::incomplete;
+use crate::serve::metering::overdue;
 
 /// Copies of the largest request that a stream holds: its text, and its message on the way to the service and there.
 const STREAM_COPIES: usize = 4;
@@ -42,7 +42,7 @@ pub(super) async fn read_body(body: Body, length: Option<usize>, max_bytes: usiz
             return Err(too_large(&client, max_bytes));
         }
         whole.extend_from_slice(&chunk);
-        chunk = match timeout_at(deadline, chunks.next()).await.map_err(|_| incomplete(timeout))? {
+        chunk = match timeout_at(deadline, chunks.next()).await.map_err(|_| overdue(&client))? {
             Some(chunk) => chunk.map_err(|error| Status::invalid_argument(error.to_string()))?,
             None => return Ok(whole),
         };
@@ -63,7 +63,7 @@ pub(super) async fn read_requests(
     let (mut resident, timeout, mut deadline) = (Resident::new(&client.account), client.options.receive_timeout, None);
     loop {
         let chunk = match deadline {
-            Some(deadline) => timeout_at(deadline, chunks.next()).await.map_err(|_| incomplete(timeout))?,
+            Some(deadline) => timeout_at(deadline, chunks.next()).await.map_err(|_| overdue(&client))?,
             None => chunks.next().await,
         };
         let Some(Ok(chunk)) = chunk else { return Ok(()) };
@@ -84,6 +84,7 @@ pub(super) async fn read_requests(
 
 /// The refusal of a request with more text than the largest one needs.
 fn too_large(client: &Client, text: usize) -> Status {
+    client.handle.note_limit("etcd.max_request_bytes");
     let limit = client.options.listener.max_request_bytes;
     let status = Status::invalid_argument(format!(
         "etcdserver: request is too large: etcd.max_request_bytes = {limit} allows {text} bytes of JSON; send less, or raise it"
