@@ -1,4 +1,4 @@
-//! Sizing of a member: the defaults that follow from `limits.memory_bytes`, and the memory and disk that a configuration needs.
+//! Sizing of a member: the defaults that follow from `limits.memory_bytes` and the largest request, and the memory and disk that a configuration needs.
 //! Knows no protocol by name, and nothing of the machine.
 //!
 //! Members with the same keys get the same limits, whichever protocols they serve: each holds the data that its leader admits.
@@ -7,6 +7,7 @@
 mod tests;
 
 use settings::kind::read_bytes;
+use settings::translation::request_limits::REQUEST_FRAME_BYTES;
 use settings::{KIB, LEAST_MEMORY_BYTES, MIB, MemoryKey};
 
 use super::advice::WINDOW_BYTES;
@@ -19,6 +20,12 @@ const HARD_QUOTA: &str = "quota.hard_bytes";
 const SOFT_QUOTA: &str = "quota.soft_bytes";
 const HISTORY_BYTES: &str = "limits.history_bytes";
 const HISTORY_REVISIONS: &str = "limits.history_revisions";
+const REQUEST_BYTES: &str = "limits.request_bytes";
+const CHANGE_BYTES: &str = "limits.change_bytes";
+const SEGMENT_BYTES: &str = "limits.segment_bytes";
+
+/// The largest log entry that a member with the default size of log files can store, with room to spare.
+const DERIVED_ENTRY_BYTES_MAX: u64 = 56 * MIB;
 
 /// The code of a release build, and the heap of an idle member.
 const PROGRAM_BYTES: u64 = 32 * MIB;
@@ -85,6 +92,53 @@ impl Configuration {
         if self.states(HISTORY_BYTES) || self.states(HISTORY_REVISIONS) {
             self.limits.short_history_bytes = self.limits.history_bytes;
         }
+        self.derive_from_memory();
+        self.derive_from_requests();
+    }
+
+    /// Makes room for the largest request that a protocol's key allows.
+    ///
+    /// No limit of memory grows, so the quota stays. A member with an older file or program can still store and send each entry.
+    fn derive_from_requests(&mut self) {
+        let Some(largest) = self.raised_request_bytes().filter(|_| !self.states(REQUEST_BYTES)) else { return };
+        let change_max = self.change_bytes_max();
+        let room = (self.limits.client_memory_bytes / 4).min(self.limits.queue_bytes / 2) as u64;
+        let request = (largest + REQUEST_FRAME_BYTES).min(room).min(change_max);
+        if request <= self.limits.request_bytes as u64 {
+            return;
+        }
+        // A change can hold the new value, and the old one as an earlier version.
+        let change = (2 * request).min(change_max).max(self.limits.change_bytes as u64);
+        self.derive(REQUEST_BYTES, request);
+        self.derive(CHANGE_BYTES, change);
+        self.derive(
+            SEGMENT_BYTES,
+            self.limits.segment_bytes_min().next_multiple_of(MIB).max(self.limits.segment_bytes),
+        );
+    }
+
+    /// The largest request of those protocols whose key is above its default.
+    fn raised_request_bytes(&self) -> Option<u64> {
+        let usual = super::Sections::default();
+        let raised = FRONT_ENDS.iter().filter_map(|&front_end| {
+            let (_, bytes) = self.protocols.of(front_end).largest_request()?;
+            let (_, usual_bytes) = usual.of(front_end).largest_request()?;
+            (bytes > usual_bytes).then_some(bytes as u64)
+        });
+        raised.max()
+    }
+
+    /// The largest `limits.change_bytes` that contradicts no other key.
+    fn change_bytes_max(&self) -> u64 {
+        if self.states(CHANGE_BYTES) {
+            return self.limits.change_bytes as u64;
+        }
+        let sent = self.limits.peer_queue_bytes.saturating_sub(WINDOW_BYTES) as u64;
+        let stored = if self.states(SEGMENT_BYTES) { self.limits.segment_bytes / 8 } else { u64::MAX };
+        sent.min(stored).min(DERIVED_ENTRY_BYTES_MAX).saturating_sub(self.limits.entry_bytes as u64)
+    }
+
+    fn derive_from_memory(&mut self) {
         let Some(memory) = self.memory_bytes.map(|bytes| bytes as u64) else { return };
         // No key may shrink the quota to less than half without a warning, or let it grow.
         let mut plain = Configuration::default();
@@ -151,6 +205,9 @@ impl Configuration {
     /// The keys for which it matters whether the file sets them, even to their usual defaults.
     pub(super) fn sizing_keys(&self) -> Vec<&'static str> {
         let mut keys = vec![HISTORY_BYTES, HISTORY_REVISIONS];
+        if self.raised_request_bytes().is_some() {
+            keys.extend([REQUEST_BYTES, CHANGE_BYTES, SEGMENT_BYTES]);
+        }
         if self.memory_bytes.is_some() {
             keys.extend(self.derived_keys());
             keys.extend(self.memory_keys().iter().flat_map(|key| key.unless));
@@ -211,7 +268,7 @@ impl Configuration {
         if need.memory_bytes() <= memory {
             return None;
         }
-        let sizes = ["limits.request_bytes", "limits.entry_bytes", "limits.change_bytes"];
+        let sizes = [REQUEST_BYTES, "limits.entry_bytes", CHANGE_BYTES];
         let keys: Vec<_> = self.derived_keys().into_iter().chain(sizes).filter(|key| self.states(key)).collect();
         Some(format!(
             "limits.memory_bytes is {}, but the other keys allow {} ({}): raise it, or lower or remove {}",

@@ -203,7 +203,9 @@ fn limits_that_let_one_protocol_delay_the_others_are_warned_of() {
 fn requests_that_another_limit_refuses_are_warned_of() {
     let warnings = |sections: &str| load(&file("", sections)).unwrap().warnings;
     assert_eq!(
-        warnings("[etcd]\nmax_request_bytes = \"4MiB\"\n[zookeeper]\npacket_limit = \"3MiB\""),
+        warnings(
+            "[limits]\nrequest_bytes = \"2MiB\"\n[etcd]\nmax_request_bytes = \"4MiB\"\n[zookeeper]\npacket_limit = \"3MiB\""
+        ),
         [
             "etcd.max_request_bytes = 4194304 exceeds limits.request_bytes = 2097152, which applies",
             "zookeeper.max_request_bytes = 3145728 exceeds limits.request_bytes = 2097152, which applies",

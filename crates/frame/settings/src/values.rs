@@ -22,7 +22,7 @@ pub trait Values: Any + Send + Sync {
         Vec::new()
     }
 
-    /// The key that bounds a client's request, and its value. The program warns if another limit is lower.
+    /// The key that bounds a client's request, and its value. The common limits follow from it, and the program warns if one stays lower.
     fn largest_request(&self) -> Option<(&'static str, usize)> {
         None
     }

@@ -123,3 +123,42 @@ fn the_kubernetes_manifest_has_room_for_its_configuration() {
     assert_eq!(quantities(" memory: "), [memory; 2], "the request and the limit");
     assert!(need.memory_bytes() <= memory && need.disk_bytes <= quantities(" storage: ")[0], "{need:?}");
 }
+
+#[test]
+fn the_limits_follow_from_the_largest_request_and_leave_the_quota() {
+    for memory in ["", "memory_bytes = \"1GiB\""] {
+        let usual = load(memory).configuration;
+        for key in ["[zookeeper]\nmax_request_bytes", "[etcd]\nmax_request_bytes", "[nacos]\nmax_content_bytes"] {
+            let Loaded { configuration, warnings } = load(&format!("{memory}\n{key} = \"10MiB\""));
+            assert_eq!(warnings, [""; 0], "{key}");
+            let limits = configuration.limits;
+            assert!(limits.request_bytes > (10 << 20) && limits.change_bytes > (20 << 20), "{key}");
+            assert_eq!(limits.quota_hard_bytes, usual.limits.quota_hard_bytes);
+            assert_eq!(common(&configuration).len(), common(&usual).len() + 1, "no derived key is copied");
+        }
+    }
+}
+
+#[test]
+fn a_large_request_contradicts_no_other_key() {
+    for (line, mebibytes) in [
+        ("", 48),
+        ("memory_bytes = \"256MiB\"", 6),
+        ("memory_bytes = \"1GiB\"", 24),
+        ("request_bytes = \"2MiB\"", 2),
+        ("change_bytes = \"4MiB\"", 4),
+        ("segment_bytes = \"64MiB\"", 7),
+        ("peer_queue_bytes = \"20MiB\"", 11),
+    ] {
+        let Loaded { configuration, warnings } = load(&format!("{line}\n[zookeeper]\nmax_request_bytes = \"64MiB\""));
+        assert_eq!(configuration.limits.request_bytes as u64, mebibytes * MIB, "{line}");
+        assert!(matches!(&warnings[..], [only] if only.contains("exceeds limits.request_bytes")), "{warnings:?}");
+    }
+}
+
+#[test]
+fn one_gibibyte_has_room_for_large_caches_beside_its_quota() {
+    let configuration = load("memory_bytes = \"1GiB\"").configuration;
+    assert!(configuration.limits.quota_hard_bytes >= 132 * MIB, "running clusters depend on this quota");
+    assert_eq!(configuration.number("zookeeper.watch_bytes"), Some(20 * MIB));
+}

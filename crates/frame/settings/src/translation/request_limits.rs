@@ -3,7 +3,7 @@
 use super::Document;
 
 /// What may stand around a client's request on its way to the leader.
-const REQUEST_FRAME_BYTES: u64 = 64 << 10;
+pub const REQUEST_FRAME_BYTES: u64 = 64 << 10;
 
 /// The largest request of a client for which every other limit can make room, in bytes.
 pub const REQUEST_BYTES_MAX: u64 = 56 << 20;
