@@ -37,7 +37,7 @@ impl Summary {
     /// How long this part of them took at most, in milliseconds; `None` before the first. Times are counted by size, so the
     /// answer is the longest time of a size, up to twice the true one.
     pub(crate) fn quantile(&self, part: f64) -> Option<f64> {
-        let wanted = (self.count() as f64 * part).ceil();
+        let wanted = (self.count() as f64 * part).ceil().max(1.0);
         let size = (0..SIZES).find(|&size| self.histogram.within(longest(size)) as f64 >= wanted).unwrap_or(SIZES - 1);
         (self.count() > 0).then(|| longest(size).as_secs_f64() * 1000.0)
     }
@@ -51,7 +51,8 @@ impl Summary {
             (format!("cnt_{name}"), count.to_string()),
             (format!("sum_{name}"), format!("{milliseconds:.0}")),
         ];
-        for (prefix, part) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
+        for (prefix, part) in [("min", 0.0), ("max", 1.0), ("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)]
+        {
             lines.push((format!("{prefix}_{name}"), format!("{:.0}", self.quantile(part).unwrap_or(0.0).ceil())));
         }
         lines
@@ -117,5 +118,6 @@ mod tests {
         let lines = summary.lines();
         let value = |name: &str| lines.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
         assert_eq!((value("p50_t"), value("p999_t"), value("cnt_t")), (Some("2"), Some("103"), Some("10")));
+        assert_eq!([value("min_t"), value("max_t")], [Some("2"), Some("103")]);
     }
 }

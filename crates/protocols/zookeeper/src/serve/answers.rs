@@ -32,6 +32,10 @@ impl Client {
                 if code == Code::QuotaExceeded.number() {
                     self.shared.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
                 }
+                // A failed operation has its code in the body, so this code in the header stands for the limit of work.
+                if opcode == OpCode::Multi && code == Code::BadArguments.number() {
+                    self.client_info().meter.note_limit("the fixed limit of work in one transaction");
+                }
                 self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }
             (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {

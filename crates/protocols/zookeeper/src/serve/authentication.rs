@@ -131,6 +131,8 @@ impl Client {
         if fits {
             self.is_admitted |= self.shared.accepts(&identities);
             self.identities = identities.into();
+        } else {
+            self.client_info().meter.note_limit("the fixed limit of 16 KiB of identities");
         }
         fits
     }

@@ -36,6 +36,10 @@ impl Client {
     /// Something changed that this connection watches.
     pub(super) fn deliver(&mut self, delivery: &Delivery) {
         let Delivery::Changes { revision, changes } = delivery else {
+            // A gap in the feed, as after a snapshot, is no refusal. It ends all watches, and that of the session first.
+            if !self.has_lost_events && !matches!(delivery, Delivery::Lost { token: SESSION_TOKEN, .. }) {
+                self.client_info().meter.note_limit("limits.mailbox_changes");
+            }
             // The client comes back and says what it watched; what it missed is told from there.
             return self.lose_events("limits.mailbox_changes exceeded, or its share of limits.client_memory_bytes");
         };
@@ -59,6 +63,7 @@ impl Client {
         let bytes = self.out.len() + events.iter().map(|(event, _)| EVENT_BYTES + event.path.len()).sum::<usize>();
         if bytes > self.uncharged(EVENT_BYTES_OVER_BUDGET) && !self.output.try_cover(self.stream.handle.share(), bytes)
         {
+            self.client_info().meter.note_limit("limits.client_memory_bytes");
             return self.lose_events("no room for its events in limits.client_memory_bytes");
         }
         for (event, position) in events {
@@ -76,12 +81,7 @@ impl Client {
     /// Tells the mailbox.
     pub(super) fn update_subscriptions(&mut self, subscriptions: Vec<SubscriptionChange>) {
         for subscription in subscriptions {
-            match subscription {
-                SubscriptionChange::Watch { token, table, interest } => {
-                    self.mailbox.watch(table, interest, token);
-                }
-                SubscriptionChange::Unwatch { token } => self.mailbox.unwatch(token),
-            }
+            subscription.apply(&self.mailbox);
         }
         let present = {
             let watches = self.watches();

@@ -42,6 +42,9 @@ impl Client {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
+                    if matches!(error, FrameError::TooLarge { .. }) {
+                        self.client_info().meter.note_limit("zookeeper.max_request_bytes");
+                    }
                     info!(session = %self.binding.session, %error, "closing a connection");
                     self.close("invalid frame");
                 }
@@ -115,6 +118,7 @@ impl Client {
     }
 
     pub(super) fn log_eviction(&self) {
+        self.client_info().meter.note_limit("limits.memory_bytes");
         let (session, peer) = (self.binding.session, self.client_info().peer);
         info!(%session, %peer, "connection closed: limits.memory_bytes has no room for its unread responses");
     }
@@ -146,6 +150,9 @@ impl Client {
         let memory_limit = 2 * options.client_deadline_max();
         if let Some(reason) = self.delays.check(stalls, self.heartbeat.pause(), client_limit, memory_limit) {
             info!(session = %self.binding.session, peer = %self.client_info().peer, "connection closed: {reason}");
+            if self.delays.memory > memory_limit {
+                self.client_info().meter.note_limit("limits.client_memory_bytes");
+            }
             return self.close(reason);
         }
         if stalls.output {
@@ -174,19 +181,20 @@ impl Client {
         }
     }
 
-    /// Whether `zookeeper.watch_bytes` has room for these watches.
+    /// Whether `zookeeper.watch_bytes` has room for these watches. It also decides whether reports list their paths.
     pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, WatchType)>) -> bool {
-        let (own, more) = {
-            let present = self.watches();
-            (
-                present.bytes(),
-                watches.into_iter().map(|(path, watch_type)| present.growth(path, watch_type)).sum::<usize>(),
-            )
-        };
         let limit = self.shared.options.watch_bytes;
+        let least = self.uncharged(WATCH_BYTES_MIN);
+        let mut present = self.watches();
+        let own = present.bytes();
+        present.omits_paths = own > least / 3 && self.watch_account.is_scarce(limit);
+        let more: usize = watches.into_iter().map(|(path, watch_type)| present.growth(path, watch_type)).sum();
+        drop(present);
         let left = self.watch_account.left(limit).saturating_sub(more);
-        let fits = more == 0
-            || own + more <= self.uncharged(WATCH_BYTES_MIN).max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
+        let fits = more == 0 || own + more <= least.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
+        if !fits {
+            self.client_info().meter.note_limit(self.watch_account.tighter_key(limit));
+        }
         if !fits && !std::mem::replace(&mut self.was_refused_watch, true) {
             let total = self.shared.watch_memory.total(limit);
             warn!(

@@ -111,7 +111,8 @@ pub(super) async fn establish(
     if shared.is_read_only() {
         return establish_read_only(shared, meter, &request, out);
     }
-    if !catch_up(shared, request.last_zxid_seen).await || (request.session == 0 && !has_room_for_session(shared)) {
+    if !catch_up(shared, request.last_zxid_seen).await || (request.session == 0 && !has_room_for_session(shared, meter))
+    {
         return None;
     }
     let stream = Stream::new(shared, meter);
@@ -143,7 +144,7 @@ pub(super) async fn establish(
     }
 }
 
-fn has_room_for_session(shared: &Shared) -> bool {
+fn has_room_for_session(shared: &Shared, meter: &Meter) -> bool {
     let Some(memory_bytes) = shared.handle.limits().memory_bytes else { return true };
     let most = memory_bytes / MEMORY_BYTES_PER_SESSION;
     // Each has a second row for its owner.
@@ -151,6 +152,9 @@ fn has_room_for_session(shared: &Shared) -> bool {
     let sessions = (view.len(tables::SESSIONS) - tables::logins::rows(&view.state)) as u64 / 2;
     if sessions >= most && shared.refused_sessions.allows(Instant::now()) {
         warn!("session refused: limits.memory_bytes allows {most} sessions. Close unused ones, or raise it");
+    }
+    if sessions >= most {
+        meter.note_limit("limits.memory_bytes");
     }
     sessions < most
 }

@@ -99,8 +99,8 @@ impl Client {
         let mut list = LongList::new(view.clone(), &request.path, count, trailer);
         let bytes = self.keep_alive_during(list.measure()).await;
         let limit = match (self.dialect, self.shared.options.list_bytes) {
-            (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "list_bytes", bytes },
-            _ => AnswerLimit { name: "the protocol's limit", bytes: FRAME_BYTES_MAX },
+            (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "zookeeper.list_bytes", bytes },
+            _ => AnswerLimit { name: "the fixed limit of a response", bytes: FRAME_BYTES_MAX },
         };
         if bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
@@ -156,6 +156,7 @@ impl Client {
         match self.keep_alive_during(work).await {
             Some((Some(built), turn)) => (built, Some(ResponseMemory::LargeWorkPermit(turn))),
             Some((None, _)) => {
+                self.client_info().meter.note_limit("the fixed limit of 4 million rows in one read");
                 self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
                 warn!(?opcode, "request refused: it reads more than {cost} rows. Split it");
                 (BuiltResponse::of(Code::MarshallingError), None)
@@ -229,14 +230,15 @@ impl Client {
     fn answer_limit(&self) -> AnswerLimit {
         let options = &self.shared.options;
         match (self.dialect, options.list_bytes) {
-            (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "list_bytes", bytes },
-            _ => AnswerLimit { name: "keeper_answer_bytes", bytes: options.keeper_answer_bytes },
+            (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "zookeeper.list_bytes", bytes },
+            _ => AnswerLimit { name: "zookeeper.keeper_answer_bytes", bytes: options.keeper_answer_bytes },
         }
     }
 
     /// Refuses a list that is too large.
     fn refuse_size(&self, opcode: OpCode, about: &[u8], bytes: usize, limit: AnswerLimit) -> Code {
         let AnswerLimit { name, bytes: limit } = limit;
+        self.client_info().meter.note_limit(name);
         self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
         let shown = String::from_utf8_lossy(&about[..about.len().min(SHOWN_BYTES)]);
         warn!(?opcode, about = %shown, "response too large: at least {bytes} bytes, {name} = {limit}");

@@ -59,10 +59,25 @@ impl WatchAccount {
         }
     }
 
+    /// Whether this address, or all together, use more than a third of their limit.
+    pub(super) fn is_scarce(&self, limit: usize) -> bool {
+        self.bytes.load(Ordering::Relaxed) > limit / 3
+            || self.memory.all.load(Ordering::Relaxed) > self.memory.total(limit) / 3
+    }
+
+    /// The key that leaves this address less room.
+    pub(super) fn tighter_key(&self, limit: usize) -> &'static str {
+        let of_address = limit.saturating_sub(self.bytes.load(Ordering::Relaxed));
+        if self.left_for_all(limit) < of_address { "zookeeper.total_watch_bytes" } else { "zookeeper.watch_bytes" }
+    }
+
     /// The bytes that this address may still take, if one address may take `limit`.
     pub(super) fn left(&self, limit: usize) -> usize {
-        let of_all = self.memory.total(limit).saturating_sub(self.memory.all.load(Ordering::Relaxed));
-        limit.saturating_sub(self.bytes.load(Ordering::Relaxed)).min(of_all)
+        limit.saturating_sub(self.bytes.load(Ordering::Relaxed)).min(self.left_for_all(limit))
+    }
+
+    fn left_for_all(&self, limit: usize) -> usize {
+        self.memory.total(limit).saturating_sub(self.memory.all.load(Ordering::Relaxed))
     }
 }
 
@@ -102,5 +117,9 @@ mod tests {
         let [first, second] = [1, 2].map(|host| memory.account([10, 0, 0, host].into()));
         first.change(0, 90);
         assert_eq!([first.left(100), second.left(100)], [10, 60]);
+        assert_eq!(
+            [first.tighter_key(100), second.tighter_key(100)],
+            ["zookeeper.watch_bytes", "zookeeper.total_watch_bytes"]
+        );
     }
 }

@@ -11,7 +11,7 @@ use crate::metrics::monitor;
 use crate::metrics::stats::Latency;
 use crate::prepare::PROTOCOL;
 use crate::settings::ZooKeeperOptions;
-use crate::tables::{NODES, keeper};
+use crate::tables::{NODES, Tree, keeper};
 
 /// Every word there is a report for.
 pub const WORDS: [&str; 20] = [
@@ -267,10 +267,17 @@ pub(super) struct WatchSummary {
 }
 
 pub(super) fn watching(shared: &Shared) -> WatchSummary {
-    let by_session = by_session(shared);
-    let watches = by_session.values().map(BTreeSet::len).sum();
-    let paths = by_session.values().flatten().collect::<BTreeSet<_>>().len();
-    WatchSummary { connections: by_session.len(), paths, watches }
+    let mut connections = 0;
+    let mut digests: Vec<u64> = Vec::new();
+    for client_info in shared.connected() {
+        let watches = client_info.watches();
+        connections += usize::from(!watches.is_empty());
+        digests.extend(watches.digests());
+    }
+    let watches = digests.len();
+    digests.sort_unstable();
+    digests.dedup();
+    WatchSummary { connections, paths: digests.len(), watches }
 }
 
 fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, line: impl Fn(&V) -> String) -> String {
@@ -367,7 +374,8 @@ fn configuration(shared: &Shared) -> String {
     }
     let members = crate::tables::members::lines(&view.members, &shared.advertised);
     if !members.is_empty() {
-        text += &format!("membership: \n{members}");
+        let version = Tree(&view.state).node(crate::tables::path::CONFIG).map_or(0, |node| node.modified());
+        text += &format!("membership: \n{}", crate::tables::members::text(&members, version));
     }
     text
 }

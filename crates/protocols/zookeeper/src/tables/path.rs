@@ -16,7 +16,8 @@ pub(crate) const CONFIG: &str = "/zookeeper/config";
 /// The nodes that are there from the beginning and stay for ever.
 pub(crate) const BUILT_IN: [&str; 4] = [ROOT, RESERVED, CONFIG, QUOTA];
 
-const SEPARATOR: u8 = 0;
+/// Stands between the parent and the name in the key of a node.
+pub(crate) const SEPARATOR: u8 = 0;
 
 /// Whether the node is one of [`BUILT_IN`].
 pub(crate) fn is_built_in(path: &str) -> bool {

@@ -1,5 +1,5 @@
 //! One connection's watches, as a value: their types by path, the interests they need in the member's change feed, and
-//! the events that changes make of them. It knows no mailbox and no socket; the connection carries out its subscription changes.
+//! the events that changes make of them. It holds no mailbox and no socket; the connection carries out its subscription changes.
 //!
 //! Setting a watch takes two steps around a read. [`Watches::reserve`] names the interests to subscribe to; then the
 //! connection takes a view, lets every event up to it out, and reads; then [`Watches::set`] makes the watch count, or
@@ -8,19 +8,21 @@
 
 mod acl_filter;
 mod change;
+mod digest;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Interest, Notice};
+use node::{Interest, Mailbox, Notice};
 use state::TableId;
 
 pub(crate) use acl_filter::{ACCESS_LISTS, is_readable};
 use change::{NodeEvent, interpret};
+use digest::{digest_of_path, digest_of_row};
 
 use crate::tables::{CHILDREN, NODES, path};
 use crate::wire::{Event, EventKind};
@@ -77,59 +79,41 @@ impl Selection {
 /// What the connection has to tell its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SubscriptionChange {
+    WatchDigest { digest: u64, tables: &'static [TableId] },
     Watch { token: u64, table: TableId, interest: Interest },
     Unwatch { token: u64 },
 }
 
-/// The parts of the change feed that watches need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Feed {
-    /// The node's own row.
-    Node,
-    /// The counters of its children.
-    Counters,
-    /// The rows of its children.
-    Children,
-    /// The rows of all nodes further below.
-    Deep,
-}
-
-impl Feed {
-    fn needed_by(watch_type: WatchType) -> &'static [Feed] {
-        match watch_type {
-            WatchType::Data => &[Feed::Node],
-            WatchType::Children | WatchType::Persistent => &[Feed::Node, Feed::Counters],
-            WatchType::Recursive => &[Feed::Node, Feed::Children, Feed::Deep],
-        }
-    }
-
-    fn interest(self, path: &str) -> (TableId, Interest) {
-        // What has no slash can be no node: its name stands for a key that never comes to be.
-        let own_key = || path::node_key(path).unwrap_or_else(|| path.as_bytes().to_vec());
+impl SubscriptionChange {
+    pub(crate) fn apply(self, mailbox: &Mailbox) {
         match self {
-            Feed::Node => (NODES, Interest::Exact(Bytes::from(own_key()))),
-            Feed::Counters => (CHILDREN, Interest::Exact(Bytes::copy_from_slice(path.as_bytes()))),
-            Feed::Children => (NODES, Interest::Prefix(Bytes::from(path::children_prefix(path)))),
-            Feed::Deep => (NODES, Interest::Prefix(Bytes::from(path::deep_prefix(path)))),
+            SubscriptionChange::WatchDigest { digest, tables } => {
+                mailbox.watch_digest(tables, digest, digest_of_row);
+            }
+            SubscriptionChange::Watch { token, table, interest } => {
+                mailbox.watch(table, interest, token);
+            }
+            SubscriptionChange::Unwatch { token } => mailbox.unwatch(token),
         }
     }
 }
 
-/// What a watched path takes here, and each of its interests in the member's index, beside the copies of the path.
-const PATH_BYTES: usize = 160;
-const INTEREST_BYTES: usize = 320;
+/// The memory of a watched path, here and in the member's index, whatever its length.
+const WATCHED_BYTES: usize = 80;
 
-fn path_bytes(path: &str) -> usize {
-    PATH_BYTES + path.len()
+/// The memory of a path that is kept for reports.
+fn listed_bytes(path: &str) -> usize {
+    64 + path.len()
 }
 
-fn interest_bytes(path: &str) -> usize {
-    INTEREST_BYTES + 2 * path.len()
+/// The memory of the two prefixes of a recursive watch. The member's index has two copies of each.
+fn subtree_bytes(path: &str) -> usize {
+    2 * (320 + 2 * path.len())
 }
 
 /// A set of watches.
 #[derive(Clone, Copy, Debug, Default)]
-struct WatchTypes([bool; 4]);
+struct WatchTypes(u8);
 
 impl WatchTypes {
     fn iter(self) -> impl Iterator<Item = WatchType> {
@@ -139,12 +123,25 @@ impl WatchTypes {
     }
 
     fn contains(self, watch_type: WatchType) -> bool {
-        self.0[watch_type as usize]
+        self.0 & (1 << (watch_type as u8)) != 0
     }
 
     /// Says whether that changed the set.
     fn set(&mut self, watch_type: WatchType, is_in: bool) -> bool {
-        std::mem::replace(&mut self.0[watch_type as usize], is_in) != is_in
+        let changes = self.contains(watch_type) != is_in;
+        self.0 ^= u8::from(changes) << (watch_type as u8);
+        changes
+    }
+
+    /// The tables in which these watches need the path's own row.
+    fn tables(self) -> &'static [TableId] {
+        if self.contains(WatchType::Children) || self.contains(WatchType::Persistent) {
+            &[NODES, CHILDREN]
+        } else if self.0 == 0 {
+            &[]
+        } else {
+            &[NODES]
+        }
     }
 }
 
@@ -153,15 +150,19 @@ struct Watched {
     watch_types: WatchTypes,
     /// Watches that wait for their reads.
     reserved: WatchTypes,
-    /// The token of each [`Feed`], or 0.
-    subscribed: [u64; 4],
+    /// The watches for which the mailbox has interests.
+    subscribed: WatchTypes,
 }
 
 /// All watches of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
-    paths: BTreeMap<String, Watched>,
-    last_token: u64,
+    /// By the digest of the path. Their order is random, and reaches no output.
+    paths: BTreeMap<u64, Watched>,
+    /// The paths that reports show. No event depends on them.
+    listed: BTreeSet<Box<str>>,
+    /// Memory is scarce, so further paths are watched without being listed.
+    pub(crate) omits_paths: bool,
     recursive: usize,
     bytes: usize,
 }
@@ -196,26 +197,35 @@ impl Watches {
 
     /// What this watch would add to [`Watches::bytes`].
     pub(crate) fn growth(&self, path: &str, watch_type: WatchType) -> usize {
-        let watched = self.paths.get(path);
-        let is_new = |feed: &&Feed| watched.is_none_or(|watched| watched.subscribed[**feed as usize] == 0);
-        let interests = Feed::needed_by(watch_type).iter().filter(is_new).count();
-        interests * interest_bytes(path) + if watched.is_none() { path_bytes(path) } else { 0 }
+        let watched = self.paths.get(&digest_of_path(path));
+        let own = match watched {
+            Some(_) => 0,
+            None if self.omits_paths => WATCHED_BYTES,
+            None => WATCHED_BYTES + listed_bytes(path),
+        };
+        let is_new = watched.is_none_or(|watched| !watched.subscribed.contains(watch_type));
+        own + if is_new && watch_type == WatchType::Recursive { subtree_bytes(path) } else { 0 }
     }
 
-    /// The watched paths, in order.
+    /// The listed paths, in order.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
-        self.paths.keys().map(String::as_str)
+        self.listed.iter().map(|path| &**path)
     }
 
-    /// The first watched path from this bound on, with the names of its watches.
+    /// The digests of all watched paths. A path has the same one in all connections.
+    pub(crate) fn digests(&self) -> impl Iterator<Item = u64> {
+        self.paths.keys().copied()
+    }
+
+    /// The first listed path from this bound on, with the names of its watches.
     pub(crate) fn first_from(&self, from: Bound<&str>) -> Option<(String, Vec<&'static str>)> {
-        let (path, watched) = self.paths.range::<str, _>((from, Bound::Unbounded)).next()?;
-        Some((path.clone(), watched.watch_types.iter().map(WatchType::name).collect()))
+        let path: &str = self.listed.range::<str, _>((from, Bound::Unbounded)).next()?;
+        Some((path.to_owned(), self.types_of(path).iter().map(WatchType::name).collect()))
     }
 
     /// The names of the watches that a change of this node can fire. That includes a recursive watch above the node.
     pub(crate) fn names_for(&self, path: &str) -> Vec<&'static str> {
-        let mut watch_types = self.paths.get(path).map(|watched| watched.watch_types).unwrap_or_default();
+        let mut watch_types = self.types_of(path);
         if self.is_below_recursive(path) {
             watch_types.set(WatchType::Recursive, true);
         }
@@ -224,8 +234,11 @@ impl Watches {
 
     /// First step of setting a watch: what to subscribe to.
     pub(crate) fn reserve(&mut self, path: &str, watch_type: WatchType) -> Vec<SubscriptionChange> {
-        let watched = self.paths.entry(path.to_owned()).or_insert_with(|| {
-            self.bytes += path_bytes(path);
+        let watched = self.paths.entry(digest_of_path(path)).or_insert_with(|| {
+            self.bytes += WATCHED_BYTES;
+            if !self.omits_paths && self.listed.insert(path.into()) {
+                self.bytes += listed_bytes(path);
+            }
             Watched::default()
         });
         watched.reserved.set(watch_type, true);
@@ -234,7 +247,7 @@ impl Watches {
 
     /// Second step: the read succeeded, the watch counts from now on.
     pub(crate) fn set(&mut self, path: &str, watch_type: WatchType) {
-        let watched = self.paths.get_mut(path).expect("a mark is reserved before it is set");
+        let watched = self.paths.get_mut(&digest_of_path(path)).expect("a mark is reserved before it is set");
         assert!(watched.reserved.set(watch_type, false), "a mark is reserved before it is set");
         if watched.watch_types.set(watch_type, true) {
             self.recursive += usize::from(watch_type == WatchType::Recursive);
@@ -243,7 +256,7 @@ impl Watches {
 
     /// Second step, if the read failed: the watch is not left.
     pub(crate) fn release(&mut self, path: &str, watch_type: WatchType) -> Vec<SubscriptionChange> {
-        if let Some(watched) = self.paths.get_mut(path) {
+        if let Some(watched) = self.paths.get_mut(&digest_of_path(path)) {
             watched.reserved.set(watch_type, false);
         }
         self.adjust(path)
@@ -251,7 +264,7 @@ impl Watches {
 
     /// Whether a watch waits for its second step.
     pub(crate) fn is_reserved(&self, path: &str, watch_type: WatchType) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.reserved.contains(watch_type))
+        self.paths.get(&digest_of_path(path)).is_some_and(|watched| watched.reserved.contains(watch_type))
     }
 
     /// Whether there is such a watch.
@@ -318,11 +331,15 @@ impl Watches {
     }
 
     fn has_type(&self, path: &str, fits: impl Fn(WatchType) -> bool) -> bool {
-        self.paths.get(path).is_some_and(|watched| watched.watch_types.iter().any(fits))
+        self.types_of(path).iter().any(fits)
+    }
+
+    fn types_of(&self, path: &str) -> WatchTypes {
+        self.paths.get(&digest_of_path(path)).map(|watched| watched.watch_types).unwrap_or_default()
     }
 
     fn remove_types(&mut self, path: &str, goes: impl Fn(WatchType) -> bool) {
-        let Some(watched) = self.paths.get_mut(path) else { return };
+        let Some(watched) = self.paths.get_mut(&digest_of_path(path)) else { return };
         self.recursive -= usize::from(watched.watch_types.contains(WatchType::Recursive) && goes(WatchType::Recursive));
         for watch_type in watched.watch_types.iter().filter(|&watch_type| goes(watch_type)) {
             watched.watch_types.set(watch_type, false);
@@ -331,26 +348,37 @@ impl Watches {
 
     /// Brings a path's interests in line with its watches, and forgets a path without watches.
     fn adjust(&mut self, path: &str) -> Vec<SubscriptionChange> {
-        let Some(watched) = self.paths.get_mut(path) else { return Vec::new() };
-        let watch_types = || watched.watch_types.iter().chain(watched.reserved.iter());
+        let digest = digest_of_path(path);
+        let Some(watched) = self.paths.get_mut(&digest) else { return Vec::new() };
+        let needed = WatchTypes(watched.watch_types.0 | watched.reserved.0);
+        let before = std::mem::replace(&mut watched.subscribed, needed);
         let mut subscriptions = Vec::new();
-        for feed in [Feed::Node, Feed::Counters, Feed::Children, Feed::Deep] {
-            let is_needed = watch_types().any(|watch_type| Feed::needed_by(watch_type).contains(&feed));
-            let token = &mut watched.subscribed[feed as usize];
-            if is_needed && *token == 0 {
-                self.last_token += 1;
-                *token = self.last_token;
-                let (table, interest) = feed.interest(path);
-                subscriptions.push(SubscriptionChange::Watch { token: *token, table, interest });
-                self.bytes += interest_bytes(path);
-            } else if !is_needed && *token != 0 {
-                subscriptions.push(SubscriptionChange::Unwatch { token: std::mem::take(token) });
-                self.bytes -= interest_bytes(path);
+        let tables = needed.tables();
+        if tables.is_empty() {
+            subscriptions.push(SubscriptionChange::Unwatch { token: digest });
+            self.paths.remove(&digest);
+            self.bytes -= WATCHED_BYTES;
+            if self.listed.remove(path) {
+                self.bytes -= listed_bytes(path);
             }
+        } else if tables != before.tables() {
+            subscriptions.push(SubscriptionChange::WatchDigest { digest, tables });
         }
-        if watched.subscribed == [0; 4] {
-            self.paths.remove(path);
-            self.bytes -= path_bytes(path);
+        let subtree_tokens = [digest ^ 1, digest ^ 2];
+        match (before.contains(WatchType::Recursive), needed.contains(WatchType::Recursive)) {
+            (false, true) => {
+                let prefixes = [path::children_prefix(path), path::deep_prefix(path)];
+                for (token, prefix) in subtree_tokens.into_iter().zip(prefixes) {
+                    let interest = Interest::Prefix(Bytes::from(prefix));
+                    subscriptions.push(SubscriptionChange::Watch { token, table: NODES, interest });
+                }
+                self.bytes += subtree_bytes(path);
+            }
+            (true, false) => {
+                subscriptions.extend(subtree_tokens.map(|token| SubscriptionChange::Unwatch { token }));
+                self.bytes -= subtree_bytes(path);
+            }
+            _ => {}
         }
         subscriptions
     }

@@ -1,20 +1,21 @@
 //! The watch table over a real state: what is marked, what happens, what is told.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use state::interest::InterestIndex;
-use state::{LeaseId, State, TableId};
+use state::{LeaseId, State};
 
 use super::*;
 use crate::tables::{ACCESS, AccessList, Children, Kind, NodeValue, SPECS};
 use crate::wire::{Access, Identity, permission};
 
-/// A connection's watches, its mailbox in miniature, and a tree to watch.
+/// A connection's watches, its mailbox, and a tree to watch.
 struct Fixture {
     state: State,
     watches: Watches,
-    index: InterestIndex<u64>,
-    placed: BTreeMap<u64, (TableId, Interest)>,
+    hub: Arc<node::Hub>,
+    mailbox: Mailbox,
+    /// The tokens that the mailbox has.
+    placed: BTreeSet<u64>,
 }
 
 enum Change {
@@ -27,22 +28,22 @@ use Change::{Create, Delete, Set};
 
 impl Fixture {
     fn new() -> Fixture {
-        let (state, watches) = (State::new(&SPECS), Watches::default());
-        Fixture { state, watches, index: InterestIndex::default(), placed: BTreeMap::new() }
+        let state = State::new(&SPECS);
+        let hub = Arc::new(node::Hub::new(state.revision(), 100, 1 << 20));
+        let mailbox = hub.mailbox();
+        Fixture { state, watches: Watches::default(), hub, mailbox, placed: BTreeSet::new() }
     }
 
     fn carry_out(&mut self, subscriptions: Vec<SubscriptionChange>) {
         for subscription in subscriptions {
-            match subscription {
-                SubscriptionChange::Watch { token, table, interest } => {
-                    self.index.insert(table, &interest, token);
-                    assert!(self.placed.insert(token, (table, interest)).is_none(), "tokens are not used twice");
+            match &subscription {
+                SubscriptionChange::WatchDigest { digest, .. } => {
+                    self.placed.insert(*digest);
                 }
-                SubscriptionChange::Unwatch { token } => {
-                    let (table, interest) = self.placed.remove(&token).expect("only what was placed is taken back");
-                    self.index.remove(table, &interest, &token);
-                }
+                SubscriptionChange::Watch { token, .. } => assert!(self.placed.insert(*token), "the token is free"),
+                SubscriptionChange::Unwatch { token } => assert!(self.placed.remove(token), "the token is in use"),
             }
+            subscription.apply(&self.mailbox);
         }
     }
 
@@ -79,13 +80,13 @@ impl Fixture {
                 transaction.put(CHILDREN, path::canonical(parent).as_bytes(), &counters, LeaseId::NONE);
             }
         }
-        let revision = transaction.revision();
         transaction.finish();
-        let mut due = Vec::new();
-        for change in self.state.changes(revision).unwrap() {
-            let notice = Arc::new(Notice::new(change.clone()));
-            self.index.matching(change.table, &change.key, |&token| due.push((token, notice.clone())));
-        }
+        self.hub.dispatch(&self.state);
+        let due = match self.mailbox.try_recv() {
+            Some(node::Delivery::Changes { changes, .. }) => changes,
+            Some(lost) => panic!("{lost:?}"),
+            None => Vec::new(),
+        };
         let Outcome { events, subscriptions } = self.watches.observe(7, &due);
         self.carry_out(subscriptions);
         let told: Vec<_> = events.iter().map(|(event, _)| format!("{:?} {}", event.kind, event.path)).collect();
@@ -200,7 +201,7 @@ fn marks_are_removed_by_kind() {
     for watch_type in [WatchType::Data, WatchType::Children, WatchType::Persistent, WatchType::Recursive] {
         fixture.watch_type("/a", watch_type);
     }
-    assert_eq!(fixture.placed.len(), 4, "interests are shared between marks");
+    assert_eq!(fixture.placed.len(), 3, "interests are shared between marks");
     assert!(fixture.remove("/a", Selection::One(WatchType::Recursive)));
     assert!(!fixture.remove("/a", Selection::One(WatchType::Recursive)));
     assert_eq!(fixture.happen(&[Create("/a"), Create("/a/b")]), "Created /a, ChildrenChanged /a");
@@ -303,4 +304,36 @@ fn a_node_does_not_count_as_open_because_a_load_has_withdrawn_its_list() {
     in_one(&mut state, |transaction| transaction.compact(revision).unwrap());
     in_one(&mut state, |transaction| assert!(transaction.withdraw(ACCESS, b"/secret")));
     assert_eq!(is_readable(&notice_of(&state, revision, EventKind::Created, "/secret"), &[]), None);
+}
+
+#[test]
+fn an_unlisted_path_takes_no_more_memory_than_it_counts_and_gets_its_events() {
+    const PATHS: usize = 4000;
+    let mut fixture = Fixture::new();
+    fixture.watches.omits_paths = true;
+    fixture.watch_type("/a", WatchType::Data);
+    fixture.watch_type("/", WatchType::Children);
+    let allocated = allocation_counter::measure(|| {
+        for number in 0..PATHS {
+            let path = format!("/cache/{number:0500}");
+            for watch_type in [WatchType::Data, WatchType::Children] {
+                for subscription in fixture.watches.reserve(&path, watch_type) {
+                    subscription.apply(&fixture.mailbox);
+                }
+                fixture.watches.set(&path, watch_type);
+            }
+        }
+    });
+    assert!(usize::try_from(allocated.bytes_current).unwrap() < PATHS * WATCHED_BYTES, "{allocated:?}");
+    assert_eq!(fixture.happen(&[Create("/a")]), "Created /a, ChildrenChanged /");
+    assert_eq!(fixture.watches.bytes(), PATHS * WATCHED_BYTES);
+}
+
+#[test]
+fn the_rows_of_a_node_have_the_digest_of_its_path() {
+    for path in ["/", "/a", "/a/b"] {
+        assert_eq!(digest_of_row(NODES, &path::node_key(path).unwrap()), digest_of_path(path));
+        assert_eq!(digest_of_row(CHILDREN, path.as_bytes()), digest_of_path(path));
+    }
+    assert_eq!(BTreeSet::from(["", "/", "a", "/a", "/a/", "/a/b", "/a\0b", "/ab"].map(digest_of_path)).len(), 8);
 }

@@ -199,7 +199,7 @@ async fn a_report_that_grows_with_the_state_has_a_limit() {
 
 #[test]
 fn watches_take_no_more_memory_than_their_limit() {
-    const LIMIT: usize = 2 * MIB;
+    const LIMIT: usize = MIB;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let member =
         runtime.block_on(Member::start(ZooKeeperOptions { watch_bytes: LIMIT, ..ZooKeeperOptions::default() }));
@@ -219,6 +219,7 @@ fn watches_take_no_more_memory_than_their_limit() {
     runtime.block_on(async {
         assert_eq!(greedy.call(EXISTS, &with_watch("/one/more/path", true)).await.code, SYSTEM_ERROR);
         assert_eq!(greedy.call(EXISTS, &with_watch("/other/0", true)).await.code, NO_NODE, "it has this watch");
+        assert_eq!(member.running.handle().limit_refusals()[0].limit, "zookeeper.watch_bytes");
         let mut modest = member.client().await;
         let taken = modest.call(SET_WATCHES, &set_watches(0..300)).await;
         assert_eq!((taken.code, taken.zxid), (0, 0), "near the limit the client keeps its own zxid");
@@ -258,4 +259,49 @@ async fn the_memory_limits_new_sessions_and_no_resumed_one() {
     third.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
     assert_eq!(third.rest().await, b"");
     assert_eq!(member.resume(first.session, first.password).await.session, first.session);
+}
+
+/// Nodes and limits are a fortieth of 40,000 nodes and of the limits that follow from 1 GiB.
+#[tokio::test]
+async fn four_caches_of_a_tree_with_long_names_fit_and_can_reconnect() {
+    let options = ZooKeeperOptions {
+        watch_bytes: 20 * MIB / 40,
+        total_watch_bytes: Some(24 * MIB / 40),
+        tick: Duration::from_secs(100),
+        ..ZooKeeperOptions::default()
+    };
+    let member = Member::limited(options, Limits { memory_bytes: Some(1 << 30), ..Limits::default() }).await;
+    let paths: Vec<String> = (0..1000).map(|number| format!("/{number:0509}")).collect();
+    let mut writer = member.client().await;
+    let zxid = writer.call(MULTI, &create_all(paths.iter().cloned())).await.zxid;
+    let mut caches = Vec::new();
+    for _ in 0..4 {
+        let mut cache = member.client().await;
+        for path in &paths {
+            for opcode in [GET_DATA, GET_CHILDREN] {
+                assert_eq!(cache.call(opcode, &with_watch(path, true)).await.code, 0);
+            }
+        }
+        caches.push(cache);
+    }
+    let resumed = member.resume(caches[0].session, caches[0].password).await;
+    assert_eq!(caches[0].next().await, None);
+    caches[0] = resumed;
+    for batch in paths.chunks(10) {
+        let names = batch.iter().flat_map(|path| buffer(path.as_bytes()));
+        let list: Vec<u8> = 10_u32.to_be_bytes().into_iter().chain(names).collect();
+        let request = [&zxid.to_be_bytes()[..], &list, &[0; 4], &list].concat();
+        assert_eq!(caches[0].call(SET_WATCHES, &request).await.code, 0);
+    }
+    let summary = member.reports.answer("wchs").unwrap();
+    assert!(summary["num_paths"] == 1000 && summary["num_total_watches"] == 4000, "{summary}");
+    let last = &paths[999];
+    writer.call(SET_DATA, &set_data(last, b"new")).await;
+    writer.call(CREATE, &create(&format!("{last}/child"), 0)).await;
+    for cache in &mut caches {
+        for _ in 0..2 {
+            let event = cache.next().await.unwrap();
+            assert!(event.xid == -1 && event.body.ends_with(last.as_bytes()));
+        }
+    }
 }

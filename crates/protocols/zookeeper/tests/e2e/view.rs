@@ -92,7 +92,7 @@ async fn a_reached_quota_and_many_watches_are_problems() {
     let quota = &resources(&member, "quotas")[0]["fields"];
     assert_eq!(json!([quota["znodes"], quota["limits"], quota["reached"]]), json!([2, "count=1,bytes=-1", true]));
 
-    for number in 0..100 {
+    for number in 0..500 {
         client.call(EXISTS, &with_watch(&format!("/{number}"), true)).await;
     }
     assert_eq!(problems(), [1, 1]);

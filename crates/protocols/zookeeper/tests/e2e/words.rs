@@ -169,3 +169,11 @@ async fn watches_sessions_and_counters_are_reported() {
     assert_eq!(say(&member, "stmk\0\0\0\0\0\0\x01\x02").await, "258");
     assert_eq!(say(&member, "gtmk").await, "258");
 }
+
+#[tokio::test]
+async fn conf_ends_with_the_version_of_the_membership() {
+    let (member, _peer) = Member::with_peer(ZooKeeperOptions::default()).await;
+    let _client = member.client().await;
+    let conf = say(&member, "conf").await;
+    assert!(conf.lines().last().unwrap().starts_with("version="), "{conf}");
+}
