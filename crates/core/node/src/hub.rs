@@ -3,6 +3,7 @@
 //!
 //! Each protocol has its own dispatcher, so one protocol's changes and watchers delay no other's.
 
+mod digests;
 mod dispatcher;
 mod guard;
 mod mailbox;

@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 
 use state::{Interest, TableId};
 
-use super::registry::Capacity;
+use super::registry::{Capacity, Registry};
 use super::{Guards, Hub, Notice, groups};
 use crate::cutoff::{Cutoff, last_view};
 
@@ -54,6 +54,9 @@ pub struct Watched {
 pub(super) struct MailboxId(u64);
 
 impl MailboxId {
+    pub(super) const MIN: MailboxId = MailboxId(0);
+    pub(super) const MAX: MailboxId = MailboxId(u64::MAX);
+
     pub(super) fn takes_large_values(self) -> bool {
         self.0 & 1 == 1
     }
@@ -240,7 +243,22 @@ impl Mailbox {
     /// Changes of revision [`Watched::live_from`] and later will arrive here. Earlier ones are in the history of
     /// any view taken after this call, so nothing is missed and nothing comes twice.
     pub fn watch(&self, table: TableId, interest: Interest, token: u64) -> Watched {
-        let group = table.group();
+        self.register(table.group(), token, |registry| registry.watch(self.id, &self.queue, token, (table, interest)))
+    }
+
+    /// [`Mailbox::watch`] for the rows of `tables` whose keys have this digest, which is also the token. It takes about 48 bytes.
+    ///
+    /// The tables belong to one protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.
+    ///
+    /// # Panics
+    /// If `tables` is empty.
+    pub fn watch_digest(&self, tables: &[TableId], digest: u64, digest_of: fn(TableId, &[u8]) -> u64) -> Watched {
+        self.register(tables[0].group(), digest, |registry| {
+            registry.watch_digest(self.id, &self.queue, tables, digest, digest_of);
+        })
+    }
+
+    fn register(&self, group: usize, token: u64, insert: impl FnOnce(&mut Registry)) -> Watched {
         for other in groups(self.groups.fetch_or(1 << group, Ordering::Relaxed) & !(1 << group)) {
             self.hub.dispatchers[other].lock().unwatch(self.id, token);
         }
@@ -250,7 +268,7 @@ impl Mailbox {
             registry.dispatched = revision;
             dispatcher.announce(revision);
         }
-        registry.watch(self.id, &self.queue, token, (table, interest));
+        insert(&mut registry);
         Watched { live_from: registry.dispatched + 1 }
     }
 

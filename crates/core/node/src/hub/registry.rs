@@ -9,6 +9,7 @@ use std::sync::Arc;
 use state::interest::{Interest, InterestIndex};
 use state::{ChangeRef, Row, TableId};
 
+use super::digests::{DigestIndex, DigestOf};
 use super::guard::Unguarded;
 use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
@@ -34,6 +35,7 @@ pub(super) struct Registry {
     group: usize,
     /// Each subscriber is a mailbox and the token of one of its watches.
     index: InterestIndex<(MailboxId, u64)>,
+    digests: DigestIndex,
     mailboxes: HashMap<MailboxId, Subscription>,
     capacity: Capacity,
     held: Held,
@@ -47,6 +49,7 @@ pub(super) struct Registry {
 struct Subscription {
     queue: Arc<Queue>,
     watches: BTreeMap<u64, (TableId, Interest)>,
+    digests: BTreeSet<u64>,
 }
 
 /// The changes of one revision that were collected so far.
@@ -77,6 +80,7 @@ impl Registry {
             dispatched: 0,
             group,
             index,
+            digests: DigestIndex::default(),
             mailboxes,
             capacity,
             held,
@@ -87,11 +91,11 @@ impl Registry {
     }
 
     pub(super) fn has_watches(&self) -> bool {
-        !self.index.is_empty()
+        !self.index.is_empty() || !self.digests.is_empty()
     }
 
     pub(super) fn is_watched(&self, table: TableId) -> bool {
-        self.index.has_table(table)
+        self.index.has_table(table) || self.digests.may_have_table(table)
     }
 
     /// See [`Hub::waiting`](super::Hub::waiting).
@@ -100,44 +104,65 @@ impl Registry {
             let changes = subscription.queue.changes();
             // Its watches are looked at only if something lies there: one box may have very many.
             let of_table = || subscription.watches.values().any(|(watched, _)| *watched == table);
-            if changes > 0 && of_table() { changes } else { 0 }
+            let by_digest = !subscription.digests.is_empty() && self.digests.may_have_table(table);
+            if changes > 0 && (by_digest || of_table()) { changes } else { 0 }
         };
         self.mailboxes.values().map(waiting).sum()
     }
 
     /// Sets a watch in place of the one that had this token.
     pub(super) fn watch(&mut self, mailbox: MailboxId, queue: &Arc<Queue>, token: u64, watched: (TableId, Interest)) {
-        self.waking.note_reader();
-        let new = || Subscription { queue: queue.clone(), watches: BTreeMap::new() };
-        let watches = &mut self.mailboxes.entry(mailbox).or_insert_with(new).watches;
-        if let Some((table, interest)) = watches.remove(&token) {
-            self.index.remove(table, &interest, &(mailbox, token));
-        }
+        self.unwatch(mailbox, token);
         self.index.insert(watched.0, &watched.1, (mailbox, token));
-        watches.insert(token, watched);
+        self.subscription(mailbox, queue).watches.insert(token, watched);
+    }
+
+    /// The same for a watch whose token is the digest of its keys.
+    pub(super) fn watch_digest(
+        &mut self,
+        mailbox: MailboxId,
+        queue: &Arc<Queue>,
+        tables: &[TableId],
+        digest: u64,
+        digest_of: DigestOf,
+    ) {
+        self.unwatch(mailbox, digest);
+        self.digests.insert(mailbox, tables, digest, digest_of);
+        self.subscription(mailbox, queue).digests.insert(digest);
+    }
+
+    fn subscription(&mut self, mailbox: MailboxId, queue: &Arc<Queue>) -> &mut Subscription {
+        self.waking.note_reader();
+        let new = || Subscription { queue: queue.clone(), watches: BTreeMap::new(), digests: BTreeSet::new() };
+        self.mailboxes.entry(mailbox).or_insert_with(new)
     }
 
     pub(super) fn unwatch(&mut self, mailbox: MailboxId, token: u64) {
-        let watched = self.mailboxes.get_mut(&mailbox).and_then(|subscription| subscription.watches.remove(&token));
-        if let Some((table, interest)) = watched {
+        let Some(subscription) = self.mailboxes.get_mut(&mailbox) else { return };
+        if let Some((table, interest)) = subscription.watches.remove(&token) {
             self.index.remove(table, &interest, &(mailbox, token));
+        } else if subscription.digests.remove(&token) {
+            self.digests.remove(mailbox, token);
         }
     }
 
-    /// Ends up to `most` watches of a mailbox, and forgets it with its last one. Says whether it did.
+    /// Ends up to `most` watches of each kind of a mailbox, and forgets it with its last one. Says whether it did.
     pub(super) fn close(&mut self, mailbox: MailboxId, most: usize) -> bool {
         let Some(subscription) = self.mailboxes.get_mut(&mailbox) else { return true };
         for (token, (table, interest)) in std::iter::from_fn(|| subscription.watches.pop_first()).take(most) {
             self.index.remove(table, &interest, &(mailbox, token));
         }
-        subscription.watches.is_empty() && self.mailboxes.remove(&mailbox).is_some()
+        for digest in std::iter::from_fn(|| subscription.digests.pop_first()).take(most) {
+            self.digests.remove(mailbox, digest);
+        }
+        subscription.watches.is_empty() && subscription.digests.is_empty() && self.mailboxes.remove(&mailbox).is_some()
     }
 
     /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
     pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due, unguarded: &mut Unguarded<'_>) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
         let (mut notices, mut full, mut watches) = ([None, None], BTreeSet::new(), 0);
-        self.index.matching(change.table, change.key, |&(mailbox, token)| {
+        let mut tell = |mailbox: MailboxId, token: u64| {
             let is_cut = !mailbox.takes_large_values() && change.before.into_iter().chain(change.after).any(is_large);
             let notice = notices[usize::from(is_cut)].get_or_insert_with(|| {
                 let mut change = change.to_change(due.revision);
@@ -152,7 +177,9 @@ impl Registry {
                 full.insert(mailbox);
             }
             watches += 1;
-        });
+        };
+        self.index.matching(change.table, change.key, |&(mailbox, token)| tell(mailbox, token));
+        self.digests.matching(change.table, change.key, tell);
         unguarded.note(change, &notices);
         drop(notices);
         for mailbox in full {
@@ -187,10 +214,12 @@ impl Registry {
 
     pub(super) fn lose_all(&mut self, from_revision: u64) {
         for subscription in self.mailboxes.values_mut() {
-            let tokens = std::mem::take(&mut subscription.watches).into_keys();
+            let tokens =
+                std::mem::take(&mut subscription.watches).into_keys().chain(std::mem::take(&mut subscription.digests));
             subscription.queue.push_lost(tokens.map(|token| (token, from_revision)));
         }
         self.index = InterestIndex::new();
+        self.digests = DigestIndex::default();
     }
 
     /// If all mailboxes together hold too much, empties the fullest ones.

@@ -1,0 +1,57 @@
+//! Index of watches that keep a digest in place of their key, so that a long key takes no memory. It does not know how digests are made.
+
+use std::collections::BTreeMap;
+
+use state::TableId;
+
+use super::mailbox::MailboxId;
+
+/// Gives the digest of a row's key.
+pub(super) type DigestOf = fn(TableId, &[u8]) -> u64;
+
+/// Such watches of one protocol.
+#[derive(Default)]
+pub(super) struct DigestIndex {
+    digest_of: Option<DigestOf>,
+    /// A bit for each table of a watch.
+    watches: BTreeMap<(u64, MailboxId), u16>,
+    /// A bit for each table that ever had a watch.
+    tables: u16,
+}
+
+/// A protocol has at most 16 tables, with consecutive IDs.
+fn bit(table: TableId) -> u16 {
+    1 << (table.0 % 16)
+}
+
+impl DigestIndex {
+    pub(super) fn is_empty(&self) -> bool {
+        self.watches.is_empty()
+    }
+
+    pub(super) fn may_have_table(&self, table: TableId) -> bool {
+        !self.is_empty() && self.tables & bit(table) != 0
+    }
+
+    pub(super) fn insert(&mut self, mailbox: MailboxId, tables: &[TableId], digest: u64, digest_of: DigestOf) {
+        let bits = tables.iter().fold(0_u16, |bits, &table| bits | bit(table));
+        self.digest_of = Some(digest_of);
+        self.tables |= bits;
+        self.watches.insert((digest, mailbox), bits);
+    }
+
+    pub(super) fn remove(&mut self, mailbox: MailboxId, digest: u64) {
+        self.watches.remove(&(digest, mailbox));
+    }
+
+    /// Tells the mailbox and the token of each watch of this row.
+    pub(super) fn matching(&self, table: TableId, key: &[u8], mut tell: impl FnMut(MailboxId, u64)) {
+        let Some(digest_of) = self.digest_of.filter(|_| self.may_have_table(table)) else { return };
+        let digest = digest_of(table, key);
+        for (&(_, mailbox), &bits) in self.watches.range((digest, MailboxId::MIN)..=(digest, MailboxId::MAX)) {
+            if bits & bit(table) != 0 {
+                tell(mailbox, digest);
+            }
+        }
+    }
+}
