@@ -7,6 +7,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from typing import TypedDict
 
 from .coordinators import ORIGINALS, Conclave
 from .processes import call, write
@@ -21,9 +22,20 @@ ORIGINAL = "original"
 TRIAL_SECONDS_MAX = 1800
 
 
+class Result(TypedDict):
+    version: str
+    has_passed: bool
+    # The steps that the trial began.
+    steps: list[str]
+
+
+def names() -> list[str]:
+    return sorted(file.stem for file in TESTS.glob("*.py"))
+
+
 def load(name: str) -> tuple[System, Callable[[Trial], None]]:
-    names = runpy.run_path(str(TESTS / f"{name}.py"))
-    return names["SYSTEM"], names["run"]
+    module = runpy.run_path(str(TESTS / f"{name}.py"))
+    return module["SYSTEM"], module["run"]
 
 
 def run(name: str, variant: str, folder: Path) -> tuple[bool, list[str]]:

@@ -311,6 +311,8 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("all-clients", "clients"),
     long_run("kubernetes", "kubernetes --without-chart"),
     long_run("clickhouse", "clickhouse"),
+    long_run("systems", "systems"),
+    long_run("systems-small", "systems --memory 1GiB"),
     long_run("screenshots", "screenshots"),
     // Its pods get the machine's own curl.
     long_run("chart", "chart").programs(&["apt-get", "curl", "micromamba", "openssl"]).with_root(),
@@ -400,6 +402,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     "docs/",
     "packaging/",
     "rustfmt.toml",
+    "systems/",
     "xtask/",
 ];
 

@@ -42,7 +42,7 @@ struct Shared {
     environment: Environment,
     timeout: Duration,
     client: Mutex<Option<Client>>,
-    /// A request has succeeded, so the address and the certificate are right.
+    /// The server has answered, so the address and the certificate are right.
     has_answered: AtomicBool,
 }
 
