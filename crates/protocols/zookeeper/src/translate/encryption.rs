@@ -43,8 +43,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     }
     let Some(key) = pem(settings, "ssl.keyStore", document) else {
         return document.problems.push(
-            "TLS for clients needs a key store: add ssl.keyStore.location to this file. Its value may be in SERVER_JVMFLAGS"
-                .to_owned(),
+            "TLS for clients needs a key store: add ssl.keyStore.location to this file, or pass --jvm-flags".to_owned(),
         );
     };
     // The file holds the key as well; so may ours.
@@ -88,7 +87,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
     let (Some(key), Some(authorities)) = (key, authorities) else {
         return document.problems.push(
             "sslQuorum=true: TLS between members needs a key store and a trust store. Add ssl.quorum.keyStore.location and \
-             ssl.quorum.trustStore.location to this file. Their values may be in SERVER_JVMFLAGS"
+             ssl.quorum.trustStore.location to this file, or pass --jvm-flags"
                 .to_owned(),
         );
     };

@@ -72,11 +72,6 @@ fn translate_module((class, options): &Module, document: &mut Document<'_>) -> R
             }
         }
     }
-    document.remarks.push(
-        "--jaas: copy the JVM's flags -Dzookeeper.kerberos.*, -Dzookeeper.security.auth_to_local and -Dzookeeper.superUser into zoo.cfg, \
-         and translate again. They decide which ACLs a client matches"
-            .to_owned(),
-    );
     Ok(())
 }
 

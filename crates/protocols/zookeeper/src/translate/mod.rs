@@ -3,6 +3,7 @@
 
 mod encryption;
 mod jaas;
+mod jvm;
 mod keys;
 mod servers;
 #[cfg(test)]
@@ -46,6 +47,10 @@ pub(crate) struct Arguments {
     /// Data folder of the member, such as /var/lib/conclave [default: `conclave` in dataDir]
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
+    /// The server's JVM flags (repeatable): a text such as its line in `ps`, a file such as /proc/PID/cmdline or java.env, `-` for
+    /// standard input, or `none`
+    #[arg(long, value_name = "TEXT|FILE", allow_hyphen_values = true)]
+    jvm_flags: Vec<String>,
     /// The server's JAAS file (`java.security.auth.login.config`), for its Kerberos keytab and principal
     #[arg(long, value_name = "FILE")]
     jaas: Option<PathBuf>,
@@ -58,7 +63,13 @@ pub(crate) struct Arguments {
 pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<String, String> {
     let path = &arguments.file;
     let mut settings = SourceSettings::default();
-    take(path, &mut settings)?;
+    let written = take(path, &mut settings)?;
+    let jaas_file = match (jvm::take(&arguments.jvm_flags, &written, &mut settings)?, &arguments.jaas) {
+        (Some(named), None) => Some(beside(path, &named).ok_or_else(|| {
+            format!("-Djava.security.auth.login.config={named}: file not found. Pass a copy with --jaas")
+        })?),
+        _ => arguments.jaas.clone(),
+    };
     if let Some(named) = settings.get("dynamicConfigFile").cloned() {
         let file = beside(path, &named.value).ok_or_else(|| {
             format!("{}: file not found. Copy the file with the server.N lines to this path", named.shown())
@@ -77,7 +88,7 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     });
     let mut document = Document::new(schema, &settings);
     from_settings(&settings, &mut document);
-    jaas::translate(&settings, arguments.jaas.as_deref(), &mut document)?;
+    jaas::translate(&settings, jaas_file.as_deref(), &mut document)?;
     servers::translate(&settings, own, arguments.host.as_deref(), &mut document);
     if let Some(data) = &arguments.data {
         data.clone_into(&mut document.data);
@@ -115,11 +126,13 @@ fn beside(path: &Path, named: &str) -> Option<PathBuf> {
     places.into_iter().find(|place| place.is_file())
 }
 
-/// Takes the properties of a file, by the names of the table. Letter case does not count.
-fn take(path: &Path, settings: &mut SourceSettings) -> Result<(), String> {
+/// Takes the properties of a file, by the names of the table. Letter case does not count. Returns their names as they are written.
+fn take(path: &Path, settings: &mut SourceSettings) -> Result<Vec<String>, String> {
+    let mut written = Vec::new();
     let shown = path.display().to_string();
     let text = text::read(path).map_err(|problem| format!("{shown}: {problem}"))?;
     for (setting, is_read_so) in properties::read(&shown, &text) {
+        written.push(setting.name.clone());
         let name = setting.name.strip_prefix("zookeeper.").unwrap_or(&setting.name);
         let known = KEYS.iter().map(|(known, _)| *known).find(|known| known.eq_ignore_ascii_case(name));
         if let Some(known) = known
@@ -141,7 +154,7 @@ fn take(path: &Path, settings: &mut SourceSettings) -> Result<(), String> {
         }
         settings.insert(&if is_server { name.to_lowercase() } else { name }, setting);
     }
-    Ok(())
+    Ok(written)
 }
 
 /// What all keys say but those of the servers.
@@ -243,7 +256,7 @@ fn words(settings: &SourceSettings, document: &mut Document<'_>) {
     let Some(setting) = settings.get(WHITELIST) else {
         document.put("zookeeper.words", "srvr");
         return document.remarks.push(format!(
-            "{WHITELIST} is not set, so `srvr` is the only enabled four-letter word, as before. zookeeper.words = \"*\" enables all"
+            "{WHITELIST} is not set, so `srvr` is the only enabled four-letter word. zookeeper.words = \"*\" enables all"
         ));
     };
     let wanted = setting.value.split(',').map(str::trim).filter(|word| !word.is_empty());

@@ -348,3 +348,64 @@ fn a_jaas_file_gives_the_keytab_and_the_principal() {
         assert!(error(&jaas[..end], "").starts_with("--jaas "));
     }
 }
+
+fn with_flags(keys: &str, flags: &str) -> Result<Translated, String> {
+    let arguments = Arguments { jvm_flags: vec![flags.to_owned()], ..Arguments::default() };
+    attempt_with(&format!("dataDir=d\nclientPort=2181\n{keys}"), arguments)
+}
+
+#[test]
+fn jvm_flags_count_in_every_form_and_show_no_secret() {
+    let flags = [
+        "-Djute.maxbuffer=10485760",
+        "-Dzookeeper.sessionRequireClientSASLAuth=true",
+        "-Dzookeeper.ssl.keyStore.password=hid$den",
+        "-Dzookeeper.mine=hid$den",
+        "-Dzookeeper.4lw.commands.whitelist=ruok, mntr",
+    ];
+    let line = flags.join(" ");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("java\0{}\0Main\0", flags.join("\0"))).unwrap();
+    for source in [
+        format!(
+            "zk 71 1 0 10:00 ? 00:00:09 java -Xmx1g {line} org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg"
+        ),
+        format!("export SERVER_JVMFLAGS=\"{} $MORE\"\r\n# -Djute.maxbuffer=5\n", flags.join(" \\\n")),
+        format!("Environment=\u{201C}JVMFLAGS={line}\u{201D}"),
+        format!("{flags:?}"),
+        file.path().display().to_string(),
+        line,
+    ] {
+        let translated = with_flags("", &source).unwrap();
+        let options = &zookeeper(&translated).options;
+        assert_eq!(options.listener.max_request_bytes, 10 << 20, "{source}");
+        assert_eq!(options.words.iter().collect::<Vec<_>>(), ["mntr", "ruok"], "{source}");
+        assert!(options.required_schemes.contains("sasl"), "{source}");
+        assert!(!translated.text.contains("hid$den") && !translated.text.contains("no JVM flags"), "{source}");
+    }
+}
+
+#[test]
+fn the_file_overrides_only_the_jvm_flags_that_it_overrides_in_zookeeper() {
+    let keys = "skipACL=no\njute.maxbuffer=2048\nzookeeper.sessionRequireClientSASLAuth=false\n";
+    let flags = "-Dzookeeper.skipACL=yes -Djute.maxbuffer=4096 -Dzookeeper.sessionRequireClientSASLAuth=true -Dzookeeper.maxClientCnxns=1";
+    let translated = with_flags(keys, flags).unwrap();
+    let options = &zookeeper(&translated).options;
+    assert!(!options.skip_access_lists && options.required_schemes.contains("sasl"));
+    assert_eq!(options.listener.max_request_bytes, 4096);
+    assert_ne!(options.listener.connections_per_address, 1);
+}
+
+#[test]
+fn missing_jvm_flags_are_never_silent() {
+    assert!(check("dataDir=d\nclientPort=2181\n", None).text.contains("# warning: no JVM flags"));
+    assert!(with_flags("", "").unwrap().text.contains("# warning: no JVM flags"));
+    assert!(!with_flags("", "none").unwrap().text.contains("# warning"));
+    for (flags, error) in [
+        ("gone/java.env", "cannot read"),
+        ("-Dzookeeper.enforce.auth.enabled=$AUTH", "shell variable"),
+        ("-Djava.security.auth.login.config=gone.conf", "--jaas"),
+    ] {
+        assert!(with_flags("", flags).err().unwrap().contains(error), "{flags}");
+    }
+}
