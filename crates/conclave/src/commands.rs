@@ -12,7 +12,7 @@ use settings::translation::{ClientPort, Schema};
 use crate::cluster::Cluster;
 use crate::config::{self, Configuration, Keyed as _, Port};
 use crate::protocols::{FRONT_ENDS, components};
-use crate::{admin_command, live_import, migration, terminal};
+use crate::{admin_command, import_check, live_import, migration, terminal};
 
 /// Where commands of protocols stand on the command line.
 pub(crate) trait CommandGroup {
@@ -37,6 +37,9 @@ pub(crate) struct InConfig;
 /// `conclave import NAME`
 pub(crate) struct InImport;
 
+/// `conclave import check NAME`
+pub(crate) struct InCheck;
+
 /// `conclave import follow NAME`
 pub(crate) struct InFollow;
 
@@ -58,6 +61,12 @@ impl CommandGroup for InConfig {
 impl CommandGroup for InImport {
     fn has(action: &CommandAction) -> bool {
         matches!(action, CommandAction::ImportRows(_))
+    }
+}
+
+impl CommandGroup for InCheck {
+    fn has(action: &CommandAction) -> bool {
+        matches!(action, CommandAction::Check(_))
     }
 }
 
@@ -101,7 +110,14 @@ impl<P: CommandGroup> OfProtocol<P> {
         let answer = match self.action {
             CommandAction::Run(run) => crate::runtime()?.block_on(run(&self.arguments))?,
             CommandAction::Admin(run) => crate::runtime()?.block_on(admin_command::run(&run, &self.arguments))?,
-            CommandAction::Translate(translate) => translate(&self.arguments, &WholeConfiguration)?,
+            CommandAction::Translate(translate) => {
+                let text = translate(&self.arguments, &WholeConfiguration)?;
+                // The output usually goes into a file, where nobody sees a warning.
+                let remarks = text.lines().filter_map(|line| line.strip_prefix("# "));
+                remarks.filter(|remark| remark.starts_with("warning: ")).for_each(terminal::print_note);
+                text
+            }
+            CommandAction::Check(ask) => import_check::run(&self.name, &ask, &self.arguments)?,
             CommandAction::ImportRows(import) => migration::import(&import, &self.arguments)?,
             CommandAction::Follow(follow) => live_import::follow(&self.name, &follow, &self.arguments)?,
             CommandAction::Export(export) => migration::export(&self.name, &export, &self.arguments)?,
@@ -146,6 +162,7 @@ fn described(command: ProtocolCommand) -> Command {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
         CommandAction::Admin(_) => Cluster::augment_args(command.description),
         CommandAction::ImportRows(_) => migration::with_output(command.description),
+        CommandAction::Check(_) => import_check::NewFile::augment_args(command.description),
         CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
         CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),
     }

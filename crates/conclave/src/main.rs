@@ -18,6 +18,7 @@
 //! | [`snapshot`], [`restore`] | backups, at one moment and of every moment |
 //! | [`backup_place`] | the folder or bucket of a continuous backup, and its encryption |
 //! | [`migration`] | data of other systems as a backup, and back |
+//! | [`import_check`] | the dry run of a move |
 //! | [`file_owner`] | restored files belong to the user of the member |
 //! | [`live_import`], [`deferred_start`] | data of other systems while they still run; and the ports that open after that |
 //! | [`kubernetes`] | the commands of the Helm chart's Jobs |
@@ -43,6 +44,7 @@ mod deferred_start;
 mod dev;
 mod file_owner;
 mod health;
+mod import_check;
 mod inspect;
 mod kubernetes;
 mod live_import;
@@ -136,6 +138,9 @@ enum Command {
 enum ImportCommand {
     #[command(flatten)]
     OfProtocol(commands::OfProtocol<commands::InImport>),
+    /// Dry run of a move: ask the running old servers, and print each limit of the new file that their clients would meet
+    #[command(subcommand)]
+    Check(commands::OfProtocol<commands::InCheck>),
     /// Copy data from a running system to this cluster, and follow its changes until the switch
     #[command(subcommand)]
     Follow(commands::OfProtocol<commands::InFollow>),
@@ -237,6 +242,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Snapshot(arguments) => runtime()?.block_on(snapshot::run(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),
         Command::Import(ImportCommand::OfProtocol(command)) => command.run(),
+        Command::Import(ImportCommand::Check(command)) => command.run(),
         Command::Import(ImportCommand::Follow(command)) => command.run(),
         Command::Import(ImportCommand::Open(arguments)) => runtime()?.block_on(live_import::open(&arguments)),
         Command::Export(command) => command.run(),

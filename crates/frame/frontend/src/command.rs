@@ -6,10 +6,12 @@ use std::sync::Arc;
 use clap::{ArgMatches, Parser};
 use external_sort::Scratch;
 use node::Protocol;
+use settings::Section;
 use settings::translation::Schema;
 use state::State;
 
 use crate::live::Target;
+use crate::survey::Survey;
 use crate::{BoxFuture, Import, ImportError, ImportedRows};
 
 /// The text for standard output, or why there is none.
@@ -68,6 +70,8 @@ pub enum CommandAction {
     ImportRows(ImportRows),
     /// `conclave import follow NAME …`: copies the data of another system while it runs.
     Follow(FollowData),
+    /// `conclave import check NAME … --config FILE`: asks running servers. The program compares the result with the file.
+    Check(SurveyServers),
     /// `conclave export NAME BACKUP --output PATH`: the program reads the backup, and the command writes data for another system.
     Export(ExportData),
 }
@@ -118,6 +122,12 @@ pub type ImportResult = Result<(ImportedRows, String), CommandError>;
 /// wrong.
 pub type FollowData = Box<dyn Fn(&ArgMatches, Arc<dyn Target>) -> Followed>;
 
+/// Asks the servers that the arguments name. The section is the protocol's, from the new file.
+pub type SurveyServers = Box<dyn Fn(&ArgMatches, &Section) -> Surveyed>;
+
+/// The findings at these servers.
+pub type Surveyed = BoxFuture<'static, Result<Survey, CommandError>>;
+
 /// The end of a copy: a report, or what is wrong.
 pub type Followed = BoxFuture<'static, CommandResult>;
 
@@ -164,6 +174,13 @@ impl ProtocolCommand {
     #[must_use]
     pub fn follow<A: Parser + 'static>(follow: fn(A, Arc<dyn Target>) -> Followed) -> ProtocolCommand {
         let action = CommandAction::Follow(Box::new(move |matches, target| follow(arguments(matches), target)));
+        ProtocolCommand { description: A::command(), action }
+    }
+
+    /// The command `conclave import check NAME`. Name, help and arguments are those of `A`; the program adds `--config`.
+    #[must_use]
+    pub fn check<A: Parser + 'static>(ask: fn(A, &Section) -> Surveyed) -> ProtocolCommand {
+        let action = CommandAction::Check(Box::new(move |matches, section| ask(arguments(matches), section)));
         ProtocolCommand { description: A::command(), action }
     }
 

@@ -44,6 +44,12 @@ impl ConnectionBudget {
         ConnectionBudget { limit, reserve, common: Arc::new(Semaphore::new(limit - protocols * reserve)), remedy }
     }
 
+    /// The connections that a protocol without any can open now.
+    #[must_use]
+    pub fn largest_share(&self) -> usize {
+        self.reserve + self.common.available_permits()
+    }
+
     /// The share of one protocol.
     #[must_use]
     pub fn share(&self) -> Arc<ConnectionShare> {

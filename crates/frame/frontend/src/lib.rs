@@ -23,6 +23,7 @@
 //! | [`view`], [`pages`], [`metrics`] | a protocol on the admin address: typed data, the original's own paths, and Prometheus text |
 //! | [`command`] | commands that a protocol adds to the command line |
 //! | [`import`] | rows of another system, on their way into a backup |
+//! | [`survey`] | the load and the settings of old servers, for the dry run of a move |
 //! | [`live`] | imports from a running system, and loads of backups |
 //! | [`sample`] | sample requests, for the tests that every protocol gets |
 //!
@@ -58,6 +59,7 @@ pub mod scope;
 pub mod scoped_runtime;
 pub mod service;
 pub mod serving;
+pub mod survey;
 pub mod tls_files;
 pub mod unreachable_clients;
 pub mod view;

@@ -105,6 +105,7 @@ fn commands() -> Vec<ProtocolCommand> {
             translate::translate(arguments, schema).map_err(CommandError::Configuration)
         }),
         ProtocolCommand::import(migration::import),
+        ProtocolCommand::check(migration::check),
         ProtocolCommand::follow(migration::follow),
         ProtocolCommand::export(migration::export),
     ]

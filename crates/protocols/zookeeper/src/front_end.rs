@@ -157,6 +157,7 @@ fn commands() -> Vec<ProtocolCommand> {
             translate(arguments, schema).map_err(CommandError::Configuration)
         }),
         ProtocolCommand::import(|arguments, import| migration::import(arguments, import).map_err(CommandError::Data)),
+        ProtocolCommand::check(migration::check),
         ProtocolCommand::follow(migration::follow),
         ProtocolCommand::export(|arguments, state, folder| {
             migration::export(arguments, state, folder).map_err(CommandError::Data)

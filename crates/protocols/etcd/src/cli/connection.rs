@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use frontend::CommandError;
+use frontend::survey::OldServer;
 use tokio::time::timeout;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -74,6 +76,16 @@ impl Access {
     /// The endpoints, each with its scheme.
     pub(crate) fn urls(&self) -> Vec<String> {
         self.endpoints.iter().map(|endpoint| url(endpoint, self.cacert.is_some())).collect()
+    }
+
+    /// The endpoints, for requests beside gRPC.
+    pub(crate) fn old_servers(&self) -> Result<Vec<OldServer>, CommandError> {
+        let identity = self.cert.as_deref().zip(self.key_file.as_deref());
+        let server = |url: &String| {
+            let (scheme, address) = url.split_once("://").unwrap_or_default();
+            OldServer::new(address, self.cacert.as_deref().filter(|_| scheme == "https"), identity)
+        };
+        self.urls().iter().map(server).collect()
     }
 
     /// What the command line leaves open is taken from etcdctl's variables.

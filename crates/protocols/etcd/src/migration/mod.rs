@@ -26,7 +26,7 @@ mod tests;
 use std::fmt;
 
 pub(crate) use export::export;
-pub(crate) use follow::{check_source, follow, has_copied_all};
+pub(crate) use follow::{check, check_source, follow, has_copied_all};
 pub(crate) use import::import;
 pub(crate) use source::is_database;
 

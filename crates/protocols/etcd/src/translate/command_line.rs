@@ -10,7 +10,7 @@ use super::flags::{FLAGS, SWITCHES};
 ///
 /// # Errors
 /// A sentence for the first word that is no flag, or a flag without its value.
-pub(super) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, String> {
+pub(crate) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, String> {
     // Somebody put quotes around the whole line, or around a flag and its value.
     let is_line = |word: &str| {
         let name = word.split('=').next().unwrap_or_default().trim();

@@ -3,7 +3,7 @@
 //! none. It starts nothing and connects to nothing.
 
 mod addresses;
-mod command_line;
+pub(crate) mod command_line;
 mod encryption;
 mod flags;
 mod sources;

@@ -13,6 +13,6 @@ mod unsynced;
 mod watchers;
 
 pub(crate) use send_buffer::Events;
-pub(crate) use stream::{NewWatch, Stream, StreamLimits};
+pub(crate) use stream::{NewWatch, Stream, StreamLimits, WATCH_BYTES};
 pub(crate) use task::{StreamClient, serve_stream};
 pub(crate) use watchers::{Watcher, Watchers};

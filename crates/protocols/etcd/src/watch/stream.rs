@@ -28,7 +28,7 @@ use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRespons
 const NO_WATCH: i64 = -1;
 
 /// Memory of a watch beside its keys, and of a change that was gathered from history.
-const WATCH_BYTES: usize = 448;
+pub(crate) const WATCH_BYTES: usize = 448;
 const CHANGE_BYTES: usize = 256;
 
 /// Changes, and bytes of events, that a frugal step of catching up gathers.

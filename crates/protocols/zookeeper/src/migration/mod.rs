@@ -1,6 +1,7 @@
 //! Moves data between ZooKeeper's own servers and Conclave: `conclave import zookeeper`, `conclave import follow zookeeper` and
 //! `conclave export zookeeper`. The crate `zkdata` knows their files and connections; here nodes become rows, and rows nodes.
 
+mod check;
 mod export;
 mod follow;
 mod import;
@@ -9,6 +10,7 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use check::check;
 pub(crate) use export::export;
 pub(crate) use follow::{check_source, follow};
 pub(crate) use import::import;

@@ -23,7 +23,7 @@ use crate::wire::{ConnectRequest, ConnectResponse, Frames, Reader, write_connect
 const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// The part of `limits.memory_bytes` that allows one session. Sessions pass the quota and outlast their connections.
-const MEMORY_BYTES_PER_SESSION: u64 = 32 * 1024;
+pub(crate) const MEMORY_BYTES_PER_SESSION: u64 = 32 * 1024;
 
 /// What a connection turns out to be.
 pub(super) enum FirstRequest {

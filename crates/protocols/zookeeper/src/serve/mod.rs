@@ -48,6 +48,7 @@ use crate::view::ZooKeeperView;
 
 pub(crate) use commands::Exposure;
 pub use commands::Reports;
+pub(crate) use handshake::MEMORY_BYTES_PER_SESSION;
 pub(crate) use member_status::{leads_since, snapshots_sent};
 pub(crate) use shared::{ClientInfo, Shared, unix_milliseconds};
 pub use words::WORDS;

@@ -99,7 +99,7 @@ impl SubscriptionChange {
 }
 
 /// The memory of a watched path, here and in the member's index, whatever its length.
-const WATCHED_BYTES: usize = 80;
+pub(crate) const WATCHED_BYTES: usize = 80;
 
 /// The memory of a path that is kept for reports.
 fn listed_bytes(path: &str) -> usize {

@@ -25,6 +25,7 @@ mod failover;
 mod flags;
 mod full_disk;
 mod generated;
+mod import_check;
 mod joining;
 mod kafka;
 mod kafka_balance;

@@ -7,6 +7,7 @@
 //! | module | what it knows |
 //! |---|---|
 //! | [`source`] | the requests to etcd |
+//! | [`mod@check`] | the dry run before a move |
 //! | [`rows`] | keys and leases as rows, in orders that are not too large |
 //! | [`accounts`] | users and roles |
 //! | [`finish`] | the comparison, and the last changes |
@@ -14,6 +15,7 @@
 //! | [`progress`] | the lines that show progress and lag |
 
 mod accounts;
+mod check;
 mod finish;
 mod progress;
 mod recheck;
@@ -30,6 +32,7 @@ use frontend::{CommandError, Followed};
 use prost::Message;
 use tokio::time::{interval, sleep, timeout};
 
+pub(crate) use self::check::check;
 use self::progress::Progress;
 pub(crate) use self::recheck::check_source;
 use self::rows::{Page, Step};

@@ -28,6 +28,17 @@ const PAGE_BYTES: usize = 2 * 1024 * 1024;
 /// Leases that etcd is asked for at a time.
 const LEASES_AT_A_TIME: usize = 64;
 
+/// The number of keys to ask for after a page of this size.
+pub(super) fn next_page_keys(keys: i64, bytes: usize) -> i64 {
+    if bytes > PAGE_BYTES {
+        (keys / 2).max(1)
+    } else if bytes < PAGE_BYTES / 2 {
+        (keys * 2).min(PAGE_KEYS_MAX)
+    } else {
+        keys
+    }
+}
+
 /// Why a page is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -74,11 +85,7 @@ impl Follower {
         }
         bytes += batch.bytes();
         self.place_part(&mut batch, (&begin, next.as_deref()), step, &mut placed).await?;
-        if bytes > PAGE_BYTES {
-            self.page_keys = (self.page_keys / 2).max(1);
-        } else if bytes < PAGE_BYTES / 2 {
-            self.page_keys = (self.page_keys * 2).min(PAGE_KEYS_MAX);
-        }
+        self.page_keys = next_page_keys(self.page_keys, bytes);
         Ok(Page { next, placed })
     }
 

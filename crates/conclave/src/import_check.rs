@@ -1,0 +1,160 @@
+//! `conclave import check`: compares the survey of old servers with a member's file, and prints the lines that the file lacks.
+//! Knows no system, and asks no member.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use clap::{ArgMatches, FromArgMatches as _};
+use frontend::ConnectionBudget;
+use frontend::command::SurveyServers;
+use frontend::survey::{Need, Survey};
+use settings::MIB;
+use settings::kind::read_bytes;
+use toml::{Table, Value};
+
+use crate::config::{self, Configuration, Keyed as _};
+use crate::{deferred_start, protocols, terminal};
+
+const MEMORY: &str = "limits.memory_bytes";
+const HARD_QUOTA: &str = "quota.hard_bytes";
+
+// The program adds this to each command of `conclave import check`. A description here would replace that of the command.
+#[derive(clap::Args)]
+pub(crate) struct NewFile {
+    /// Configuration file of a new member. The member need not run
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+}
+
+/// Prints the report, and returns its last line. It fails if the file needs a change.
+pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> anyhow::Result<String> {
+    let NewFile { config: path } = NewFile::from_arg_matches(arguments)?;
+    let file = path.display();
+    let configuration = config::load(&path)?.configuration;
+    ensure!(configuration.listen_on(name).is_some(), "{file} does not serve {name}: add members.{name}");
+    let text = settings::text::read(&path).map_err(anyhow::Error::msg)?;
+    let section = configuration.protocols.of(protocols::named(name)?);
+    let mut survey = crate::runtime()?.block_on(ask(arguments, section)).map_err(protocols::with_login_hint)?;
+    let lines = compare(name, &text, &configuration, &mut survey);
+    let mut report = String::new();
+    for (label, texts) in [("", &survey.facts), ("not checked: ", &survey.unchecked), ("problem: ", &survey.problems)] {
+        for text in texts {
+            let _ = writeln!(report, "{label}{}", terminal::printable(text));
+        }
+    }
+    if !lines.is_empty() {
+        let _ = writeln!(report, "\nSet these keys in the file of each member:\n{}", as_toml(&lines));
+    }
+    terminal::print(&report);
+    ensure!(survey.problems.is_empty(), "{file} does not fit the old servers: change it, and check again");
+    Ok(format!("{file}: OK in all that was checked. This dry run changed no data\n"))
+}
+
+/// Adds a problem for each need that the file does not meet, and returns the values that meet them.
+fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut Survey) -> BTreeMap<String, String> {
+    let data = survey.data_bytes.saturating_add(survey.rows.saturating_mul(configuration.limits.quota_row_bytes));
+    let reason = format!("the data take about {data} bytes");
+    survey.load(HARD_QUOTA, data, &reason);
+    survey.load(&format!("{name}.quota_bytes"), data, &reason);
+    let connections = survey.connections;
+    let reason = format!("a member can get {connections} connections");
+    survey.load(&format!("{name}.connections"), connections, &reason);
+    let limit = configuration.clients.connections;
+    let share = ConnectionBudget::new(limit, deferred_start::served(configuration).count(), "").largest_share();
+    let least = connections.saturating_mul(limit as u64).div_ceil(share as u64);
+    survey.load("limits.client_connections", least, &format!("{reason}, and {name} may have {share}"));
+
+    let mut lines = BTreeMap::new();
+    // The largest need of a key comes last, and decides its value.
+    survey.needs.sort_by_key(|need| need.least);
+    for need in survey.needs.iter().filter(|need| !is_met(need, configuration)) {
+        let Need { key, value, reason, .. } = need;
+        survey.problems.push(format!("{key} is {}, but {reason}", configuration.show(key)));
+        // A quota that follows from the memory grows only with it.
+        if key != HARD_QUOTA || configuration.limits.quota_row_bytes == 0 {
+            lines.extend(config::clamped(key, value).ok().map(|(value, _)| (key.clone(), value)));
+        }
+    }
+    if !survey.problems.is_empty()
+        && let Err(error) = add_memory(text, &configuration.member, &survey.needs, &mut lines)
+    {
+        survey.problems.push(format!("the proposed keys may not suffice: {error:#}"));
+    }
+    let changed = with_lines(text, &configuration.member, &lines);
+    let limit = changed.as_ref().unwrap_or(configuration).limits.request_bytes as u64;
+    let request = survey.needs.iter().rfind(|need| need.key.ends_with(".max_request_bytes"));
+    if let Some(Need { reason, .. }) = request.filter(|need| need.least > Some(limit)) {
+        survey.problems.push(format!(
+            "limits.request_bytes stays at {limit}, but {reason}. Raise it, or {MEMORY} if it follows from that"
+        ));
+    }
+    lines
+}
+
+fn is_met(need: &Need, configuration: &Configuration) -> bool {
+    let limit = read_bytes(&configuration.show(&need.key)).ok().filter(|limit| *limit > 0);
+    need.least.is_some_and(|least| limit.is_none_or(|limit| limit >= least))
+}
+
+/// Raises `limits.memory_bytes` until it has room for the other lines and for the data.
+fn add_memory(text: &str, member: &str, needs: &[Need], lines: &mut BTreeMap<String, String>) -> anyhow::Result<()> {
+    loop {
+        let changed = with_lines(text, member, lines)?;
+        let Some(memory) = changed.limits.memory_bytes else { return Ok(()) };
+        if changed.excess().is_none() && needs.iter().all(|need| need.key != HARD_QUOTA || is_met(need, &changed)) {
+            return Ok(());
+        }
+        let more = (memory + memory / 4).next_multiple_of(256 * MIB);
+        let (value, is_within) = config::clamped(MEMORY, &more.to_string()).map_err(anyhow::Error::msg)?;
+        ensure!(is_within, "no value of {MEMORY} has room for them");
+        lines.insert(MEMORY.to_owned(), value);
+    }
+}
+
+/// The configuration of a file in which these values replace its own.
+fn with_lines(text: &str, member: &str, lines: &BTreeMap<String, String>) -> anyhow::Result<Configuration> {
+    // The parser's error would quote the line, which may hold a secret.
+    let mut file: Table = text.parse().ok().context("the file is not strict TOML")?;
+    file.insert("member".to_owned(), Value::String(member.to_owned()));
+    for (section, values) in as_toml(lines).parse::<Table>()? {
+        let stated = file.entry(section).or_insert_with(|| Value::Table(Table::new()));
+        if let (Value::Table(stated), Value::Table(values)) = (stated, values) {
+            stated.extend(values);
+        }
+    }
+    Ok(config::parse(Path::new("the changed file"), &file.to_string())?.configuration)
+}
+
+fn as_toml(lines: &BTreeMap<String, String>) -> String {
+    let mut text = String::new();
+    for (section, lines) in config::written(lines).sections {
+        let _ = write!(text, "\n[{section}]\n{lines}");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_proposed_lines_pass_the_next_check_and_fit_into_the_memory() {
+        let name = protocols::FRONT_ENDS[0].name;
+        let text = format!(
+            "ensemble = 'e'\ndata = 'd'\n[[members]]\nid = 1\nname = 'm1'\npeer = '127.0.0.1:1'\nadmin = '127.0.0.1:2'\n\
+             {name} = '127.0.0.1:3'\n[limits]\nmemory_bytes = '256MiB'\n"
+        );
+        let check = |lines: &BTreeMap<String, String>| {
+            let configuration = with_lines(&text, "m1", lines).unwrap();
+            assert_eq!(configuration.excess(), None);
+            let mut survey = Survey { data_bytes: MIB, rows: 1_000_000, connections: 1100, ..Survey::default() };
+            (compare(name, &text, &configuration, &mut survey), survey.problems.len())
+        };
+        let (lines, problems) = check(&BTreeMap::new());
+        assert_eq!(problems, 2);
+        assert_eq!(lines.keys().collect::<Vec<_>>(), ["limits.client_connections", MEMORY]);
+        assert_eq!(check(&lines), (BTreeMap::new(), 0));
+    }
+}
