@@ -65,6 +65,7 @@ def main(name: str, variant: str) -> None:
     try:
         steps(trial)
         trial.check_coordinator()
+        print(f"          a server of {trial.coordinator.title} used at most {trial.peak_bytes >> 20} MiB")
     finally:
         write("steps.json", json.dumps(trial.steps))
 

@@ -51,6 +51,10 @@ class Process:
     def is_running(self) -> bool:
         return self._child.poll() is None
 
+    def peak_bytes(self) -> int:
+        """Its largest resident memory since its last start."""
+        return 1024 * int(Path(f"/proc/{self.pid}/status").read_text().partition("VmHWM:")[2].split()[0])
+
     def kill(self) -> None:
         """Sends SIGKILL to it and its children."""
         assert self.is_running(), f"{self.name} has already exited:\n{self.output()[-2000:]}"

@@ -1,11 +1,13 @@
 """One run of one system: its description, its steps, and the faults of its coordinator."""
 
+import re
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from .coordinators import SERVERS, Conclave, Coordinator, address
 from .packages import Package
+from .processes import http
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,9 @@ class Trial:
         # `HOST:PORT` of all three servers.
         self.addresses = [address(system.protocol, server) for server in SERVERS]
         self.steps: list[str] = []
+        # The keys of the limits that the trial meets on purpose.
+        self.expected_limits: set[str] = set()
+        self.peak_bytes = 0
         self._killed: set[int] = set()
         self._began = time.monotonic()
 
@@ -42,6 +47,7 @@ class Trial:
         self.coordinator.wait_until_ready()
 
     def kill_server(self, server: int) -> None:
+        self._check_server(server)
         self.coordinator.servers[server].kill()
         self._killed.add(server)
 
@@ -51,7 +57,19 @@ class Trial:
         self.coordinator.wait_until_ready()
 
     def check_coordinator(self) -> None:
-        """Fails if a server has ended by itself."""
         for server in set(SERVERS) - self._killed:
-            process = self.coordinator.servers[server]
-            assert process.is_running(), f"{process.name} has exited:\n{process.output()[-2000:]}"
+            self._check_server(server)
+
+    def _check_server(self, server: int) -> None:
+        """Fails if the server has exited. A member must also have had no panic, no excess of memory and no refusal by a limit."""
+        process = self.coordinator.servers[server]
+        assert process.is_running(), f"{process.name} has exited:\n{process.output()[-2000:]}"
+        self.peak_bytes = max(self.peak_bytes, process.peak_bytes())
+        if not isinstance(self.coordinator, Conclave):
+            return
+        assert "panic" not in process.output(), f"{process.name} has panicked"
+        limit = self.coordinator.status(server)["memory"]["limit_bytes"]
+        assert limit is None or self.peak_bytes <= limit, f"{process.name} has used {self.peak_bytes} bytes of memory"
+        metrics = http(f"http://{address('admin', server)}/metrics")
+        limits = set(re.findall(r'^conclave_limit_refusals_total.*limit="(.*?)"', metrics, re.MULTILINE))
+        assert limits <= self.expected_limits, f"{process.name} has refused clients because of {', '.join(sorted(limits))}"
