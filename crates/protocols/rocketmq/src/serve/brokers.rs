@@ -58,8 +58,8 @@ async fn send(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
     stream.write_all(&bytes).await
 }
 
-/// Tells the connected replicas and the former master of each new master. Every member does so: brokers ignore an epoch that they know, and the death of a
-/// member loses no message.
+/// Tells the replicas that this member hears, and the former master, of each new master. Every member does so: brokers ignore an epoch
+/// that they know, and the death of a member loses no message.
 pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
     let mailbox = shared.member.mailbox();
     let mut messages = JoinSet::new();
@@ -147,10 +147,15 @@ fn recipients(
         tables::live_replicas(state).iter().any(|(_, _, known, _)| known == address)
             || tables::sets(state).iter().any(has_route)
     };
-    // A lease can outlast its process, as after a power cut. Only an open connection with heartbeats proves that a broker has read its ID.
-    let knows_id =
-        |address: &String| shared.liveness.detector.is_connected(address) || former.as_ref() == Some(address);
-    let mut addresses: Vec<String> = living.map(|(_, _, address, _)| address).filter(knows_id).collect();
+    // A lease can outlast its process, as after a power cut. Only heartbeats prove that a broker has read its ID.
+    // A recent one counts without its connection: that may just have broken, and not every broker of a large container is noted for it.
+    let knows_id = |id: u64, address: &String| {
+        shared.liveness.detector.is_connected(address)
+            || shared.heartbeats.hears(name, id) == Some(true)
+            || former.as_ref() == Some(address)
+    };
+    let mut addresses: Vec<String> =
+        living.filter_map(|(_, id, address, _)| knows_id(id, &address).then_some(address)).collect();
     addresses.extend(former.filter(|former| !is_taken(former)));
     addresses
 }

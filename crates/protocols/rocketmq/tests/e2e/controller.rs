@@ -103,6 +103,20 @@ async fn a_replica_with_a_lease_from_before_its_start_is_told_of_no_master() {
     ensemble.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_whose_connection_has_just_broken_is_told_of_its_master() {
+    let ensemble = Ensemble::start_with(1, &[("rocketmq.fast_failover", "false")]).await;
+    let mut one = Broker::start_silent(1, &ensemble).await;
+    let mut two = Broker::start_silent(2, &ensemble).await;
+    one.joins().await;
+    two.joins().await;
+    two.reset_connections().await;
+    wait_until("its connection is closed", async || super::liveness::clients(&ensemble).len() == 1).await;
+    assert_eq!(one.ask(1002, json!({}), Value::Null).await.code, 0);
+    assert_eq!(two.is_told_of_master().await.0, "1");
+    ensemble.stop().await;
+}
+
 /// It may be starting, and not know its own ID yet.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
