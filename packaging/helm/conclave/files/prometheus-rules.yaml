@@ -172,7 +172,7 @@ groups:
   - name: conclave-kafka
     interval: 10s
     rules:
-      # There is no controller, and no epoch, until the first broker connects.
+      # There is no epoch until the first broker connects, and older members report no controller until then.
       - alert: ConclaveKafkaNoController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"conclave.*"}) != 1
           and max by (job) (kafka_server_raftmetrics_current_epoch) > 0
@@ -195,6 +195,12 @@ groups:
         annotations:
           summary: "{{ $value }} Kafka brokers of {{ $labels.job }} are fenced"
           action: Start the broker, or unregister it with `kafka-cluster.sh unregister`.
+      - alert: ConclaveKafkaUncleanElection
+        expr: max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job=~"conclave.*"}[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A Kafka partition of {{ $labels.job }} got a leader that may lack acknowledged records"
+          action: Search a member's log for `unclean leader election`, and check the data of the partitions that it names.
   - name: conclave-rocketmq
     interval: 10s
     rules:
