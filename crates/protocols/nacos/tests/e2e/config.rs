@@ -251,3 +251,19 @@ async fn a_refusal_by_a_limit_is_noted_once_over_grpc_and_http() {
     let noted = member.handle().limit_refusals().remove(0);
     assert_eq!((noted.limit.as_str(), noted.count), ("nacos.max_content_bytes", 2));
 }
+
+#[tokio::test]
+async fn a_connection_whose_listeners_fill_their_memory_is_still_served() {
+    // An eighth of this holds about 12,300 listeners.
+    let member = Member::with_memory(&[], 48 << 20).await;
+    let mut client = Client::connect(&member, "config").await;
+    let context = |number: usize| json!({"dataId": number.to_string(), "group": "G", "tenant": "", "md5": ""});
+    for batch in (0..13).chain([0]) {
+        let contexts: Vec<Value> = (batch * 1000..(batch + 1) * 1000).map(context).collect();
+        client.ok("ConfigBatchListenRequest", json!({"configListenContexts": contexts})).await;
+    }
+    let noted = member.handle().limit_refusals().remove(0);
+    assert_eq!((noted.limit.as_str(), noted.count), ("limits.client_memory_bytes", 1));
+    publish(&client, "12000", &"x".repeat(100_000)).await;
+    assert_eq!(client.push().await.body["dataId"], "12000");
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use frontend::wait_for_shutdown;
-use node::{Delivery, Interest};
+use node::{Charge, Delivery, Interest};
 use state::State;
 use tokio::sync::Notify;
 
@@ -17,7 +17,7 @@ use super::listeners::{Channel, Entry, Owner, OwnerId, Standing};
 use super::read::Audience;
 use super::{ConfigKey, Listener, admit, catch_up};
 use crate::auth::{Action, Resource, authorize, is_enabled};
-use crate::error::Error;
+use crate::error::{Error, LIMITS};
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared, now_milliseconds};
 use crate::tables::CHECKSUMS;
@@ -169,11 +169,11 @@ async fn add(
     // If the member had the client's contents earlier, each difference is a newer change.
     let is_confirmed = is_known || catch_up(shared).await;
     let (mut added, mut differs) = (Vec::with_capacity(admitted.len()), false);
-    let mut is_over_limit = false;
+    let mut over_limit = None;
     for listen in admitted {
         match add_one(shared, caller, owner, &listen, is_confirmed) {
             Err(error @ Error::OverLimit(_)) => {
-                is_over_limit = true;
+                over_limit.get_or_insert_with(|| error.to_string());
                 refuse(&listen, error);
             }
             result => {
@@ -184,8 +184,8 @@ async fn add(
         tokio::task::coop::consume_budget().await;
     }
     // The response is then a success, which names no limit.
-    if is_over_limit && !added.is_empty() {
-        caller.member.note_limit("nacos.max_listeners_per_connection");
+    if let Some(error) = over_limit.filter(|_| !added.is_empty()) {
+        caller.member.note_limit_in(&error, LIMITS);
     }
     match refusal {
         Some(error) if added.is_empty() => Err(error),
@@ -210,17 +210,22 @@ fn add_one(
     is_confirmed: bool,
 ) -> Result<bool, Error> {
     let Listen { key, md5, tenant } = listen;
-    let charge =
-        caller.member.share().try_reserve(ENTRY_BYTES + 2 * tenant.len() + key.group.len() + key.data_id.len())?;
     let mut listeners = shared.configs.lock_listeners();
     if matches!(&owner.channel, Channel::Session(session) if session.is_closed()) {
         return Err(Error::Unregistered("the connection is closed: connect again".to_owned()));
     }
-    if listeners.count_of(owner.id) >= shared.settings.config.max_listeners
-        && listeners.standing(owner.id, key).is_none()
-    {
+    let count = listeners.count_of(owner.id);
+    let is_new = listeners.standing(owner.id, key).is_none();
+    if is_new && count >= shared.settings.config.max_listeners {
         return Err(too_many(shared));
     }
+    let bytes = ENTRY_BYTES + 2 * tenant.len() + key.group.len() + key.data_id.len();
+    let charge = match &owner.channel {
+        Channel::Poll(_) => caller.member.share().try_reserve(bytes)?,
+        Channel::Session(session) if is_new => reserve(session, count, bytes)?,
+        // The replaced listener frees its memory.
+        Channel::Session(session) => session.watch_share.charge(bytes),
+    };
     let standing = listen.standing(&shared.member.view(), &owner.audience, is_confirmed);
     let entry = Entry {
         owner: Arc::clone(owner),
@@ -232,6 +237,18 @@ fn add_one(
     };
     listeners.insert(key, entry);
     Ok(standing == Standing::Notified)
+}
+
+/// The memory of a further listener of a connection that has `count`.
+///
+/// A shortage that other clients cause fails the request, so the client repeats it. Its own shortage lasts, and refuses only this listener.
+fn reserve(session: &Session, count: usize, bytes: usize) -> Result<Charge, Error> {
+    session.watch_share.try_reserve(bytes).map_err(|reason| {
+        if count * bytes < session.watch_share.limit() / 2 {
+            return Error::from(reason);
+        }
+        Error::OverLimit(format!("limits.client_memory_bytes has no room for more than {count} listeners: raise it"))
+    })
 }
 
 fn too_many(shared: &Shared) -> Error {

@@ -24,7 +24,7 @@ settings::section! {
         /// Maximum size of the history of all configurations. Beyond it the oldest versions are deleted.
         history_bytes: u64 = 128 << 20 => Bytes(KIB, 1024 * GIB);
         /// Maximum number of configurations that one gRPC connection or one long poll listens to.
-        max_listeners as "max_listeners_per_connection": usize = 10_000 => Count(1, 100_000);
+        max_listeners as "max_listeners_per_connection": usize = 100_000 => Count(1, 100_000);
         /// Maximum number of fuzzy watches of configurations on one connection.
         max_patterns as "max_config_patterns": usize = 20 => Count(1, 1000);
         /// Maximum number of configurations that one fuzzy watch reports.

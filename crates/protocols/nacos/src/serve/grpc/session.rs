@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use frontend::ConnectionId;
-use node::Handle;
+use node::{Handle, Share};
 use tokio::sync::{Notify, oneshot};
 
 use super::push::{Push, Queue};
 use crate::serve::Labels;
 use crate::serve::transport::Transport;
+use crate::tables::PROTOCOL;
 use crate::wire::NoFields;
 use crate::wire::connection::{MODULE, Reset, Setup};
 
@@ -31,6 +32,8 @@ pub(crate) struct Session {
     pub(crate) tenant: String,
     pub(crate) labels: Arc<Labels>,
     pub(crate) member: Handle,
+    /// The memory of its listeners and subscriptions. In the share of `member`, they could keep its requests waiting forever.
+    pub(crate) watch_share: Share,
     pub(crate) opened_milliseconds: u64,
     began: Instant,
     /// The time of the client's last message, since `began`.
@@ -58,6 +61,7 @@ impl Session {
             tenant: setup.tenant,
             labels: Arc::new(setup.labels),
             member: transport.member.clone(),
+            watch_share: transport.member.memory().share(PROTOCOL),
             opened_milliseconds: transport.opened_milliseconds,
             began: Instant::now(),
             active_milliseconds: AtomicU64::new(0),

@@ -149,6 +149,7 @@ pub(crate) async fn update_metadata(
     let (view, change_limit) = (caller.member.view(), caller.member.limits().change_bytes);
     let bytes = addresses.len() * metadata.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
     if bytes > change_limit {
+        caller.member.note_limit("limits.change_bytes");
         return Err(Error::TooLarge(format!(
             "the metadata of all instances have {bytes} bytes, the limit is limits.change_bytes = {change_limit}: name fewer instances"
         )));

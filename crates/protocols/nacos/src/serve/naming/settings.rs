@@ -15,7 +15,7 @@ settings::section! {
         /// Maximum number of services in all namespaces.
         services: u64 = 200_000 => Count(1, 100_000_000);
         /// Maximum number of instances of one service.
-        instances_per_service: u64 = 10_000 => Count(1, 1_000_000);
+        instances_per_service: u64 = 50_000 => Count(1, 1_000_000);
         /// Maximum number of ephemeral instances of one gRPC connection.
         instances_per_connection: u64 = 100_000 => Count(1, 1_000_000);
         /// Maximum size of the metadata of an instance, a service or a cluster, keys and values together.
@@ -25,7 +25,7 @@ settings::section! {
         /// Longest time for which the instances of silent clients stay listed while most clients are silent. 0s turns this off.
         hold_time: Duration = seconds(300) => Time(seconds(0), seconds(86_400));
         /// Maximum number of subscriptions of one gRPC connection.
-        subscriptions as "subscriptions_per_connection": usize = 10_000 => Count(1, 1_000_000);
+        subscriptions as "subscriptions_per_connection": usize = 100_000 => Count(1, 1_000_000);
         /// Maximum number of subscriptions of one connection to one service. They differ in their lists of clusters.
         cluster_filters: usize = 16 => Count(1, 10_000);
         /// Time in which the changes of a service gather for one push. Nacos: `nacos.naming.push.pushTaskDelay`.

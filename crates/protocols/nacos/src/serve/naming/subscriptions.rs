@@ -136,7 +136,7 @@ impl Subscriptions {
                 wait: Mutex::default(),
                 is_due: AtomicBool::new(true),
                 started: Mutex::new(Some(Instant::now())),
-                _memory: session.member.share().try_reserve(SUBSCRIPTION_BYTES + 3 * name_bytes)?,
+                _memory: session.watch_share.try_reserve(SUBSCRIPTION_BYTES + 3 * name_bytes)?,
                 _count: session.member.count_watches(1),
             };
             index.services.entry(service.clone()).or_default().insert(key, Arc::new(subscription));

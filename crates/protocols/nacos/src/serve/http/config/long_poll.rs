@@ -19,9 +19,15 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// The shortest hold, as in Nacos. It keeps a client with a tiny timeout from polling in a tight loop.
 const MIN_HOLD: Duration = Duration::from_secs(10);
 
+/// The memory of a parsed item. Only the items beyond [`UNCHARGED_ITEMS`] are charged before they become listeners.
+const ITEM_BYTES: usize = 256;
+const UNCHARGED_ITEMS: usize = 10_000;
+
 pub(super) async fn answer(call: &Call) -> Reply {
     let settings = &call.shared.settings;
     let listens = parse(call.parameters.required(PARAMETER)?, settings.config.max_listeners)?;
+    let bytes = listens.len().saturating_sub(UNCHARGED_ITEMS) * ITEM_BYTES;
+    let _charge = call.caller.member.share().try_reserve(bytes).map_err(Error::from)?;
     let timeout = call.header("long-pulling-timeout");
     let is_immediate =
         call.header("long-pulling-timeout-no-hangup").is_some_and(|value| value.eq_ignore_ascii_case("true"));
