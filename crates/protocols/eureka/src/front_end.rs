@@ -84,7 +84,7 @@ impl Values for Settings {
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
-        Some(("eureka.max_request_bytes", self.listener.max_request_bytes))
+        Some(("eureka.max_request_bytes", self.request_bytes()))
     }
 
     fn memory_keys(&self) -> Vec<MemoryKey> {

@@ -12,11 +12,14 @@ use crate::wire;
 /// The longest namespace and group, as in the other protocols of the registry.
 const NAME_BYTES_MAX: usize = 128;
 
+/// The default of `eureka.max_request_bytes`.
+const USUAL_REQUEST_BYTES: usize = 64 << 10;
+
 settings::section! {
     /// The section `[eureka]` of a member's configuration.
     #[derive(Clone, Debug)]
     pub(crate) struct Settings {
-        listener: ListenerSettings = ListenerSettings::new(64 << 10);
+        listener: ListenerSettings = ListenerSettings::new(USUAL_REQUEST_BYTES);
         body: wire::Limits = wire::Limits::default();
         lists: ListSettings = ListSettings::default();
         peers: PeerSettings = PeerSettings::default();
@@ -50,7 +53,7 @@ settings::section! {
         /// Maximum number of applications. The Nacos services of all namespaces count too.
         applications: u64 = 200_000 => Count(1, 100_000_000);
         /// Maximum number of instances of one application.
-        instances_per_application: u64 = 10_000 => Count(1, 1_000_000);
+        instances_per_application: u64 = 50_000 => Count(1, 1_000_000);
         /// Maximum size of the metadata of an instance, keys and values together.
         metadata_bytes: usize = 32 << 10 => Bytes(KIB, 128 * KIB);
     }
@@ -82,6 +85,14 @@ impl Settings {
         problems
     }
 
+    /// The size of the largest request. The default makes room for the largest metadata.
+    pub(crate) fn request_bytes(&self) -> usize {
+        match self.listener.max_request_bytes {
+            USUAL_REQUEST_BYTES => USUAL_REQUEST_BYTES.max(2 * self.metadata_bytes),
+            stated => stated,
+        }
+    }
+
     /// The limits that the leader applies.
     pub(crate) fn limits(&self) -> registry::Limits {
         registry::Limits {
@@ -97,7 +108,7 @@ impl Settings {
 pub(crate) const KEYS: Keys<Settings> = &[LISTENER_KEYS, OWN_KEYS, BODY_KEYS, lists::KEYS, peers::KEYS];
 
 const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("eureka", listener, {
-    max_request_bytes(4 * KIB, MIB): "A batch of a Eureka server may have 64 times as much.",
+    max_request_bytes(4 * KIB, MIB): "The default grows to twice `eureka.metadata_bytes`. A batch of a Eureka server may have 64 times as much.",
 });
 
 const BODY_KEYS: &[SettingKey<Settings>] = settings::keys! {

@@ -55,7 +55,7 @@ impl Values for Settings {
     }
 
     fn largest_request(&self) -> Option<(&'static str, usize)> {
-        Some(("redis.max_request_bytes", self.listener.max_request_bytes))
+        Some(("redis.max_request_bytes", self.request_bytes()))
     }
 
     fn memory_keys(&self) -> Vec<MemoryKey> {

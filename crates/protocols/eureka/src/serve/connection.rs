@@ -113,7 +113,7 @@ impl Caller {
 
     /// The whole body, with the memory that its request may use.
     pub(super) async fn read(&self, body: Body) -> Result<(Bytes, Option<Reserved>), Error> {
-        self.read_up_to(body, self.shared.settings.listener.max_request_bytes).await
+        self.read_up_to(body, self.shared.settings.request_bytes()).await
     }
 
     pub(super) async fn read_up_to(
@@ -134,7 +134,7 @@ impl Caller {
     /// To close a socket with unread bytes can discard the answer. Eureka's server sends its password only after a 401.
     async fn discard(&self, body: Body, is_batch: bool) {
         let settings = &self.shared.settings;
-        let limit = if is_batch { peers::batch_bytes(settings) } else { settings.listener.max_request_bytes };
+        let limit = if is_batch { peers::batch_bytes(settings) } else { settings.request_bytes() };
         if http_body::Body::size_hint(&body).lower() <= limit as u64 {
             let mut body = Limited::new(body, limit);
             let all = async { while let Some(Ok(_)) = body.frame().await {} };

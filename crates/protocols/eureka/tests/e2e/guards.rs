@@ -282,3 +282,20 @@ async fn large_metadata_text_after_the_body_and_weights_count_as_in_eureka() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_size_of_a_request_follows_from_that_of_the_metadata() {
+    let member = Member::alone(&[("eureka.metadata_bytes", "100KiB")]).await;
+    let mut one = instance("ORDERS", "one");
+    one["metadata"] = json!({"a": "x".repeat(100_000)});
+    member.register(&one).await;
+}
+
+#[tokio::test]
+async fn too_many_headers_are_a_refusal_by_a_limit() {
+    let member = Member::alone(&[]).await;
+    let head = format!("GET /eureka/apps HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(200));
+    until_closed(&mut connect(&member).await, &head).await;
+    let is_noted = async || member.handle().limit_refusals().iter().any(|refusal| refusal.limit.contains("headers"));
+    crate::eventually("the refusal is noted", is_noted).await;
+}

@@ -173,7 +173,7 @@ impl Shared {
             return transaction.refuse(refusal);
         }
         let Err(refusal) = prepare::classify(&request.words) else {
-            return transaction.push(request.words, self.settings.listener.max_request_bytes, client.member.share());
+            return transaction.push(request.words, self.settings.request_bytes(), client.member.share());
         };
         let name = request.name();
         let is_elsewhere = resp::is_connection_command(&name) || OWN.iter().any(|own| own.name == name);
@@ -186,7 +186,7 @@ impl Shared {
     }
 
     async fn watch(&self, client: &Client, database: Database, transaction: &mut Transaction, keys: &[Bytes]) -> Value {
-        let (member, max_bytes) = (&client.member, self.settings.listener.max_request_bytes);
+        let (member, max_bytes) = (&client.member, self.settings.request_bytes());
         match barrier(member, Operation::new("watch").on(&keys[0])).await {
             Ok(view) => transaction.watch(database, keys, view.revision(), max_bytes, member.share()),
             Err(failure) => transaction.lose_watch(refusal(&failure)),

@@ -49,7 +49,7 @@ pub(crate) fn start(
         name: NAME,
         protocol: PROTOCOL,
         settings: settings.port.clone(),
-        max_request_bytes: settings.listener.max_request_bytes,
+        max_request_bytes: settings.request_bytes(),
         password,
         member: member.clone(),
         shutdown: shutdown.clone(),

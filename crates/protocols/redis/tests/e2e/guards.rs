@@ -138,3 +138,12 @@ async fn a_lock_is_released_by_a_new_script_at_a_full_quota() {
         assert_eq!(client.ask(&["SCRIPT", "LOAD", &long]).await.is_error(), number == 4);
     }
 }
+
+#[tokio::test]
+async fn the_size_of_a_request_follows_from_that_of_a_value() {
+    let member = Member::alone(&[("redis.max_value_bytes", "1MiB")]).await;
+    let mut client = member.client().await;
+    assert_eq!(show(&client.ask(&["SET", "a", &"v".repeat(1 << 20)]).await), "OK");
+    assert!(!client.ask(&["GET", "a"]).await.is_error());
+    member.stop().await;
+}

@@ -71,7 +71,7 @@ fn reply(status: StatusCode) -> Reply {
 
 /// The largest body of a batch.
 pub(crate) fn batch_bytes(settings: &Settings) -> usize {
-    settings.listener.max_request_bytes * REQUESTS_PER_BATCH
+    settings.request_bytes() * REQUESTS_PER_BATCH
 }
 
 /// Answers a batch. It gets 503 as a whole if an item may succeed later, since Eureka repeats only such a batch.
@@ -102,6 +102,7 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
     let mut response_list: Vec<Reply> = items.iter().map(|_| Reply::default()).collect();
     let refuse = |error: Error| {
         caller.note_limit(&error);
+        caller.member.note_limit_in(&error.to_string(), &["eureka.max_request_bytes"]);
         error.status()
     };
     for wave in waves(&items) {
@@ -198,7 +199,7 @@ pub(super) fn registration(
     client: String,
     source: Source,
 ) -> Result<Register, Error> {
-    let (settings, limit) = (&shared.settings, shared.settings.listener.max_request_bytes);
+    let (settings, limit) = (&shared.settings, shared.settings.request_bytes());
     if sent.get().len() > limit {
         return Err(Error::TooLarge(format!(
             "the instance has more than eureka.max_request_bytes = {limit}: raise it"
