@@ -67,7 +67,7 @@ impl Values for RocketMqSettings {
             MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
             // A set that returns passes the quota, so these keep the routes below the reserves of all protocols.
             MemoryKey::new("rocketmq.brokers", 256),
-            MemoryKey::new("rocketmq.topics", 65_536),
+            MemoryKey::new("rocketmq.topics", 49_152),
             MemoryKey::new("rocketmq.route_bytes", 4 * MIB).unless(&["rocketmq.topics"]),
         ]
     }
