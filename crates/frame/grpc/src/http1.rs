@@ -87,6 +87,9 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         }
     };
     if let Err(error) = ended {
+        if error.is_parse_too_large() {
+            meter.note_limit("the fixed limit on a URL with its headers");
+        }
         tracing::debug!(%error, "a connection ended");
     }
 }

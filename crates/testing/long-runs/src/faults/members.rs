@@ -60,7 +60,9 @@ pub(super) fn problems() -> anyhow::Result<BTreeSet<String>> {
     let status: Value =
         serde_json::from_str(&ended.output).with_context(|| format!("conclave status: {}", ended.errors))?;
     let problems = status["problems"].as_array().context("conclave status lists no problems")?;
-    Ok(problems.iter().filter_map(|problem| Some(problem["kind"].as_str()?.to_owned())).collect())
+    let kinds = problems.iter().filter_map(|problem| problem["kind"].as_str());
+    // This warning lasts an hour, so it would seem to explain later faults.
+    Ok(kinds.filter(|kind| *kind != "limit_refusals").map(str::to_owned).collect())
 }
 
 /// Fails if a member has panicked.
