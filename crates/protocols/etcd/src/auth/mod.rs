@@ -3,6 +3,7 @@
 //! - [`accounts`]: users, roles and settings as rows of the state, read by everybody and written by the leader.
 //! - [`permit`]: whether a caller may touch a range of keys, as of one state.
 //! - [`tokens`]: how a client shows who it is: simple tokens, [`jwt`], or a certificate.
+//! - [`last_uses`]: the times that keep simple tokens valid.
 //! - [`passwords`]: the errors of hashing, and secrets.
 //!
 //! Tokens say who asks; what he may do is looked up in the very state that answers him (the leader's working state
@@ -13,6 +14,7 @@
 pub(crate) mod accounts;
 pub(crate) mod authorize;
 mod jwt;
+pub(crate) mod last_uses;
 pub(crate) mod passwords;
 pub(crate) mod permit;
 mod tokens;

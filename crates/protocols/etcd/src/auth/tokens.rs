@@ -2,8 +2,7 @@
 //!
 //! A *simple* token needs no table: it names the user, his generation and the time, sealed with the ensemble's secret,
 //! which is a row. So every member can read the tokens of every other, no log-in writes to the log, and thousands of
-//! clients that log in at once cost only their passwords. It lives as long as it is used: each member remembers when
-//! it last saw the tokens in use there, and forgets them after their time.
+//! clients that log in at once cost only their passwords. It lives as long as it is used: see [`LastUses`].
 //!
 //! A *signed* token (`jwt`) is valid until its own expiry and says at which authentication revision it was made.
 //!
@@ -11,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -21,10 +20,8 @@ use ring::hmac;
 
 use super::accounts::{Settings, StoredUser};
 use super::jwt::{Claims, Jwt};
+use super::last_uses::{Digest, LastUses};
 use super::permit::Caller;
-
-/// Tokens whose last use is remembered. Beyond it, and if none of them is over, a token is not prolonged by its use.
-const REMEMBERED_TOKENS: usize = 100_000;
 
 /// Life of a signed token for which the setting names none.
 const SIGNED_TTL: Duration = Duration::from_secs(300);
@@ -123,7 +120,7 @@ pub(crate) struct Tokens {
 }
 
 enum Kind {
-    Simple { ttl_seconds: u64, used: Mutex<BTreeMap<Vec<u8>, u64>> },
+    Simple(Arc<LastUses>),
     Signed(Box<Jwt>),
 }
 
@@ -149,7 +146,7 @@ impl Tokens {
     pub(crate) fn new(setting: &TokenKind, ttl: Duration) -> Result<Tokens, TokenError> {
         let TokenKind::Signed { method, public_key, private_key, ttl: signed_ttl } = setting else {
             let ttl_seconds = ttl.as_secs().max(1);
-            return Ok(Tokens { kind: Kind::Simple { ttl_seconds, used: Mutex::default() } });
+            return Ok(Tokens { kind: Kind::Simple(Arc::new(LastUses::new(ttl_seconds))) });
         };
         let refuse = |problem: String| TokenError { setting: format!("jwt with {method}"), problem };
         let read = |path: &Option<String>| {
@@ -163,6 +160,14 @@ impl Tokens {
         Ok(Tokens { kind: Kind::Signed(Box::new(jwt)) })
     }
 
+    /// `None` for signed tokens, which no use extends.
+    pub(crate) fn last_uses(&self) -> Option<&Arc<LastUses>> {
+        match &self.kind {
+            Kind::Simple(uses) => Some(uses),
+            Kind::Signed(_) => None,
+        }
+    }
+
     /// A token for a user whose password was right; `None` if tokens can only be read here.
     pub(crate) fn make(
         &self,
@@ -173,7 +178,7 @@ impl Tokens {
         salt: u64,
     ) -> Option<String> {
         match &self.kind {
-            Kind::Simple { .. } => {
+            Kind::Simple(_) => {
                 let sealed = SimpleClaims {
                     user: name.to_owned(),
                     generation: user.generation,
@@ -192,21 +197,14 @@ impl Tokens {
     /// still is the same is looked up where his request is answered.
     pub(crate) fn read(&self, settings: &Settings, token: &str, now_seconds: u64) -> Option<Caller> {
         match &self.kind {
-            Kind::Simple { ttl_seconds, used } => {
-                let (sealed, seal) = unseal(settings, token)?;
-                let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
-                let last = used.get(&seal).copied().unwrap_or(0).max(sealed.made_seconds);
-                if now_seconds > last.saturating_add(*ttl_seconds) {
-                    used.remove(&seal);
-                    return None;
-                }
-                if used.len() >= REMEMBERED_TOKENS {
-                    used.retain(|_, last| now_seconds <= last.saturating_add(*ttl_seconds));
-                }
-                if used.len() < REMEMBERED_TOKENS {
-                    used.insert(seal, now_seconds);
-                }
-                Some(Caller { user: sealed.user, generation: sealed.generation, revision: 0 })
+            Kind::Simple(uses) => {
+                let (body, seal) = token.split_once('.')?;
+                let (body, seal) = (URL_SAFE_NO_PAD.decode(body).ok()?, URL_SAFE_NO_PAD.decode(seal).ok()?);
+                hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
+                let sealed = SimpleClaims::decode(body.as_slice()).ok()?;
+                let digest = Digest::from_be_bytes(*seal.first_chunk()?);
+                let is_valid = uses.extend(digest, sealed.made_seconds, now_seconds);
+                is_valid.then_some(Caller { user: sealed.user, generation: sealed.generation, revision: 0 })
             }
             Kind::Signed(jwt) => {
                 let Claims { user, revision } = jwt.verify(token, now_seconds)?;
@@ -214,26 +212,6 @@ impl Tokens {
             }
         }
     }
-
-    /// The same for a keep-alive, which takes a simple token of any age. This member cannot know that the token was in use at another
-    /// one, and some clients never log in again for keep-alives. An expired token stays expired for all other calls.
-    pub(crate) fn read_for_renewal(&self, settings: &Settings, token: &str, now_seconds: u64) -> Option<Caller> {
-        self.read(settings, token, now_seconds).or_else(|| {
-            let (sealed, _) = unseal(settings, token)?;
-            // Without a generation, a new password would not end the token.
-            let is_revocable = matches!(self.kind, Kind::Simple { .. }) && sealed.generation != 0;
-            is_revocable.then_some(Caller { user: sealed.user, generation: sealed.generation, revision: 0 })
-        })
-    }
-}
-
-/// The claims and the seal of a simple token, if this cluster made it.
-fn unseal(settings: &Settings, token: &str) -> Option<(SimpleClaims, Vec<u8>)> {
-    let (body, seal) = token.split_once('.')?;
-    let body = URL_SAFE_NO_PAD.decode(body).ok()?;
-    let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
-    hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
-    Some((SimpleClaims::decode(body.as_slice()).ok()?, seal))
 }
 
 #[cfg(test)]
@@ -260,16 +238,6 @@ mod tests {
             assert_eq!(other.read(&settings(b"one"), garbage, 100), None);
         }
         assert_ne!(tokens.make(&settings(b"one"), "alice", &user, 100, 2).unwrap(), token);
-    }
-
-    #[test]
-    fn an_old_simple_token_renews_leases_and_nothing_else() {
-        let tokens = Tokens::new(&TokenKind::Simple, Duration::from_secs(10)).unwrap();
-        let user = StoredUser { generation: 4, ..StoredUser::default() };
-        let token = tokens.make(&settings(b"one"), "alice", &user, 100, 1).unwrap();
-        assert_eq!(tokens.read_for_renewal(&settings(b"one"), &token, 200).unwrap().generation, 4);
-        assert_eq!(tokens.read(&settings(b"one"), &token, 200), None);
-        assert_eq!(tokens.read_for_renewal(&settings(b"two"), &token, 200), None);
     }
 
     #[test]

@@ -90,6 +90,11 @@ impl<T> ChunkSender<T> {
         })
     }
 
+    /// Whether the client has left.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.sender.is_closed()
+    }
+
     /// Says why the answer ends before it is whole.
     pub(super) fn end(&mut self, reason: Status) {
         if let Some(last_word) = self.last_word.take() {

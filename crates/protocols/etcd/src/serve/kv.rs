@@ -103,12 +103,12 @@ impl Shared {
     ) -> Result<Response<RangeResponse>, Status> {
         Metrics::add(&self.metrics.ranges);
         validation::range(&request)?;
-        if !self.handle.has_caught_up() {
+        if !self.has_caught_up() {
             let refusal = |why: Unconfirmed| {
                 if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_read_failure(&why.0) }
             };
             // Boxed, so that the future of every other range stays small.
-            Box::pin(self.handle.caught_up()).await.map_err(refusal)?;
+            Box::pin(self.caught_up()).await.map_err(refusal)?;
         }
         let caller = self.identify(credentials)?;
         let (asked, key) = (Instant::now(), request.key.clone());
@@ -226,7 +226,9 @@ impl Shared {
                     return Ok((Read::Done(response), bytes));
                 }
             }
-            Ok((Read::Large(Arc::clone(view)), large::reservation(prepare::working_bytes(view, &request))))
+            // The request stays in memory until the last piece is made.
+            let working_bytes = prepare::working_bytes(view, &request).saturating_add(request.encoded_len());
+            Ok((Read::Large(Arc::clone(view)), large::reservation(working_bytes)))
         };
         match self.within_budget(view, read).await? {
             Read::Done(response) => {

@@ -100,7 +100,8 @@ pub(super) async fn transaction(
         let layout = match prepare::outline(&view.state, &request) {
             Ok(outline) => {
                 metrics.transaction(&request, &outline);
-                Layout::of_transaction(&view.state, format, &request, &TxnResponse { header, ..outline })
+                let outline = TxnResponse { header, ..outline };
+                Layout::of_transaction(&view.state, format, &request, &outline, &|| pieces.is_abandoned())
             }
             Err(refusal) => Err(refusal.into()),
         };
@@ -153,7 +154,8 @@ fn send(layout: Result<Layout<'_>, Status>, length: LengthSender, mut pieces: Ch
                 return ControlFlow::Break(());
             }
         }
-        ControlFlow::Continue(())
+        // Ranges that sort much and show little may never fill a piece.
+        if pieces.is_abandoned() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     if is_whole && !buffer.is_empty() {
         // A client that left needs no end.
@@ -227,7 +229,7 @@ mod tests {
     use super::*;
     use crate::serve::chunks::pieces;
     use crate::tables::{KEYS, TABLES};
-    use crate::wire::etcdserverpb::ResponseHeader;
+    use crate::wire::etcdserverpb::{RequestOp, ResponseHeader, request_op};
 
     const COUNT: u32 = 100_000;
     const FRAME_BYTES: usize = 5;
@@ -288,5 +290,29 @@ mod tests {
         send(Layout::of_range(&state, Format::Grpc, &future, ResponseHeader::default()), tell_length, sender);
         assert_eq!(length.blocking_recv().unwrap().unwrap_err().message(), Refusal::FutureRevision.text());
         assert!(pieces.try_recv().is_err());
+    }
+
+    #[test]
+    fn a_transaction_is_not_measured_for_a_client_that_left() {
+        let state = State::new(TABLES);
+        let range = request_op::Request::RequestRange(RangeRequest { key: "a".into(), ..RangeRequest::default() });
+        let request = TxnRequest { success: vec![RequestOp { request: Some(range) }], ..TxnRequest::default() };
+        let outline = prepare::outline(&state, &request).unwrap();
+        for has_left in [false, true] {
+            assert_eq!(
+                Layout::of_transaction(&state, Format::Grpc, &request, &outline, &|| has_left).is_err(),
+                has_left
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cut_body_announces_its_whole_length_and_ends_with_an_error() {
+        let (sender, pieces) = tokio::sync::mpsc::channel(1);
+        sender.try_send(Ok(Bytes::from_static(b"{}"))).unwrap();
+        drop(sender);
+        let body = Body::new(Large { pieces, left: 9, ended: false, format: Format::Json });
+        assert_eq!(body.size_hint().exact(), Some(9));
+        axum::body::to_bytes(body, usize::MAX).await.unwrap_err();
     }
 }

@@ -64,14 +64,16 @@ impl<'s> Layout<'s> {
     }
 
     /// Measures the response to a transaction that only reads. `outline` is that response with empty ranges.
+    /// It gives up between two operations once `is_abandoned` says so.
     pub(super) fn of_transaction(
         state: &'s State,
         format: Format,
         request: &'s TxnRequest,
         outline: &TxnResponse,
+        is_abandoned: &dyn Fn() -> bool,
     ) -> Result<Self, Status> {
         let mut layout = Layout { state, format, parts: Vec::new(), bytes: 0 };
-        layout.transaction(request, outline)?;
+        layout.transaction(request, outline, is_abandoned)?;
         layout.framed()
     }
 
@@ -146,7 +148,12 @@ impl<'s> Layout<'s> {
         Ok(())
     }
 
-    fn transaction(&mut self, request: &'s TxnRequest, outline: &TxnResponse) -> Result<(), Status> {
+    fn transaction(
+        &mut self,
+        request: &'s TxnRequest,
+        outline: &TxnResponse,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<(), Status> {
         let TxnResponse { header, succeeded, .. } = *outline;
         self.push(match self.format {
             Format::Grpc => TxnResponse { header, succeeded, responses: Vec::new() }.encode_to_vec(),
@@ -157,6 +164,9 @@ impl<'s> Layout<'s> {
         let branch = if succeeded { &request.success } else { &request.failure };
         let operations = branch.iter().filter_map(|operation| operation.request.as_ref());
         for (index, (operation, response)) in operations.zip(&outline.responses).enumerate() {
+            if is_abandoned() {
+                return Err(Status::cancelled("context canceled"));
+            }
             let place = self.parts.len();
             let bytes_before = self.bytes;
             let (number, name) = match (operation, &response.response) {
@@ -167,7 +177,7 @@ impl<'s> Layout<'s> {
                     RANGE
                 }
                 (Request::RequestTxn(nested), Some(Response::ResponseTxn(outline))) => {
-                    self.transaction(nested, outline)?;
+                    self.transaction(nested, outline, is_abandoned)?;
                     TRANSACTION
                 }
                 _ => return Err(Refusal::Unreadable.into()),

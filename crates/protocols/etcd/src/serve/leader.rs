@@ -37,9 +37,9 @@ const UNGUARDED: [&str; 4] =
 
 /// Lets a call wait until a member that starts has caught up. Before that, its keys, users and roles are those of the past.
 pub(super) async fn caught_up(State(shared): State<Shared>, request: Request, next: Next) -> Response {
-    if !shared.handle.has_caught_up() && is_guarded(request.uri().path()) {
+    if !shared.has_caught_up() && is_guarded(request.uri().path()) {
         let refused = tokio::select! {
-            caught_up = shared.handle.caught_up() => caught_up.err().map(|why| status_of_read_failure(&why.0)),
+            caught_up = Box::pin(shared.caught_up()) => caught_up.err().map(|why| status_of_read_failure(&why.0)),
             () = frontend::wait_for_shutdown(shared.shutdown.clone()) => Some(Refusal::Stopped.into()),
         };
         if let Some(status) = refused {

@@ -163,7 +163,7 @@ async fn read_renewals(
         };
         Metrics::add(&shared.metrics.leases_renewed);
         let view = shared.handle.view();
-        let allowed = shared.identify_for_renewal(&credentials).and_then(|caller| {
+        let allowed = shared.identify(&credentials).and_then(|caller| {
             permit::authenticated(&view, &caller)?;
             permit::lease_keys(&view, &caller, id, Access::Write)
         });

@@ -22,6 +22,7 @@ mod metering;
 pub(crate) mod registry;
 pub(crate) mod shared;
 mod snapshot;
+mod token_exchange;
 mod unary;
 mod wait_queue;
 mod watch;
@@ -124,6 +125,7 @@ impl EtcdService {
             tokio::select! {
                 () = handler::serve(listeners, self.accept, shared.clone(), PortKind::Api, routes(&shared)) => {}
                 () = shared::notice_account_changes(handle, noticed) => {}
+                () = token_exchange::run(&shared) => {}
                 () = metrics::sample_periodically(&shared) => {}
             }
         };

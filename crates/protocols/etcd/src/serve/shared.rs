@@ -12,7 +12,7 @@ use frontend::credentials::Hasher;
 use grpc::budget::{Budget, SMALL_BYTES};
 use node::{Failure, Handle, Memory, Reason, View};
 use tokio::sync::watch::{Receiver, Sender};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OnceCell, Semaphore, oneshot};
 use tonic::{Request, Response, Status};
 
 use super::call::{self, Client, CommonName};
@@ -80,6 +80,8 @@ pub(crate) struct Shared {
     pub(crate) handle: Handle,
     pub(crate) options: Arc<EtcdOptions>,
     pub(crate) tokens: Arc<Tokens>,
+    /// Set once this member has asked the others for the tokens in use.
+    pub(super) first_exchange: Arc<OnceCell<()>>,
     pub(crate) passwords: Hasher,
     pub(crate) metrics: Arc<Metrics>,
     /// The connections to the ports of the API.
@@ -108,6 +110,7 @@ impl Shared {
         let passwords = Hasher::new(options.bcrypt_cost, options.login_threads, options.logins_waiting);
         Shared {
             tokens: Arc::clone(&service.tokens),
+            first_exchange: Arc::default(),
             passwords,
             metrics: Arc::default(),
             clients: Registry::new(),
@@ -356,19 +359,6 @@ impl Shared {
     /// # Errors
     /// [`Refusal::InvalidAuthToken`].
     pub(crate) fn identify(&self, credentials: &Credentials) -> Result<Caller, Refusal> {
-        self.identify_by(credentials, Tokens::read)
-    }
-
-    /// The same for a keep-alive. See [`Tokens::read_for_renewal`].
-    pub(super) fn identify_for_renewal(&self, credentials: &Credentials) -> Result<Caller, Refusal> {
-        self.identify_by(credentials, Tokens::read_for_renewal)
-    }
-
-    fn identify_by(
-        &self,
-        credentials: &Credentials,
-        read: impl FnOnce(&Tokens, &accounts::Settings, &str, u64) -> Option<Caller>,
-    ) -> Result<Caller, Refusal> {
         let view = self.handle.view();
         if !accounts::enabled(&view) {
             return Ok(Caller::anonymous());
@@ -376,7 +366,7 @@ impl Shared {
         if let Some(token) = &credentials.token {
             let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
             let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
-            let read = read(&self.tokens, &accounts::settings(&view), token, unix_seconds());
+            let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
             if read.is_none() {
                 audit::of(Kind::Refusal, "").operation("token").end(Outcome::Denied);
             }

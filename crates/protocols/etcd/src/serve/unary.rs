@@ -54,7 +54,7 @@ impl ParsedHead {
 
     /// Whether such a call is served here at present.
     pub(super) fn is_available(&self, shared: &Shared) -> bool {
-        (!self.requires_leader || shared.handle.status().leader.is_some()) && shared.handle.has_caught_up()
+        (!self.requires_leader || shared.handle.status().leader.is_some()) && shared.has_caught_up()
     }
 
     /// The memory of the decoded elements of a message.

@@ -67,7 +67,7 @@ settings::section! {
         metrics_listen: Vec<String> = Vec::new() => Addresses;
         /// Type of authentication tokens: `simple`, or `jwt,sign-method=…,priv-key=FILE,pub-key=FILE,ttl=5m` (`--auth-token`).
         tokens: String = "simple".to_owned() => Text;
-        /// Lifetime of a simple token after its last use (`--auth-token-ttl`). Keep-alives of leases also take older ones.
+        /// Lifetime of a simple token after its last use on any member (`--auth-token-ttl`).
         token_ttl: Duration = seconds(300) => Time(seconds(1), seconds(31_536_000));
         /// Cost of the password hash; each step doubles the CPU time (`--bcrypt-cost`).
         bcrypt_cost: u32 = 10 => Count(4, 31);

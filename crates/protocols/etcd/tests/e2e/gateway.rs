@@ -1,5 +1,9 @@
 //! The JSON gateway: large reads, refused streams, and its calls in the metrics.
 
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::auth::with_token;
 use super::limits::{all, fill};
 use super::transport::ask;
 use super::*;
@@ -60,6 +64,46 @@ async fn a_response_in_pieces_equals_the_whole_one() {
     let mut client = KvClient::connect(in_pieces).await.unwrap();
     let answer = within(client.txn(request.clone())).await.unwrap().into_inner();
     assert_eq!(answer, within(live.kv().txn(request)).await.unwrap().into_inner());
+    live.stop().await;
+}
+
+/// Sends `request`, and reads until `expected` has come.
+async fn exchange(socket: &mut TcpStream, request: &str, expected: &str) {
+    socket.write_all(request.as_bytes()).await.unwrap();
+    let mut heard = Vec::new();
+    while !String::from_utf8_lossy(&heard).contains(expected) {
+        assert_ne!(within(socket.read_buf(&mut heard)).await.unwrap(), 0, "{expected} is missing");
+    }
+}
+
+#[tokio::test]
+async fn a_client_may_wait_for_the_head_before_it_sends_a_stream() {
+    let live = TestServer::start().await;
+    let mut socket = TcpStream::connect(live.url.trim_start_matches("http://")).await.unwrap();
+    exchange(
+        &mut socket,
+        "POST /v3/lease/keepalive HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n",
+        "200 OK",
+    )
+    .await;
+    exchange(&mut socket, "8\r\n{\"ID\":1}\r\n", "result").await;
+    drop(socket);
+    live.stop().await;
+}
+
+#[tokio::test]
+async fn a_response_in_pieces_needs_permission_and_has_a_length_in_http_1_0() {
+    let options = EtcdOptions { range_inline_keys: 0, bcrypt_cost: 4, ..EtcdOptions::default() };
+    let live = TestServer::start_with(options, long_timeouts()).await;
+    live.put("b", "", 0).await;
+    let mut socket = TcpStream::connect(live.url.trim_start_matches("http://")).await.unwrap();
+    let length = body(&live.url, "POST", "/v3/kv/range", ALL).await.len();
+    let request = format!("POST /v3/kv/range HTTP/1.0\r\ncontent-length: {}\r\n\r\n{ALL}", ALL.len());
+    exchange(&mut socket, &request, &format!("content-length: {length}\r\n")).await;
+    let (_, alice) = live.guard().await;
+    let success = vec![operation(request_op::Request::RequestRange(all()))];
+    let request = with_token(&alice, TxnRequest { success, ..TxnRequest::default() });
+    assert_eq!(within(live.kv().txn(request)).await.unwrap_err().code(), Code::PermissionDenied);
     live.stop().await;
 }
 

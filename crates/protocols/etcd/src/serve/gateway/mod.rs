@@ -13,6 +13,7 @@ mod writer;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -54,6 +55,9 @@ const REQUESTS_AHEAD: usize = 1;
 
 /// Bytes that are converted on the task of a connection.
 const INLINE_BYTES: usize = 1024 * 1024;
+
+/// The time that the head of a response waits for a body of unknown length to begin. A client may wait for the head first.
+const HEAD_DELAY: Duration = Duration::from_secs(1);
 
 /// Adds the gateway's paths to those of the gRPC services, which it calls.
 pub(super) fn router(services: &Routes, max_message_bytes: usize, options: &EtcdOptions) -> Router {
@@ -110,7 +114,7 @@ async fn answer(
     let metadata = metadata_of(&headers);
     let answer = async {
         if method.is_client_streaming() {
-            gateway.converse(method, metadata, body).await
+            gateway.converse(method, metadata, body, content_length(&headers)).await
         } else {
             gateway.ask(method, metadata, body, content_length(&headers)).await
         }
@@ -146,7 +150,9 @@ impl Gateway {
         let (mut client, path) = self.client(method).await?;
         if method.is_server_streaming() {
             let responses = client.server_streaming(request, path, Raw).await?;
-            return lines(method, Box::pin(responses.into_inner().fuse())).await;
+            // An election without a leader has no first response for a long time.
+            call::keep_request()?;
+            return lines(method, Box::pin(responses.into_inner().fuse()), true).await;
         }
         let connection = call::client()?;
         let mut response = client.unary(request, path, Raw).await.map_err(|status| name_limit(status, &connection))?;
@@ -159,20 +165,29 @@ impl Gateway {
     }
 
     /// A stream of requests and a stream of responses.
-    async fn converse(&self, method: &MethodDescriptor, metadata: MetadataMap, body: Body) -> Result<Response, Status> {
+    async fn converse(
+        &self,
+        method: &MethodDescriptor,
+        metadata: MetadataMap,
+        body: Body,
+        length: Option<usize>,
+    ) -> Result<Response, Status> {
+        let (body, has_request) = if length.is_some() { (body, true) } else { await_beginning(body).await };
         let ((sender, messages), (refuse, refusals)) = (channel(REQUESTS_AHEAD), channel(2));
         let (client, input, body) = (call::client()?, method.input(), (body, self.max_body_bytes));
         tokio::spawn(async move {
             if let Err(status) = read_requests(client, input, body, &sender).await {
                 // There is room for both, and a client that is gone needs neither.
                 let _ = (refuse.try_send(Some(Err(status))), refuse.try_send(None));
+                // The end of the requests would end the responses, perhaps before the refusal.
+                refuse.closed().await;
             }
         });
         let mut request = Request::new(ReceiverStream::new(messages));
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;
         let responses = client.streaming(request, path, Raw).await?.into_inner();
-        lines(method, merged(responses, refusals)).await
+        lines(method, merged(responses, refusals), has_request).await
     }
 
     async fn client(
@@ -188,6 +203,14 @@ impl Gateway {
     }
 }
 
+/// Returns the same body, and whether it began within [`HEAD_DELAY`].
+async fn await_beginning(body: Body) -> (Body, bool) {
+    let mut chunks = body.into_data_stream().fuse();
+    let first = timeout(HEAD_DELAY, chunks.next()).await.ok().flatten();
+    let has_begun = first.is_some();
+    (Body::from_stream(tokio_stream::iter(first).chain(chunks)), has_begun)
+}
+
 /// The encoded responses of a stream. It may be polled after its end.
 type Responses = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
@@ -197,11 +220,13 @@ fn merged(responses: Streaming<Bytes>, refusals: Receiver<Option<Result<Bytes, S
     Box::pin(both.map_while(|response| response).fuse())
 }
 
-/// One line of JSON a response, and one for the error if there is one. An error in the first line sets the HTTP status.
-async fn lines(method: &MethodDescriptor, mut responses: Responses) -> Result<Response, Status> {
+/// One line of JSON a response, and one for the error if there is one.
+/// With `has_request`, the head waits for the first line, and an error there sets the HTTP status.
+async fn lines(method: &MethodDescriptor, mut responses: Responses, has_request: bool) -> Result<Response, Status> {
     let output = method.output();
     let client = call::client()?;
-    let first = responses.next().await.map(|first| first.map_err(|status| name_limit(status, &client)));
+    let first = if has_request { responses.next().await } else { None };
+    let first = first.map(|first| first.map_err(|status| name_limit(status, &client)));
     let code = if let Some(Err(status)) = &first { status.code() } else { Code::Ok };
     let lines = tokio_stream::iter(first).chain(responses).map(move |response| {
         let line = response.and_then(|message| json::write(&output, &message, ["{\"result\":", "}\n"]));
