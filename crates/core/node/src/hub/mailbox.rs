@@ -248,6 +248,7 @@ impl Mailbox {
 
     /// [`Mailbox::watch`] for the rows of `tables` whose keys have this digest, which is also the token. It takes about 48 bytes.
     ///
+    /// Different keys can have the same digest, so the owner checks the key of each change.
     /// The tables belong to one protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.
     ///
     /// # Panics

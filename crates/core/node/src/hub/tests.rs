@@ -404,3 +404,40 @@ fn the_halved_limit_of_one_protocol_takes_no_room_from_another() {
     });
     assert_eq!(told.map(|mailbox| counts(&mailbox)[0].1), [None, Some(1), Some(1)]);
 }
+
+/// Keys of the same length have the same digest.
+fn length_digest(_: TableId, key: &[u8]) -> u64 {
+    key.len() as u64
+}
+
+#[test]
+fn a_digest_watch_gets_the_rows_of_its_tables_until_it_is_replaced_or_ends() {
+    let mut fixture = Fixture::new();
+    fixture.mailbox.unwatch(BUSY);
+    fixture.mailbox.watch_digest(&[TABLE], QUIET, length_digest);
+    let other = fixture.hub.mailbox();
+    other.watch_digest(&[TABLE], QUIET, length_digest);
+    other.watch_digest(&[TableId(0x11)], QUIET, length_digest);
+    let revision = fixture.put(&["ab", "quiet"]);
+    assert_eq!(fixture.hub.waiting(TABLE), 1);
+    assert_eq!(fixture.taken(), [(revision, QUIET, Some("ab".to_owned()))]);
+    assert!(other.try_recv().is_none());
+    drop(other);
+    assert!(fixture.hub.dispatchers[TABLE.group()].lock().is_watched(TABLE));
+    fixture.mailbox.unwatch(QUIET);
+    assert!(!fixture.hub.dispatchers[TABLE.group()].lock().has_watches());
+}
+
+#[test]
+fn a_digest_watch_learns_of_a_full_mailbox_and_of_a_gap_in_the_history() {
+    let mut fixture = Fixture::new();
+    for token in [BUSY, QUIET] {
+        fixture.mailbox.watch_digest(&[TABLE], token, length_digest);
+    }
+    let revisions = ["a", "b", "c", "d", "e"].map(|key| fixture.put(&[key]));
+    assert_eq!(fixture.taken().split_off(CAPACITY), [(revisions[CAPACITY], BUSY, None)]);
+    let next = fixture.state.revision() + 1;
+    fixture.hub.dispatchers[TABLE.group()].lock().lose_all(next);
+    fixture.put(&["ab"]);
+    assert_eq!(fixture.taken(), [(next, QUIET, None)]);
+}
