@@ -41,7 +41,7 @@ use crate::tables::quota;
 use crate::watch::Watches;
 use crate::wire::{Dialect, Identity, OpCode, Reader, RequestHeader, xid};
 
-/// The watch for the session's own row; those of the client have digests as their tokens.
+/// The watch for the session's own row; those of the client have higher tokens.
 pub(super) const SESSION_TOKEN: u64 = 0;
 
 /// How long a connection that is over may take to hand over its last answers.

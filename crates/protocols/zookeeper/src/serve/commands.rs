@@ -127,8 +127,12 @@ const COMMANDS: &[Command] = &[
         let WatchSummary { connections, paths, watches } = words::watching(shared);
         json!({"num_connections": connections, "num_paths": paths, "num_total_watches": watches})
     }),
-    private(&["watches", "wchc"], |shared| json!({"session_id_to_watched_paths": words::by_session(shared)})),
-    private(&["watches_by_path", "wchp"], |shared| json!({"path_to_session_ids": words::by_path(shared)})),
+    private(&["watches", "wchc"], |shared| {
+        with_omitted(shared, json!({"session_id_to_watched_paths": words::by_session(shared)}))
+    }),
+    private(&["watches_by_path", "wchp"], |shared| {
+        with_omitted(shared, json!({"path_to_session_ids": words::by_path(shared)}))
+    }),
     steady(&["zabstate"], |shared| {
         let status = shared.handle.status();
         let own = status.member(status.id);
@@ -141,6 +145,15 @@ const COMMANDS: &[Command] = &[
         })
     }),
 ];
+
+/// Marks an incomplete list of watches. A complete one has only ZooKeeper's fields.
+fn with_omitted(shared: &Shared, mut list: Value) -> Value {
+    let omitted = words::omitted_watches(shared);
+    if omitted > 0 {
+        list["omitted_watches"] = omitted.into();
+    }
+    list
+}
 
 impl Reports {
     pub(super) fn new(shared: Arc<Shared>) -> Reports {

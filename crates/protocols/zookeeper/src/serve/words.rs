@@ -107,8 +107,8 @@ pub(super) fn report(shared: &Shared, word: [u8; 4], mask: u64) -> String {
             format!("{:x}: {hash:032x}\n", shared.handle.view().revision())
         }
         "mntr" => monitor(shared),
-        "wchc" => watched(&by_session(shared), |session| format!("{session:#x}"), ToString::to_string),
-        "wchp" => watched(&by_path(shared), ToString::to_string, |session| format!("{session:#x}")),
+        "wchc" => watched(shared, &by_session(shared), |session| format!("{session:#x}"), ToString::to_string),
+        "wchp" => watched(shared, &by_path(shared), ToString::to_string, |session| format!("{session:#x}")),
         "wchs" => {
             let WatchSummary { connections, paths, watches } = watching(shared);
             format!("{connections} connections watching {paths} paths\nTotal watches:{watches}\n")
@@ -268,7 +268,7 @@ pub(super) struct WatchSummary {
 
 pub(super) fn watching(shared: &Shared) -> WatchSummary {
     let mut connections = 0;
-    let mut digests: Vec<u64> = Vec::new();
+    let mut digests = Vec::new();
     for client_info in shared.connected() {
         let watches = client_info.watches();
         connections += usize::from(!watches.is_empty());
@@ -280,7 +280,21 @@ pub(super) fn watching(shared: &Shared) -> WatchSummary {
     WatchSummary { connections, paths: digests.len(), watches }
 }
 
-fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, line: impl Fn(&V) -> String) -> String {
+/// How many watches the lists of paths omit.
+pub(super) fn omitted_watches(shared: &Shared) -> usize {
+    let mut omitted = 0;
+    for client_info in shared.connected() {
+        omitted += client_info.watches().omitted();
+    }
+    omitted
+}
+
+fn watched<K, V>(
+    shared: &Shared,
+    lists: &BTreeMap<K, BTreeSet<V>>,
+    head: impl Fn(&K) -> String,
+    line: impl Fn(&V) -> String,
+) -> String {
     let mut text = String::new();
     for (key, values) in lists {
         text += &head(key);
@@ -288,6 +302,12 @@ fn watched<K, V>(lists: &BTreeMap<K, BTreeSet<V>>, head: impl Fn(&K) -> String, 
             text += &format!("\n\t{}", line(value));
         }
         text += "\n";
+    }
+    let omitted = omitted_watches(shared);
+    if omitted > 0 {
+        text += &format!(
+            "{omitted} more watches are not listed: raise zookeeper.watch_bytes and zookeeper.total_watch_bytes\n"
+        );
     }
     text + "\n"
 }

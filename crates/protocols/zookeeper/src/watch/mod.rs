@@ -22,7 +22,7 @@ use state::TableId;
 
 pub(crate) use acl_filter::{ACCESS_LISTS, is_readable};
 use change::{NodeEvent, interpret};
-use digest::{digest_of_path, digest_of_row};
+use digest::{Digest, digest_of_path, token_of_row};
 
 use crate::tables::{CHILDREN, NODES, path};
 use crate::wire::{Event, EventKind};
@@ -88,7 +88,7 @@ impl SubscriptionChange {
     pub(crate) fn apply(self, mailbox: &Mailbox) {
         match self {
             SubscriptionChange::WatchDigest { digest, tables } => {
-                mailbox.watch_digest(tables, digest, digest_of_row);
+                mailbox.watch_digest(tables, digest, token_of_row);
             }
             SubscriptionChange::Watch { token, table, interest } => {
                 mailbox.watch(table, interest, token);
@@ -98,17 +98,17 @@ impl SubscriptionChange {
     }
 }
 
-/// The memory of a watched path, here and in the member's index, whatever its length.
-pub(crate) const WATCHED_BYTES: usize = 80;
+/// The memory of a watched path, here and in the member's index, whatever its length. Its three trees take about 78 bytes, and more after removals.
+pub(crate) const WATCHED_BYTES: usize = 96;
 
-/// The memory of a path that is kept for reports.
+/// The memory of a path that is kept whole. The allocator rounds its length up.
 fn listed_bytes(path: &str) -> usize {
-    64 + path.len()
+    64 + path.len() + path.len() / 8
 }
 
-/// The memory of the two prefixes of a recursive watch. The member's index has two copies of each.
+/// The memory of the path and the two prefixes of a recursive watch. The member's index has two copies of each prefix.
 fn subtree_bytes(path: &str) -> usize {
-    2 * (320 + 2 * path.len())
+    listed_bytes(path) + 2 * (320 + 2 * path.len())
 }
 
 /// A set of watches.
@@ -158,12 +158,14 @@ struct Watched {
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     /// By the digest of the path. Their order is random, and reaches no output.
-    paths: BTreeMap<u64, Watched>,
+    paths: BTreeMap<Digest, Watched>,
+    /// The paths of recursive watches, set or reserved, each with the first of its two tokens.
+    subtrees: BTreeMap<Box<str>, u64>,
+    last_token: u64,
     /// The paths that reports show. No event depends on them.
     listed: BTreeSet<Box<str>>,
     /// Memory is scarce, so further paths are watched without being listed.
     pub(crate) omits_paths: bool,
-    recursive: usize,
     bytes: usize,
 }
 
@@ -212,8 +214,13 @@ impl Watches {
         self.listed.iter().map(|path| &**path)
     }
 
+    /// How many watched paths are not listed.
+    pub(crate) fn omitted(&self) -> usize {
+        self.paths.len() - self.listed.len()
+    }
+
     /// The digests of all watched paths. A path has the same one in all connections.
-    pub(crate) fn digests(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn digests(&self) -> impl Iterator<Item = Digest> {
         self.paths.keys().copied()
     }
 
@@ -249,9 +256,7 @@ impl Watches {
     pub(crate) fn set(&mut self, path: &str, watch_type: WatchType) {
         let watched = self.paths.get_mut(&digest_of_path(path)).expect("a mark is reserved before it is set");
         assert!(watched.reserved.set(watch_type, false), "a mark is reserved before it is set");
-        if watched.watch_types.set(watch_type, true) {
-            self.recursive += usize::from(watch_type == WatchType::Recursive);
-        }
+        watched.watch_types.set(watch_type, true);
     }
 
     /// Second step, if the read failed: the watch is not left.
@@ -326,8 +331,10 @@ impl Watches {
     }
 
     fn is_below_recursive(&self, path: &str) -> bool {
-        let is_recursive = |path: &str| self.contains(path, Selection::One(WatchType::Recursive));
-        self.recursive > 0 && path::ancestors(path).any(is_recursive)
+        // A digest of each ancestor would take quadratic time for a deep path.
+        let is_recursive =
+            |path: &str| self.subtrees.contains_key(path) && self.contains(path, Selection::One(WatchType::Recursive));
+        !self.subtrees.is_empty() && path::ancestors(path).any(is_recursive)
     }
 
     fn has_type(&self, path: &str, fits: impl Fn(WatchType) -> bool) -> bool {
@@ -340,10 +347,15 @@ impl Watches {
 
     fn remove_types(&mut self, path: &str, goes: impl Fn(WatchType) -> bool) {
         let Some(watched) = self.paths.get_mut(&digest_of_path(path)) else { return };
-        self.recursive -= usize::from(watched.watch_types.contains(WatchType::Recursive) && goes(WatchType::Recursive));
         for watch_type in watched.watch_types.iter().filter(|&watch_type| goes(watch_type)) {
             watched.watch_types.set(watch_type, false);
         }
+    }
+
+    /// The tables that the mailbox watches under this digest's token. Paths with the same token share the subscription.
+    fn subscribed_tables(&self, digest: Digest) -> &'static [TableId] {
+        let sharing = self.paths.range(digest.with_same_token());
+        WatchTypes(sharing.fold(0, |all, (_, watched)| all | watched.subscribed.0)).tables()
     }
 
     /// Brings a path's interests in line with its watches, and forgets a path without watches.
@@ -352,30 +364,33 @@ impl Watches {
         let Some(watched) = self.paths.get_mut(&digest) else { return Vec::new() };
         let needed = WatchTypes(watched.watch_types.0 | watched.reserved.0);
         let before = std::mem::replace(&mut watched.subscribed, needed);
-        let mut subscriptions = Vec::new();
-        let tables = needed.tables();
-        if tables.is_empty() {
-            subscriptions.push(SubscriptionChange::Unwatch { token: digest });
+        if needed.0 == 0 {
             self.paths.remove(&digest);
             self.bytes -= WATCHED_BYTES;
             if self.listed.remove(path) {
                 self.bytes -= listed_bytes(path);
             }
-        } else if tables != before.tables() {
-            subscriptions.push(SubscriptionChange::WatchDigest { digest, tables });
         }
-        let subtree_tokens = [digest ^ 1, digest ^ 2];
+        let mut subscriptions = Vec::new();
+        if needed.tables() != before.tables() {
+            subscriptions.push(match self.subscribed_tables(digest) {
+                [] => SubscriptionChange::Unwatch { token: digest.token },
+                tables => SubscriptionChange::WatchDigest { digest: digest.token, tables },
+            });
+        }
         match (before.contains(WatchType::Recursive), needed.contains(WatchType::Recursive)) {
             (false, true) => {
-                let prefixes = [path::children_prefix(path), path::deep_prefix(path)];
-                for (token, prefix) in subtree_tokens.into_iter().zip(prefixes) {
+                self.subtrees.insert(path.into(), self.last_token + 1);
+                for prefix in [path::children_prefix(path), path::deep_prefix(path)] {
+                    self.last_token += 1;
                     let interest = Interest::Prefix(Bytes::from(prefix));
-                    subscriptions.push(SubscriptionChange::Watch { token, table: NODES, interest });
+                    subscriptions.push(SubscriptionChange::Watch { token: self.last_token, table: NODES, interest });
                 }
                 self.bytes += subtree_bytes(path);
             }
             (true, false) => {
-                subscriptions.extend(subtree_tokens.map(|token| SubscriptionChange::Unwatch { token }));
+                let first = self.subtrees.remove(path).expect("a recursive watch has its tokens");
+                subscriptions.extend([first, first + 1].map(|token| SubscriptionChange::Unwatch { token }));
                 self.bytes -= subtree_bytes(path);
             }
             _ => {}

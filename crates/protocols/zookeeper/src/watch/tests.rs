@@ -332,8 +332,27 @@ fn an_unlisted_path_takes_no_more_memory_than_it_counts_and_gets_its_events() {
 #[test]
 fn the_rows_of_a_node_have_the_digest_of_its_path() {
     for path in ["/", "/a", "/a/b"] {
-        assert_eq!(digest_of_row(NODES, &path::node_key(path).unwrap()), digest_of_path(path));
-        assert_eq!(digest_of_row(CHILDREN, path.as_bytes()), digest_of_path(path));
+        assert_eq!(token_of_row(NODES, &path::node_key(path).unwrap()), digest_of_path(path).token);
+        assert_eq!(token_of_row(CHILDREN, path.as_bytes()), digest_of_path(path).token);
     }
     assert_eq!(BTreeSet::from(["", "/", "a", "/a", "/a/", "/a/b", "/a\0b", "/ab"].map(digest_of_path)).len(), 8);
+}
+
+#[test]
+fn paths_with_the_same_token_neither_fire_nor_end_each_others_watches() {
+    let mut fixture = Fixture::new();
+    let own = digest_of_path("/a");
+    let other = Digest { check: !own.check, ..own };
+    fixture.watch_type("/a", WatchType::Children);
+    let watched = fixture.watches.paths.remove(&own).unwrap();
+    fixture.watches.paths.insert(other, watched);
+    assert_eq!(fixture.happen(&[Create("/a"), Create("/a/b")]), "");
+    assert!(!fixture.remove("/a", Selection::Any));
+
+    fixture.watch_type("/a", WatchType::Data);
+    assert_eq!(fixture.happen(&[Set("/a")]), "DataChanged /a");
+    let watched = fixture.watches.paths.remove(&other).unwrap();
+    fixture.watches.paths.insert(own, watched);
+    assert_eq!(fixture.happen(&[Create("/a/c")]), "ChildrenChanged /a");
+    assert!(fixture.placed.is_empty());
 }

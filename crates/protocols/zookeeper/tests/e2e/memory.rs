@@ -263,19 +263,19 @@ async fn the_memory_limits_new_sessions_and_no_resumed_one() {
 
 /// Nodes and limits are a fortieth of 40,000 nodes and of the limits that follow from 1 GiB.
 #[tokio::test]
-async fn four_caches_of_a_tree_with_long_names_fit_and_can_reconnect() {
+async fn three_caches_of_a_tree_with_long_names_fit_and_can_reconnect() {
     let options = ZooKeeperOptions {
         watch_bytes: 20 * MIB / 40,
         total_watch_bytes: Some(24 * MIB / 40),
         tick: Duration::from_secs(100),
         ..ZooKeeperOptions::default()
     };
-    let member = Member::limited(options, Limits { memory_bytes: Some(1 << 30), ..Limits::default() }).await;
+    let member = Member::limited(options, Limits { memory_bytes: Some(1 << 30), ..test_kit::long_timeouts() }).await;
     let paths: Vec<String> = (0..1000).map(|number| format!("/{number:0509}")).collect();
     let mut writer = member.client().await;
     let zxid = writer.call(MULTI, &create_all(paths.iter().cloned())).await.zxid;
     let mut caches = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..3 {
         let mut cache = member.client().await;
         for path in &paths {
             for opcode in [GET_DATA, GET_CHILDREN] {
@@ -294,7 +294,13 @@ async fn four_caches_of_a_tree_with_long_names_fit_and_can_reconnect() {
         assert_eq!(caches[0].call(SET_WATCHES, &request).await.code, 0);
     }
     let summary = member.reports.answer("wchs").unwrap();
-    assert!(summary["num_paths"] == 1000 && summary["num_total_watches"] == 4000, "{summary}");
+    assert!(summary["num_paths"] == 1000 && summary["num_total_watches"] == 3000, "{summary}");
+    let mut raw = member.raw().await;
+    raw.send(b"wchc").await;
+    let report = String::from_utf8(raw.rest().await).unwrap();
+    let omitted = 3000 - report.matches('\t').count();
+    assert!(report.contains(&format!("\n{omitted} more watches are not listed")));
+    assert_eq!(member.reports.answer("wchp").unwrap()["omitted_watches"], omitted);
     let last = &paths[999];
     writer.call(SET_DATA, &set_data(last, b"new")).await;
     writer.call(CREATE, &create(&format!("{last}/child"), 0)).await;
