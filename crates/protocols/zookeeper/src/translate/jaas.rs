@@ -17,10 +17,11 @@ const SHORTENING: [(&str, &str); 2] = [
 /// A login module: its class, and its options.
 type Module = (String, BTreeMap<String, String>);
 
-/// Translates the logins of clients.
+/// Translates the logins of clients. A file that the JVM flags name may lack the section for them, as in ZooKeeper.
 pub(super) fn translate(
     settings: &SourceSettings,
     file: Option<&Path>,
+    is_in_flags: bool,
     document: &mut Document<'_>,
 ) -> Result<(), String> {
     for (theirs, ours) in SHORTENING {
@@ -39,7 +40,11 @@ pub(super) fn translate(
     let name = settings.value("sasl.serverconfig").unwrap_or("Server");
     let modules =
         section(&text, name).ok_or_else(|| failed("invalid JAAS syntax. Check its quotes, semicolons and braces"))?;
-    if modules.is_empty() {
+    if modules.is_empty() && is_in_flags {
+        document
+            .remarks
+            .push(format!("warning: {} has no section {name}, so clients cannot log in by SASL", file.display()));
+    } else if modules.is_empty() {
         return Err(failed(&format!(
             "the section {name} is missing. If it has another name, add sasl.serverconfig=NAME to zoo.cfg"
         )));
@@ -56,7 +61,7 @@ fn translate_module((class, options): &Module, document: &mut Document<'_>) -> R
             ));
         }
         document.remarks.push(format!(
-            "--jaas: set zookeeper.sasl_users to a file with a line user:password for each of {users:?}"
+            "warning: --jaas: set zookeeper.sasl_users to a file with a line user:password for each of {users:?}"
         ));
         return Ok(());
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use settings::text;
 use settings::translation::{SourceSetting, SourceSettings};
 
-use super::keys::{KEYS, Translation};
+use super::keys::{KEYS, Translation, lost_access_rule};
 
 /// The property that names the JAAS file.
 const JAAS: &str = "java.security.auth.login.config";
@@ -65,11 +65,15 @@ pub(super) fn take(
         let name = property.strip_prefix("zookeeper.").unwrap_or(&property);
         let has_prefix = name != property;
         let setting = SourceSetting { place: String::new(), name: format!("-D{property}"), value };
+        if let Some(effect) = lost_access_rule(name, &setting.value) {
+            settings.replaced.push(format!("warning: {}: ignored: {effect}", setting.named()));
+            continue;
+        }
         let why = match KEYS.iter().find(|(known, _)| *known == name) {
             None if !has_prefix || ["log.", "root.logger", "jmx."].iter().any(|start| name.starts_with(start)) => {
                 continue;
             }
-            None => "unknown key",
+            None => "it has no counterpart",
             Some(_) if FILE_ONLY.iter().any(|start| name.starts_with(start)) => "ZooKeeper reads it only from zoo.cfg",
             Some(_) if has_prefix == UNPREFIXED.contains(&name) => "ZooKeeper reads no flag of this name",
             Some(_) if has_prefix && written.iter().any(|key| key == name) => "zoo.cfg overrides it, as in ZooKeeper",
@@ -108,9 +112,48 @@ fn read(source: &str, remarks: &mut Vec<String>) -> Result<Vec<(String, String)>
         Err(_) if bytes.ends_with(&[0]) => {
             let text = String::from_utf8_lossy(&bytes);
             let flags = text.split('\0').filter_map(|word| word.strip_prefix("-D")?.split_once('='));
-            Ok(flags.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+            note_hidden_flags(&text, remarks);
+            let [mut all, last] = of_environment(path, remarks);
+            all.extend(flags.map(|(name, value)| (name.to_owned(), value.to_owned())).chain(last));
+            Ok(all)
         }
         Err(problem) => Err(format!("{source}: {problem}")),
+    }
+}
+
+/// The properties that a JVM takes from its variables: those before its command line `/proc/PID/cmdline`, and those behind it.
+fn of_environment(command_line: &Path, remarks: &mut Vec<String>) -> [Vec<(String, String)>; 2] {
+    let file = command_line.with_file_name("environ");
+    let bytes = std::fs::read(&file).unwrap_or_else(|error| {
+        remarks.push(format!(
+            "warning: cannot read {}: {error}. If the server has JAVA_TOOL_OPTIONS, JDK_JAVA_OPTIONS or _JAVA_OPTIONS, \
+             pass them with --jvm-flags too",
+            file.display()
+        ));
+        Vec::new()
+    });
+    let text = String::from_utf8_lossy(&bytes);
+    let [tool, launcher, last] = ["JAVA_TOOL_OPTIONS=", "JDK_JAVA_OPTIONS=", "_JAVA_OPTIONS="].map(|name| {
+        of_text(text.split('\0').find_map(|variable| variable.strip_prefix(name)).unwrap_or_default(), remarks)
+    });
+    [[tool, launcher].concat(), last]
+}
+
+/// Warns of flags that a command line does not show. Kafka's script puts them behind a long class path, where `ps` may cut the line.
+fn note_hidden_flags(text: &str, remarks: &mut Vec<String>) {
+    let words: Vec<&str> = text.split(['\0', ' ', '\t', '\n']).collect();
+    if words.iter().any(|word| word.starts_with('@') || word.starts_with("-XX:VMOptionsFile=")) {
+        remarks.push(
+            "warning: the JVM reads more flags from an @ file or a VMOptionsFile. Pass it with --jvm-flags too"
+                .to_owned(),
+        );
+    }
+    let has_program = words.iter().any(|word| *word == "java" || word.ends_with("bin/java"));
+    if has_program && !words.iter().any(|word| *word == "-jar" || word.starts_with("org.")) {
+        remarks.push(
+            "warning: --jvm-flags shows no main class, so the line may be cut off. `ps -efww` shows all of it"
+                .to_owned(),
+        );
     }
 }
 
@@ -121,6 +164,7 @@ fn of_text(text: &str, remarks: &mut Vec<String>) -> Vec<(String, String)> {
         .replace("\\\"", "\"")
         .replace("\",\"", "\" \"");
     let mut flags = Vec::new();
+    note_hidden_flags(&text, remarks);
     let mut has_variables = false;
     for line in text.lines() {
         let mut words = line.split_whitespace().take_while(|word| !word.starts_with('#')).peekable();

@@ -1,4 +1,4 @@
-//! The keys of `zoo.cfg`, each with what it is here, or why it is nothing. Knows no value.
+//! The keys of `zoo.cfg`, each with what it is here, or why it is nothing. Translates no value.
 
 /// How a key of theirs is translated.
 pub(super) enum Translation {
@@ -165,3 +165,34 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("ssl.quorum.trustStore.password", No("certificates in PEM files have no password")),
     ("audit.enable", No("set audit.file, and audit.level = \"writes\"")),
 ];
+
+/// The effect of a setting that decides on access and has no counterpart. Its loss gets a warning.
+pub(super) fn lost_access_rule(name: &str, value: &str) -> Option<&'static str> {
+    const PROVIDERS: &str = "other authentication providers than digest, ip, sasl and x509 are not supported";
+    let is_true = value.eq_ignore_ascii_case("true");
+    let class = value
+        .strip_prefix("org.apache.zookeeper.server.auth.")
+        .and_then(|class| class.strip_suffix("AuthenticationProvider"));
+    let is_supported = matches!(class, Some("SASL" | "X509" | "Digest" | "IP" | "Ensemble"));
+    Some(match name.replace("ssl.quorum.", "ssl.").as_str() {
+        "DigestAuthenticationProvider.enabled" if !is_true => "members always accept digest logins",
+        "SASLAuthenticationProvider.superPassword" => {
+            "add the user super to zookeeper.sasl_users, and set zookeeper.super_sasl"
+        }
+        "letAnySaslUserDoX" => "a sasl entry of an access list (ACL) matches only its own user",
+        "ssl.protocol" | "ssl.enabledProtocols" | "ssl.ciphersuites" | "ssl.context.supplier.class" => {
+            "members accept TLS 1.2 and 1.3, with their own cipher suites"
+        }
+        "ssl.clientHostnameVerification" if is_true => {
+            "members do not compare a client's certificate with its host name"
+        }
+        "com.sun.net.ssl.checkRevocation" if is_true => REVOCATION,
+        "admin.forceHttps" | "admin.needClientAuth" if is_true => {
+            "the admin address has its own TLS and accounts: see security.md"
+        }
+        "ssl.authProvider" if value != "x509" => PROVIDERS,
+        _ if name.starts_with("authProvider.") && !is_supported => PROVIDERS,
+        _ if name.starts_with("superUser.") => "zookeeper.super_sasl names only one superuser",
+        _ => return None,
+    })
+}

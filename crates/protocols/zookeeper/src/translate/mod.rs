@@ -64,8 +64,9 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     let path = &arguments.file;
     let mut settings = SourceSettings::default();
     let written = take(path, &mut settings)?;
-    let jaas_file = match (jvm::take(&arguments.jvm_flags, &written, &mut settings)?, &arguments.jaas) {
-        (Some(named), None) => Some(beside(path, &named).ok_or_else(|| {
+    let jaas_flag = jvm::take(&arguments.jvm_flags, &written, &mut settings)?;
+    let jaas_file = match (&jaas_flag, &arguments.jaas) {
+        (Some(named), None) => Some(beside(path, named).ok_or_else(|| {
             format!("-Djava.security.auth.login.config={named}: file not found. Pass a copy with --jaas")
         })?),
         _ => arguments.jaas.clone(),
@@ -88,7 +89,7 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     });
     let mut document = Document::new(schema, &settings);
     from_settings(&settings, &mut document);
-    jaas::translate(&settings, jaas_file.as_deref(), &mut document)?;
+    jaas::translate(&settings, jaas_file.as_deref(), jaas_flag.is_some(), &mut document)?;
     servers::translate(&settings, own, arguments.host.as_deref(), &mut document);
     if let Some(data) = &arguments.data {
         data.clone_into(&mut document.data);
@@ -178,6 +179,9 @@ fn from_settings(settings: &SourceSettings, document: &mut Document<'_>) {
 /// What one key says by itself.
 fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
     let value = setting.value.as_str();
+    if let Some(effect) = keys::lost_access_rule(name, value) {
+        return document.remarks.push(format!("warning: {}: ignored: {effect}", setting.named()));
+    }
     let Some((_, translation)) = KEYS.iter().find(|(known, _)| *known == name) else {
         let is_group = ["group.", "weight."].iter().any(|prefix| name.starts_with(prefix));
         let why = if is_group { "hierarchical quorums are not supported" } else { "unknown key" };

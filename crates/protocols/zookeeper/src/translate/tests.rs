@@ -409,3 +409,37 @@ fn missing_jvm_flags_are_never_silent() {
         assert!(with_flags("", flags).err().unwrap().contains(error), "{flags}");
     }
 }
+
+#[test]
+fn a_lost_rule_of_access_is_a_warning_without_its_value() {
+    for line in [
+        "DigestAuthenticationProvider.enabled=false",
+        "authProvider.1=hidden",
+        "SASLAuthenticationProvider.superPassword=hidden",
+    ] {
+        for translated in [with_flags(line, "none"), with_flags("", &format!("-Dzookeeper.{line}"))] {
+            let text = translated.unwrap().text;
+            assert!(text.contains("# warning: ") && !text.contains("hidden"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn jvm_flags_outside_the_command_line_are_read_or_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("cmdline");
+    std::fs::write(&file, "java\0@more\0-cp\0libs/a\0").unwrap();
+    let variables = "A=b\0JAVA_TOOL_OPTIONS=-Dzookeeper.sessionRequireClientSASLAuth=true\0";
+    std::fs::write(folder.path().join("environ"), variables).unwrap();
+    let translated = with_flags("", file.to_str().unwrap()).unwrap();
+    assert!(zookeeper(&translated).options.required_schemes.contains("sasl"));
+    assert!(translated.text.contains("@ file") && translated.text.contains("cut off"));
+}
+
+#[test]
+fn the_jaas_file_of_a_flag_may_lack_the_section_for_clients() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "QuorumServer { a.Module required; };").unwrap();
+    let flag = format!("-Djava.security.auth.login.config={}", file.path().display());
+    assert!(with_flags("", &flag).unwrap().text.contains("has no section Server"));
+}
