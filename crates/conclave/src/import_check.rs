@@ -12,6 +12,7 @@ use frontend::command::SurveyServers;
 use frontend::survey::{Need, Survey};
 use settings::MIB;
 use settings::kind::read_bytes;
+use settings::translation::request_limits::{REQUEST_BYTES_MAX, REQUEST_FRAME_BYTES};
 use toml::{Table, Value};
 
 use crate::config::{self, Configuration, Keyed as _};
@@ -49,7 +50,9 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
     }
     terminal::print(&report);
     ensure!(survey.problems.is_empty(), "{file} does not fit the old servers: change it, and check again");
-    Ok(format!("{file}: OK in all that was checked. This dry run changed no data\n"))
+    let warnings = survey.facts.iter().filter(|fact| fact.starts_with("warning: ")).count();
+    let unchecked = survey.unchecked.len();
+    Ok(format!("{file}: problems 0, warnings {warnings}, not checked {unchecked}. This dry run changed no data\n"))
 }
 
 /// Adds a problem for each need that the file does not meet, and returns the values that meet them.
@@ -77,20 +80,43 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
             lines.extend(config::clamped(key, value).ok().map(|(value, _)| (key.clone(), value)));
         }
     }
+    let changed = with_lines(text, &configuration.member, &lines);
+    add_request_limits(changed.as_ref().unwrap_or(configuration), survey, &mut lines);
     if !survey.problems.is_empty()
         && let Err(error) = add_memory(text, &configuration.member, &survey.needs, &mut lines)
     {
         survey.problems.push(format!("the proposed keys may not suffice: {error:#}"));
     }
-    let changed = with_lines(text, &configuration.member, &lines);
-    let limit = changed.as_ref().unwrap_or(configuration).limits.request_bytes as u64;
-    let request = survey.needs.iter().rfind(|need| need.key.ends_with(".max_request_bytes"));
-    if let Some(Need { reason, .. }) = request.filter(|need| need.least > Some(limit)) {
-        survey.problems.push(format!(
-            "limits.request_bytes stays at {limit}, but {reason}. Raise it, or {MEMORY} if it follows from that"
-        ));
-    }
     lines
+}
+
+/// Raises the limits that the largest request passes, if they do not follow from the protocol's key.
+fn add_request_limits(configuration: &Configuration, survey: &mut Survey, lines: &mut BTreeMap<String, String>) {
+    let limits = &configuration.limits;
+    let largest = survey.needs.iter().rfind(|need| need.key.ends_with(".max_request_bytes"));
+    let Some(Need { least: Some(least), value, reason, .. }) = largest else { return };
+    if *least <= limits.request_bytes as u64 {
+        return;
+    }
+    survey.problems.push(format!("limits.request_bytes is {}, but {reason}", limits.request_bytes));
+    let request = read_bytes(value).unwrap_or(*least).min(REQUEST_BYTES_MAX) + REQUEST_FRAME_BYTES;
+    let usual = node::Limits::default();
+    let change = (request + (usual.change_bytes - usual.request_bytes) as u64).max(limits.change_bytes as u64);
+    let entry = change + limits.entry_bytes as u64;
+    for (key, bytes) in [
+        ("limits.request_bytes", request),
+        ("limits.change_bytes", change),
+        ("limits.segment_bytes", (8 * entry).next_multiple_of(MIB)),
+        ("limits.peer_queue_bytes", 4 * entry),
+        ("limits.queue_bytes", 4 * request),
+        ("limits.client_memory_bytes", 4 * request),
+    ] {
+        // These two stop following from the protocol's key once the file has `limits.request_bytes`.
+        let is_derived = ["limits.change_bytes", "limits.segment_bytes"].contains(&key) && !configuration.states(key);
+        if is_derived || read_bytes(&configuration.show(key)).is_ok_and(|limit| limit < bytes) {
+            lines.extend(config::clamped(key, &bytes.to_string()).ok().map(|(value, _)| (key.to_owned(), value)));
+        }
+    }
 }
 
 fn is_met(need: &Need, configuration: &Configuration) -> bool {
@@ -139,22 +165,35 @@ fn as_toml(lines: &BTreeMap<String, String>) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_proposed_lines_pass_the_next_check_and_fit_into_the_memory() {
+    /// The lines and the number of problems for a small member's file with these lines.
+    fn check(mut survey: Survey, lines: &BTreeMap<String, String>) -> (BTreeMap<String, String>, usize) {
         let name = protocols::FRONT_ENDS[0].name;
         let text = format!(
             "ensemble = 'e'\ndata = 'd'\n[[members]]\nid = 1\nname = 'm1'\npeer = '127.0.0.1:1'\nadmin = '127.0.0.1:2'\n\
              {name} = '127.0.0.1:3'\n[limits]\nmemory_bytes = '256MiB'\n"
         );
-        let check = |lines: &BTreeMap<String, String>| {
-            let configuration = with_lines(&text, "m1", lines).unwrap();
-            assert_eq!(configuration.excess(), None);
-            let mut survey = Survey { data_bytes: MIB, rows: 1_000_000, connections: 1100, ..Survey::default() };
-            (compare(name, &text, &configuration, &mut survey), survey.problems.len())
-        };
-        let (lines, problems) = check(&BTreeMap::new());
+        let configuration = with_lines(&text, "m1", lines).unwrap();
+        assert_eq!(configuration.excess(), None);
+        (compare(name, &text, &configuration, &mut survey), survey.problems.len())
+    }
+
+    #[test]
+    fn the_proposed_lines_pass_the_next_check_and_fit_into_the_memory() {
+        let survey = || Survey { data_bytes: MIB, rows: 1_000_000, connections: 1300, ..Survey::default() };
+        let (lines, problems) = check(survey(), &BTreeMap::new());
         assert_eq!(problems, 2);
         assert_eq!(lines.keys().collect::<Vec<_>>(), ["limits.client_connections", MEMORY]);
-        assert_eq!(check(&lines), (BTreeMap::new(), 0));
+        assert_eq!(check(survey(), &lines), (BTreeMap::new(), 0));
+    }
+
+    #[test]
+    fn a_large_request_gets_the_lines_of_all_its_limits() {
+        let survey = || {
+            let mut survey = Survey::default();
+            survey.load(&format!("{}.max_request_bytes", protocols::FRONT_ENDS[0].name), 10 * MIB, "a large value");
+            survey
+        };
+        let (lines, _) = check(survey(), &BTreeMap::new());
+        assert_eq!(check(survey(), &lines), (BTreeMap::new(), 0));
     }
 }

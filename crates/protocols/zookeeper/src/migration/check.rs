@@ -25,9 +25,6 @@ const NEEDED_WORDS: [(&str, &str); 3] =
 /// Further cheap words that probes and monitors send.
 const PROBE_WORDS: [&str; 3] = ["ruok", "stat", "isro"];
 
-/// A server holds a lock while it lists its watches, so one with more is not asked.
-const LISTED_WATCHES_MAX: u64 = 200_000;
-
 /// About the size of a node's row beside its path and its data.
 const NODE_BYTES: u64 = 32;
 
@@ -66,10 +63,12 @@ impl Answers {
         self.words.get(word).map_or("", String::as_str).lines()
     }
 
-    /// The largest number in an answer whose name matches.
+    /// The largest number in an answer whose name matches. With the metrics provider for Prometheus, `mntr` prints `1.5E7`.
+    #[expect(clippy::cast_possible_truncation, reason = "the numbers are counts, and the cast saturates")]
     fn largest(&self, word: &str, matches: impl Fn(&str) -> bool) -> Option<u64> {
         let pairs = self.lines(word).filter_map(|line| line.rsplit_once(['\t', '=', ':']));
-        pairs.filter(|(name, _)| matches(name)).filter_map(|(_, value)| value.trim().parse().ok()).max()
+        let numbers = pairs.filter(|(name, _)| matches(name)).filter_map(|(_, value)| value.trim().parse::<f64>().ok());
+        numbers.filter(|number| *number >= 0.0).map(|number| number as u64).max()
     }
 
     fn number(&self, word: &str, name: &str) -> Option<u64> {
@@ -89,23 +88,11 @@ impl Answers {
         sessions.collect()
     }
 
-    /// The watches of the busiest client address. `wchc` lists only watches on data, so it is a sample. Without it, all are equally busy.
-    fn busiest_watches(&self) -> u64 {
-        let sessions = self.sessions();
-        let mut by_host = BTreeMap::<&str, u64>::new();
-        let mut host = "";
-        for line in self.lines("wchc") {
-            if line.starts_with('\t') {
-                *by_host.entry(host).or_default() += 1;
-            } else {
-                host = sessions.get(line).copied().unwrap_or(line);
-            }
-        }
-        if by_host.is_empty() {
-            by_host.extend(sessions.into_values().map(|host| (host, 1)));
-        }
-        let busiest = by_host.values().copied().max().unwrap_or(1);
-        self.watches().saturating_mul(busiest) / by_host.values().sum::<u64>().max(1)
+    /// The average watches of a client address. `wchc` has exact numbers, but the server applies no write while it sends them.
+    fn watches_per_address(&self) -> u64 {
+        let hosts: BTreeSet<&str> = self.sessions().into_values().collect();
+        let count = if hosts.is_empty() { self.number("srvr", "Connections").unwrap_or(1) } else { hosts.len() as u64 };
+        self.watches() / count.max(1)
     }
 }
 
@@ -135,12 +122,12 @@ async fn ask(arguments: &CheckArguments, options: &ZooKeeperOptions) -> Result<S
         for word in PROBE_WORDS {
             answers.ask(&server, word).await;
         }
-        if (1..=LISTED_WATCHES_MAX).contains(&answers.watches()) {
-            answers.ask(&server, "wchc").await;
-        }
         survey.compare_tls(&server, b"srvr", "zookeeper", &options.listener).await;
-        logins(&server, options, &mut survey).await;
-        gaps(&answers, &mut survey);
+        // A certificate is a login too, so it is shown only where the handshake demands it.
+        let anonymous = OldServer::new(&server.address, arguments.cacert.as_deref(), None)?;
+        let stranger = if anonymous.ask(b"srvr").await.is_ok() { &anonymous } else { &server };
+        logins(stranger, options, &mut survey).await;
+        gaps(&answers, arguments.servers.len(), &mut survey);
         compare_server(&answers, options, &mut survey);
         all.push(answers);
     }
@@ -151,7 +138,7 @@ async fn ask(arguments: &CheckArguments, options: &ZooKeeperOptions) -> Result<S
 
 /// No word shows a demand for logins, so a client without one tries to read. An unknown result is a problem too.
 async fn logins(server: &OldServer, options: &ZooKeeperOptions, survey: &mut Survey) {
-    if !options.required_schemes.is_empty() || options.listener.demands_certificates() {
+    if !options.required_schemes.is_empty() {
         return;
     }
     let address = &server.address;
@@ -201,7 +188,7 @@ async fn exchange(connection: &mut MaybeTls, numbers: &[i32], rest: &[u8]) -> io
 }
 
 /// Names the checks for which a server gave no answer.
-fn gaps(answers: &Answers, survey: &mut Survey) {
+fn gaps(answers: &Answers, listed: usize, survey: &mut Survey) {
     let address = &answers.address;
     if answers.number("srvr", "Node count").is_none() {
         survey.problems.push(format!("{address} shows no nodes: name a ZooKeeper server that has a quorum"));
@@ -211,11 +198,14 @@ fn gaps(answers: &Answers, survey: &mut Survey) {
             "{subject}: {address} does not answer {word}. Add it to 4lw.commands.whitelist, and restart that server"
         ));
     }
-    if answers.watches() > 0 && !answers.lines("wchc").any(|line| line.starts_with('\t')) {
-        survey.unchecked.push(format!(
-            "watches per client address at {address}. With wchc in 4lw.commands.whitelist, up to \
-             {LISTED_WATCHES_MAX} watches on data are read"
-        ));
+    for name in ["zk_approximate_data_size", "zk_watch_count"] {
+        if answers.words.contains_key("mntr") && answers.number("mntr", name).is_none() {
+            survey.unchecked.push(format!("{name}: mntr of {address} lacks it. Check its metricsProvider.className"));
+        }
+    }
+    let servers = answers.lines("conf").filter(|line| line.starts_with("server.")).count();
+    if servers > listed {
+        survey.unchecked.push(format!("other servers: the ensemble of {address} has {servers}. List all in --servers"));
     }
 }
 
@@ -274,22 +264,29 @@ fn compare_load(all: &[Answers], options: &ZooKeeperOptions, survey: &mut Survey
             survey.data_bytes, survey.connections
         ));
     }
-    compare_watches(watches, all.iter().map(Answers::busiest_watches).max().unwrap_or(0), options, survey);
+    compare_watches(watches, all.iter().map(Answers::watches_per_address).max().unwrap_or(0), options, survey);
 
     let is_write = |name: &str| {
         name == "zk_max_proposal_size" || (name.starts_with("zk_max_") && name.ends_with("_write_per_namespace"))
     };
     if let Some(write) = all.iter().filter_map(|one| one.largest("mntr", is_write)).max() {
         survey.load("zookeeper.max_request_bytes", write, &format!("the largest write had {write} bytes"));
+    } else {
+        survey.unchecked.push("the largest write: no server shows it in mntr".to_owned());
     }
     survey.unchecked.push("jute.maxbuffer and other JVM flags: no word shows them. Pass them to `conclave config from-zoo-cfg --jvm-flags`".to_owned());
 }
 
-fn compare_watches(all: u64, busiest: u64, options: &ZooKeeperOptions, survey: &mut Survey) {
+fn compare_watches(all: u64, average: u64, options: &ZooKeeperOptions, survey: &mut Survey) {
     const TOTAL: &str = "zookeeper.total_watch_bytes";
     // One connection gets three quarters of a limit, and the paths for reports can take a third of it. That leaves five twelfths.
-    let [total, of_address] = [all, busiest].map(|watches| watches.saturating_mul(WATCHED_BYTES as u64 * 12) / 5);
-    let reason = format!("a member can get {all} watches, about {busiest} of them from one address");
+    let [total, of_address] = [all, average].map(|watches| watches.saturating_mul(WATCHED_BYTES as u64 * 12) / 5);
+    let reason = format!("a member can get {all} watches, on average {average} from one address");
+    if total > options.watch_bytes as u64 {
+        survey.unchecked.push(format!(
+            "the watches of the busiest client address. If one address has all {all}, set zookeeper.watch_bytes = {total}"
+        ));
+    }
     let Some(total_limit) = options.total_watch_bytes else {
         return survey.load("zookeeper.watch_bytes", of_address.max(total / WATCHING_ADDRESSES as u64), &reason);
     };
@@ -328,12 +325,8 @@ mod tests {
     #[test]
     fn watches_and_connections_are_counted_by_address() {
         let connections = " /[::1]:7[1](sent=1,sid=0xa,to=1)\n /[::1]:8[1](sent=1,sid=0xb,to=1)\n /10.0.0.1:9[1](sid=0xc)\n /[::1]:9[0](sent=0)\n";
-        let answers = answers(&[
-            ("cons", connections),
-            ("mntr", "zk_watch_count\t6\n"),
-            ("wchc", "0xa\n\t/a\n0xb\n\t/a\n0xc\n\t/a\n\n"),
-        ]);
-        assert_eq!(answers.busiest_watches(), 4);
+        let answers = answers(&[("cons", connections), ("mntr", "zk_watch_count\t6\n")]);
+        assert_eq!(answers.watches_per_address(), 3);
         let mut survey = Survey::default();
         compare_server(&answers, &ZooKeeperOptions::default(), &mut survey);
         assert_eq!(survey.needs[0].reason, "[::1] has 2 connections to old:2181");
@@ -342,8 +335,21 @@ mod tests {
     #[test]
     fn each_word_that_is_off_is_named_with_its_remedy() {
         let mut survey = Survey::default();
-        gaps(&answers(&[("srvr", "Node count: 5\n")]), &mut survey);
+        gaps(&answers(&[("srvr", "Node count: 5\n")]), 1, &mut survey);
         assert!(survey.problems.is_empty());
         assert_eq!(survey.unchecked.iter().filter(|line| line.contains("4lw.commands.whitelist")).count(), 3);
+    }
+
+    #[test]
+    fn the_numbers_of_the_metrics_provider_for_prometheus_count() {
+        assert_eq!(answers(&[("mntr", "zk_watch_count\t1.5E7\n")]).watches(), 15_000_000);
+    }
+
+    #[test]
+    fn missing_numbers_and_servers_count_as_not_checked() {
+        let mut survey = Survey::default();
+        let words = [("mntr", "zk_watch_count\t0.0\n"), ("conf", "server.1=a\nserver.2=b\n"), ("cons", "\n")];
+        gaps(&answers(&words), 1, &mut survey);
+        assert_eq!(survey.unchecked.len(), 2, "{survey:?}");
     }
 }

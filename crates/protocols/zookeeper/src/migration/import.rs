@@ -7,6 +7,7 @@ use frontend::{Import, ImportError, ImportedRows};
 use state::{Lease, LeaseId};
 use zookeeper_data::{DataError, NodesRead, Origin, ServerNode, ServerNodes, Verification};
 
+use super::LOGINS;
 use super::rows::{NODE_TABLES, SourceNode, TableRow};
 use crate::prepare::PROTOCOL;
 use crate::tables::path;
@@ -61,7 +62,7 @@ fn describe(data: &ServerNodes, read: &NodesRead) -> String {
     if read.ended > 0 {
         report += &format!("left out: {} ephemeral nodes of sessions that had ended\n", read.ended);
     }
-    report
+    format!("{report}note: {LOGINS}\n")
 }
 
 /// The rows of a server's nodes, with a report.

@@ -14,3 +14,7 @@ pub(crate) use check::check;
 pub(crate) use export::export;
 pub(crate) use follow::{check_source, follow};
 pub(crate) use import::import;
+
+/// Neither the files nor the transactions of a server show that it demands logins.
+const LOGINS: &str = "a demand for logins is not part of the data: members take it from zookeeper.required_schemes. \
+                      `conclave import check zookeeper` finds it at running servers";

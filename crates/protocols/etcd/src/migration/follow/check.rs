@@ -1,10 +1,12 @@
 //! `conclave import check etcd`: the keys, metrics and flags of a running etcd, as needs of the new file. Writes nothing to etcd.
 
+use anyhow::Context as _;
 use frontend::CommandError;
 use frontend::command::Surveyed;
-use frontend::survey::{OldServer, Survey, after_failover};
+use frontend::survey::{OldServer, Survey, TIMEOUT, after_failover};
 use settings::Section;
 use settings::translation::{REQUEST_BYTES_MAX, whole};
+use tokio::time::timeout;
 
 use super::rows::{FIRST_PAGE, next_page_keys};
 use super::source::Source;
@@ -15,7 +17,12 @@ use crate::watch::WATCH_BYTES;
 /// About the revisions, the version and the lease of a row.
 const NUMBERS_BYTES: u64 = 16;
 
-/// Compare a running etcd with the new file. List all its members in --endpoints. It reads each key once
+/// The keys of a larger database are not read: etcd walks its whole index for each page, and limits no page by bytes.
+const READ_BYTES_MAX: u64 = 256 << 20;
+
+const STALLED: &str = "the request to etcd timed out. Check `etcdctl endpoint health`";
+
+/// Compare a running etcd with the new file. List all its members in --endpoints. It reads the keys of a database of up to 256 MiB
 #[derive(clap::Parser)]
 #[command(name = "etcd", mut_arg("endpoints", |option| option.help("Client addresses of all etcd members [default: ETCDCTL_ENDPOINTS, or 127.0.0.1:2379]")))]
 pub(crate) struct CheckArguments {
@@ -32,9 +39,13 @@ pub(crate) fn check(arguments: CheckArguments, section: &Section) -> Surveyed {
 
 async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
     let mut survey = Survey::default();
-    let source = Source::reach(access).await?;
+    let source = timeout(TIMEOUT, Source::reach(access)).await.context(STALLED)??;
     data(&source, &mut survey).await?;
-    if !source.accounts().await.is_ok_and(|accounts| accounts.is_empty()) {
+    let members = timeout(TIMEOUT, source.member_count()).await.context(STALLED)??;
+    if members > access.urls().len() {
+        survey.unchecked.push(format!("other members: the cluster has {members}. List all in --endpoints"));
+    }
+    if !timeout(TIMEOUT, source.accounts()).await.context(STALLED)?.is_ok_and(|accounts| accounts.is_empty()) {
         survey.facts.push(
             "warning: etcd has users or roles. Only an import brings them and the demand for logins: an empty cluster asks for none"
                 .to_owned(),
@@ -65,14 +76,24 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
     Ok(survey)
 }
 
-/// Reads all keys, because the size of etcd's file includes history and free pages.
+/// Reads all keys of a small database, because the size of etcd's file includes history and free pages.
 async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
+    let used = timeout(TIMEOUT, source.used_bytes()).await.context(STALLED)??;
+    if used > READ_BYTES_MAX {
+        survey.data_bytes = used;
+        survey.rows = timeout(TIMEOUT, source.head()).await.context(STALLED)??.keys;
+        survey.facts.push(format!("data: keys {}, bytes {used} with their history", survey.rows));
+        survey
+            .unchecked
+            .push("the largest value: the database is too large to read. --max-request-bytes limits it".to_owned());
+        return Ok(());
+    }
     let mut next = Some(Vec::new());
     let mut page_keys = FIRST_PAGE;
     let mut count = 0_u64;
     let mut largest = 0_u64;
     while let Some(from) = next {
-        let (keys, more) = source.page(&from, 0, page_keys).await?;
+        let (keys, more) = timeout(TIMEOUT, source.page(&from, 0, page_keys)).await.context(STALLED)??;
         let mut page_bytes = 0;
         for key in &keys {
             let bytes = key.key.len() + key.value.len();
@@ -85,8 +106,7 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
         page_keys = next_page_keys(page_keys, page_bytes);
         next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
     }
-    let leases = source.leases().await?.len();
-    survey.facts.push(format!("data: keys {count}, bytes {}, leases {leases}", survey.data_bytes));
+    survey.facts.push(format!("data: keys {count}, bytes {}", survey.data_bytes));
     survey.load("etcd.max_request_bytes", largest, &format!("the largest value has {largest} bytes with its key"));
     Ok(())
 }
@@ -109,6 +129,14 @@ fn clients(pages: &[String], options: &EtcdOptions, survey: &mut Survey) {
     let reason = format!("a member can get {watches} watches on {streams} streams");
     survey.load("etcd.max_watches_per_stream", watches.div_ceil(streams.max(1)), &reason);
     survey.load("limits.client_memory_bytes", client_memory_bytes(watches, streams), &reason);
+    if watches > options.max_watches_per_stream as u64 {
+        survey.unchecked.push(format!(
+            "the busiest watch stream. If one has all watches, set etcd.max_watches_per_stream = {watches}"
+        ));
+    }
+    if survey.connections == 0 {
+        survey.unchecked.push("connections: /metrics lacks process_open_fds. Count them with `ss -tn`".to_owned());
+    }
     if (1..survey.connections).contains(&(options.listener.connections_per_address as u64)) {
         survey
             .unchecked
@@ -184,5 +212,6 @@ mod tests {
         let pages = ["7", "1.5e+06", "20"].map(|count| format!("# TYPE {WATCHES} gauge\n{WATCHES} {count}\n"));
         clients(&pages, &EtcdOptions::default(), &mut survey);
         assert_eq!(survey.needs[0].least, Some(1_500_020));
+        assert!(survey.unchecked.iter().any(|line| line.contains("process_open_fds")));
     }
 }

@@ -16,6 +16,7 @@ use crate::cli::connection::{Access, Member};
 use crate::cli::variable;
 use crate::wire::etcdserverpb::alarm_request::AlarmAction;
 use crate::wire::etcdserverpb::auth_client::AuthClient;
+use crate::wire::etcdserverpb::cluster_client::ClusterClient;
 use crate::wire::etcdserverpb::kv_client::KvClient;
 use crate::wire::etcdserverpb::lease_client::LeaseClient;
 use crate::wire::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -23,8 +24,8 @@ use crate::wire::etcdserverpb::watch_client::WatchClient;
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 use crate::wire::etcdserverpb::{
     AlarmRequest, AlarmType, AuthRoleListRequest, AuthStatusRequest, AuthUserListRequest, LeaseLeasesRequest,
-    LeaseTimeToLiveRequest, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest, WatchCreateRequest,
-    WatchRequest, WatchResponse,
+    LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest,
+    WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use crate::wire::mvccpb::{Event, KeyValue};
 
@@ -132,6 +133,18 @@ impl Source {
         let header = status.header.unwrap_or_default();
         let is_frozen = status.errors.iter().any(|error| error.contains("CORRUPT"));
         Ok(MemberStatus { cluster: header.cluster_id, revision: header.revision.unsigned_abs(), is_frozen })
+    }
+
+    /// The size of the database with its history, but without free pages.
+    pub(super) async fn used_bytes(&self) -> Asked<u64> {
+        let status = client!(MaintenanceClient, self).status(self.0.request(StatusRequest {})).await?.into_inner();
+        let bytes = if status.db_size_in_use > 0 { status.db_size_in_use } else { status.db_size };
+        Ok(bytes.unsigned_abs())
+    }
+
+    pub(super) async fn member_count(&self) -> Asked<usize> {
+        let list = client!(ClusterClient, self).member_list(self.0.request(MemberListRequest::default())).await?;
+        Ok(list.into_inner().members.len())
     }
 
     /// The keys from this one on as they were at a revision, at most so many; and whether there are more.

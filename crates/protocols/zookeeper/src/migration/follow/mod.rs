@@ -33,6 +33,7 @@ use self::mirror::{Cursor, Mirror};
 use self::progress::Progress;
 pub(crate) use self::recheck::check_source;
 use self::source::{Event, QuorumServer};
+use super::LOGINS;
 use crate::prepare::PROTOCOL;
 
 /// Copy nodes and sessions from running ZooKeeper servers, and follow their transactions until the switch. It can be stopped and started
@@ -101,6 +102,7 @@ async fn run(arguments: FollowArguments, target: Arc<dyn Target>) -> anyhow::Res
     if let Some(data) = &finish {
         follower.last_position = recheck::position(&quorum, data, log_dir.as_deref());
     }
+    follower.import_writer.print(&format!("note: {LOGINS}"));
     let events = source::start(quorum, follower.folder.is_some()).context("cannot start a thread")?;
     follower.follow(events).await
 }
