@@ -12,36 +12,6 @@ use crate::tables::{Broker, Queues};
 pub(crate) struct Command {
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25, 34, 35, 36")]
     pub(crate) kind: Option<Kind>,
-    /// Only with a registration, from a member with `limits.memory_bytes`. An older leader skips it.
-    #[prost(message, optional, tag = "100")]
-    pub(crate) quota: Option<Quota>,
-}
-
-/// The quota for the new topics of a registration. The leader's own check would refuse the broker together with its topics.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Quota {
-    /// `quota.hard_bytes`.
-    #[prost(uint64, tag = "1")]
-    pub(crate) hard_bytes: u64,
-    /// The bytes that count for each row beside its size.
-    #[prost(uint64, tag = "2")]
-    pub(crate) row_overhead: u64,
-    /// Routes may take this much however full the quota is.
-    #[prost(uint64, tag = "3")]
-    pub(crate) reserve_bytes: u64,
-}
-
-/// Routes may always take this part of the memory, also if the file sets a small quota.
-const RESERVES_PER_MEMORY: u64 = 200;
-
-/// Adds the quota to an encoded command, if the member's memory has a limit.
-pub(crate) fn with_quota(request: Bytes, limits: &node::Limits) -> Bytes {
-    let Some(memory_bytes) = limits.memory_bytes else { return request };
-    let reserve_bytes = limits.quota_reserve_bytes().max(memory_bytes / RESERVES_PER_MEMORY);
-    let quota = Quota { hard_bytes: limits.quota_hard_bytes, row_overhead: limits.quota_row_bytes, reserve_bytes };
-    // Protocol Buffers merges messages that follow each other.
-    let addition = Command { kind: None, quota: Some(quota) }.encode_to_vec();
-    [&request[..], &addition[..]].concat().into()
 }
 
 /// What is to be done.
@@ -129,7 +99,7 @@ impl Kind {
 
     /// The encoded command.
     pub(crate) fn into_request(self) -> Bytes {
-        Command { kind: Some(self), quota: None }.encode_to_vec().into()
+        Command { kind: Some(self) }.encode_to_vec().into()
     }
 }
 

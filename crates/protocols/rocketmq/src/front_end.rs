@@ -65,10 +65,10 @@ impl Values for RocketMqSettings {
         vec![
             MemoryKey::new("rocketmq.max_request_bytes", 4 * MIB),
             MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
-            // A set that returns passes the quota, so these keep the routes below the reserves of all protocols.
+            // Registrations pass the quota, so these keep the routes near the protocol's reserve.
             MemoryKey::new("rocketmq.brokers", 256),
-            MemoryKey::new("rocketmq.topics", 49_152),
-            MemoryKey::new("rocketmq.route_bytes", 4 * MIB).unless(&["rocketmq.topics"]),
+            MemoryKey::new("rocketmq.topics", 8192),
+            MemoryKey::new("rocketmq.route_bytes", MIB / 2).unless(&["rocketmq.topics"]),
         ]
     }
 }

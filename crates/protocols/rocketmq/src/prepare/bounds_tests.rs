@@ -8,7 +8,7 @@ use super::tests::register;
 use super::{IS_PARTLY_TAKEN, Limits};
 use crate::command::{
     ApplyId, BrokerDown, DeleteTopic, Kind, Register, RegisterTopic, SetWritePermission, Suspect, Unregister,
-    UpdateKvConfig, with_quota,
+    UpdateKvConfig,
 };
 use crate::error::code;
 use crate::query::routes::{self, Listed, Routes};
@@ -171,34 +171,6 @@ fn topics_have_a_limit_and_a_set_that_was_there_comes_back() {
     ensemble.add("d", 100);
     assert_eq!([ensemble.add("c", 100).code, ensemble.add("b", 60).code], [code::SUCCESS, code::SYSTEM_ERROR]);
     assert_eq!(ensemble.state.len(TOPICS), 200);
-}
-
-#[test]
-fn new_topics_need_room_in_the_quota_and_known_sets_need_none() {
-    let limits = node::Limits {
-        memory_bytes: Some(1 << 20),
-        quota_hard_bytes: 100_000,
-        quota_row_bytes: 96,
-        ..node::Limits::default()
-    };
-    let add = |ensemble: &mut Ensemble, set: &str, count: usize| {
-        ensemble.submit(&with_quota(Kind::Register(master(set, count)).into_request(), &limits)).0
-    };
-    let mut ensemble = Ensemble::new();
-    assert_eq!(add(&mut ensemble, "b", 400).code, code::SUCCESS);
-    assert!(add(&mut ensemble, "c", 1000).remark.unwrap().contains("quota.hard_bytes = 100000"));
-    assert!((99_000..102_000).contains(&limits.counted_bytes(&ensemble.state)));
-    assert_eq!(add(&mut ensemble, "b", 400).code, code::SUCCESS);
-
-    // Other data fill the quota while the sets are away.
-    ensemble.decide(unregister("b"));
-    ensemble.decide(unregister("c"));
-    let setting = UpdateKvConfig { namespace: "n".to_owned(), key: "k".to_owned(), value: Some("v".repeat(100_000)) };
-    ensemble.decide(Kind::UpdateKvConfig(setting));
-    assert_eq!(add(&mut ensemble, "d", 20).code, code::SUCCESS, "the reserve has room");
-    assert_eq!(add(&mut ensemble, "b", 400).code, code::SUCCESS);
-    assert_eq!(add(&mut ensemble, "b", 401).code, code::SYSTEM_ERROR);
-    assert_eq!(ensemble.state.len(TOPICS), 420);
 }
 
 #[test]

@@ -1,13 +1,11 @@
 //! Limits on the brokers and topics in the tables. Registrations pass the quota, so these limits bound them.
-//! With `limits.memory_bytes`, new topics also need room in the quota.
 //!
 //! A set that leaves the routes is remembered with its number of topics. It may bring as many back although other sets have reached
-//! the limits meanwhile, or the quota is full. All sets together never pass twice the limits.
+//! the limits meanwhile. All sets together never pass twice the limits.
 
 use state::{LeaseId, State, Transaction};
 
 use super::controller::REPLICAS_MAX;
-use crate::command::Quota;
 use crate::error::code;
 use crate::tables::{self, BROKERS, CHANGES, MAPPINGS, SETS, TOPICS, key};
 use crate::wire::Response;
@@ -21,13 +19,11 @@ pub(crate) struct Limits {
     pub(crate) brokers: usize,
     pub(crate) topics: usize,
     pub(crate) route_bytes: usize,
-    /// This is no key: it comes with the command.
-    pub(crate) quota: Option<Quota>,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { brokers: 4096, topics: 1_000_000, route_bytes: 192 << 20, quota: None }
+        Limits { brokers: 4096, topics: 1_000_000, route_bytes: 192 << 20 }
     }
 }
 
@@ -36,8 +32,6 @@ pub(super) struct TopicBudget {
     limits: Limits,
     /// How many more rows the set had when it left.
     returning: usize,
-    /// The quota has room for this much of [`counted_route_bytes`].
-    room_bytes: u64,
     /// How many rows were refused.
     refused: usize,
 }
@@ -45,12 +39,7 @@ pub(super) struct TopicBudget {
 impl TopicBudget {
     pub(super) fn of(limits: Limits, state: &State, set: &str) -> TopicBudget {
         let returning = former_rows(state, set).map_or(0, |rows| rows.saturating_sub(rows_of(state, set)));
-        let room_bytes = limits.quota.map_or(u64::MAX, |quota| {
-            let counting = node::Limits { quota_row_bytes: quota.row_overhead, ..node::Limits::default() };
-            let free = quota.hard_bytes.saturating_sub(counting.counted_bytes(state));
-            free.saturating_add(counted_route_bytes(state, quota)).max(quota.reserve_bytes)
-        });
-        TopicBudget { limits, returning, room_bytes, refused: 0 }
+        TopicBudget { limits, returning, refused: 0 }
     }
 
     /// Whether a topic or a mapping may be added. The last one may pass the limit in bytes. So after a mapping without room, its topic
@@ -58,11 +47,7 @@ impl TopicBudget {
     pub(super) fn takes(&mut self, state: &State) -> bool {
         let factor = if self.returning > 0 { 2 } else { 1 };
         let held = state.table_bytes(TOPICS) + state.table_bytes(MAPPINGS);
-        let has_room = self.returning > 0
-            || self.limits.quota.is_none_or(|quota| counted_route_bytes(state, quota) < self.room_bytes);
-        let fits = has_room
-            && state.len(TOPICS) < factor * self.limits.topics
-            && held < (factor * self.limits.route_bytes) as u64;
+        let fits = state.len(TOPICS) < factor * self.limits.topics && held < (factor * self.limits.route_bytes) as u64;
         self.returning = self.returning.saturating_sub(1);
         self.refused += usize::from(!fits);
         fits
@@ -76,11 +61,10 @@ impl TopicBudget {
 impl Limits {
     /// The answer to a request whose new topics were left out. All else of it is written.
     pub(super) fn too_many_topics(self) -> Response {
-        let Limits { topics, route_bytes, quota, .. } = self;
-        let within = quota.map(|quota| format!(", within quota.hard_bytes = {}", quota.hard_bytes)).unwrap_or_default();
+        let Limits { topics, route_bytes, .. } = self;
         let remark = format!(
             "too many topics: new topics get no route, the limits are rocketmq.topics = {topics} and rocketmq.route_bytes = \
-             {route_bytes}{within}. Delete topics, or raise the limits"
+             {route_bytes}. Delete topics, or raise the limits"
         );
         Response::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
     }
@@ -133,14 +117,6 @@ impl Limits {
 
 /// What the controller may hold for each broker of `rocketmq.brokers`. A usual replica takes a tenth of it.
 const REPLICA_BYTES: u64 = 1024;
-
-/// The size of all topics and mappings, as the quota counts it.
-fn counted_route_bytes(state: &State, quota: Quota) -> u64 {
-    [TOPICS, MAPPINGS]
-        .into_iter()
-        .map(|table| state.table_bytes(table) + state.len(table) as u64 * quota.row_overhead)
-        .sum()
-}
 
 /// The topics and mappings of a set.
 fn rows_of(state: &State, set: &str) -> usize {

@@ -100,14 +100,12 @@ impl Protocol for RocketMq {
     fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
         let refused = |remark: String| Outcome::Done(Response::refused(code::SYSTEM_ERROR, remark));
         Work::add((request.len() / DECODED_BYTES_PER_COST) as u64);
-        let outcome = match Command::decode(request) {
+        let outcome = match Command::decode(request).map(|command| command.kind) {
             // All of a request may become one row.
             _ if request.len() > MAX_ROW_BYTES / 2 => {
                 refused(format!("the request has {} bytes, the limit is {}", request.len(), MAX_ROW_BYTES / 2))
             }
-            Ok(Command { kind: Some(kind), quota }) => {
-                decide_and_record(Limits { quota, ..self.limits }, context, transaction, kind, tables::decode(cursor))
-            }
+            Ok(Some(kind)) => decide_and_record(self.limits, context, transaction, kind, tables::decode(cursor)),
             _ => refused("the leader does not know this request: it runs another version".to_owned()),
         };
         match outcome {

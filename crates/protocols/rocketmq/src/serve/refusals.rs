@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use crate::error::code;
-use crate::tables::{MAPPINGS, TOPICS};
+use crate::tables::TOPICS;
 use crate::wire::Response;
 
 /// A part of a remark, and its limit.
@@ -29,17 +29,8 @@ impl Client {
     /// Reports the limit that a remark names, if it names one.
     pub(super) fn note_remark(&self, remark: &str) {
         if remark.starts_with("too many topics") {
-            let view = self.member.view();
-            let limits = self.shared.settings.limits;
-            let has_bytes_left = view.table_bytes(TOPICS) + view.table_bytes(MAPPINGS) < limits.route_bytes as u64;
-            let limit = if view.len(TOPICS) >= limits.topics {
-                "rocketmq.topics"
-            } else if has_bytes_left && remark.contains("quota.hard_bytes") {
-                "quota.hard_bytes"
-            } else {
-                "rocketmq.route_bytes"
-            };
-            self.member.note_limit(limit);
+            let is_count = self.member.view().len(TOPICS) >= self.shared.settings.limits.topics;
+            self.member.note_limit(if is_count { "rocketmq.topics" } else { "rocketmq.route_bytes" });
         } else if let Some((_, limit)) = LIMITS.into_iter().find(|&(part, _)| remark.contains(part)) {
             self.member.note_limit(limit);
         }

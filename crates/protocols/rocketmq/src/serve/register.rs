@@ -12,7 +12,6 @@ use tracing::warn;
 
 use super::client::{Client, INLINE_BYTES, Reply};
 use super::requests::{renew, submit};
-use crate::command::with_quota;
 use crate::error::code;
 use crate::prepare::IS_PARTLY_TAKEN;
 use crate::query::routes;
@@ -139,7 +138,6 @@ impl Registering {
     /// Has the leader decide one command, and notes a refusal in `outcome`. Returns whether the next command may follow.
     async fn send(&self, command: Bytes, outcome: &mut Result<(), Response>) -> bool {
         let operation = node::Operation::new("RegisterBroker").on(&self.set);
-        let command = with_quota(command, self.client.member.limits());
         let (mut answer, _) = submit(&self.client.member, operation, command).await;
         let goes_on = answer.code == code::SUCCESS || answer.fields.remove(IS_PARTLY_TAKEN).is_some();
         if answer.code != code::SUCCESS {
