@@ -16,6 +16,7 @@ def configure(trial):
         high-availability.storageDir: file://{Path.cwd()}/storage
         high-availability.zookeeper.quorum: {",".join(trial.addresses)}
         high-availability.zookeeper.client.session-timeout: 20 s
+        # By default, Flink restarts the job whenever a connection to any ZooKeeper breaks.
         high-availability.zookeeper.client.tolerate-suspended-connections: true
         execution.target: remote
         execution.checkpointing.dir: file://{Path.cwd()}/checkpoints
