@@ -1,6 +1,7 @@
 """A producer and a worker of Sidekiq ask the coordinator for the Redis master that holds their queue."""
 
 import json
+from pathlib import Path
 
 from runner import CLIENTS, System, debian, start, wait_for
 from runner.coordinators import REDIS
@@ -11,7 +12,8 @@ SYSTEM = System("Sidekiq", "6.4.1", "sentinel", [RUBY, REDIS])
 
 
 def folders(*patterns):
-    return ":".join(str(folder) for pattern in patterns for folder in RUBY.folder.glob(pattern))
+    """The machine's folders follow the unpacked ones, because a dependency that the machine has is not unpacked."""
+    return ":".join(str(folder) for root in (RUBY.folder, Path("/")) for pattern in patterns for folder in root.glob(pattern))
 
 
 def run(trial):
@@ -27,7 +29,8 @@ def run(trial):
         "RUBYLIB": folders("usr/lib/ruby/vendor_ruby", "usr/lib/ruby/3.1.0", "usr/lib/*/ruby/3.1.0"),
         "GEM_PATH": folders("usr/share/rubygems-integration/*", "usr/lib/ruby/gems/3.1.0"),
     }
-    ruby, jobs = RUBY / "usr/bin/ruby3.1", CLIENTS / "sidekiq_jobs.rb"
+    ruby = RUBY / "usr/bin/ruby3.1"
+    jobs = CLIENTS / "sidekiq_jobs.rb"
     producer = start("producer", ruby, jobs, env=env)
     worker = start("worker", ruby, RUBY / "usr/bin/sidekiq", "--require", jobs, "--concurrency", 2, env=env)
     producer.ask("add 0 50")
