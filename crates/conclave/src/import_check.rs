@@ -46,7 +46,11 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
         }
     }
     if !lines.is_empty() {
-        let _ = writeln!(report, "\nSet these keys in the file of each member:\n{}", as_toml(&lines));
+        let _ = writeln!(
+            report,
+            "\nAdd or replace these keys, within their sections, in the file of each member:\n{}",
+            as_toml(&lines)
+        );
     }
     terminal::print(&report);
     ensure!(survey.problems.is_empty(), "{file} does not fit the old servers: change it, and check again");

@@ -184,6 +184,7 @@ mod tests {
     fn only_a_missing_login_gets_the_hint_about_the_user() {
         let shown = |text: &str| protocols::with_login_hint(CommandError::Remote(text.to_owned())).to_string();
         assert!(shown("etcdserver: user name is empty").ends_with("add --user root:PASSWORD"));
+        assert!(shown("etcdserver: permission denied").ends_with("--user root:PASSWORD"));
         assert_eq!(shown("connection refused"), "connection refused");
     }
 }

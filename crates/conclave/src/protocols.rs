@@ -75,6 +75,9 @@ pub(crate) fn with_login_hint(error: CommandError) -> CommandError {
         CommandError::Remote(text) if text.contains("etcdserver: user name is empty") => {
             CommandError::Remote(format!("{text}. etcd has authentication enabled: add --user root:PASSWORD"))
         }
+        CommandError::Remote(text) if text.contains("etcdserver: permission denied") => {
+            CommandError::Remote(format!("{text}. The user needs the role root: pass --user root:PASSWORD"))
+        }
         other => other,
     }
 }

@@ -509,7 +509,7 @@ fn listeners_inherit_the_files_of_tls_unless_they_choose_their_own() {
 fn an_open_port_beside_a_guarded_one_gets_a_warning() {
     let warnings =
         |host: &str, sections: &str| load(&file("", sections).replace("127.0.0.1", host)).unwrap().warnings.join("\n");
-    let guarded = "[zookeeper]\nrequired_schemes = \"sasl\"";
+    let guarded = "[zookeeper]\nrequired_schemes = \"x509\"";
     assert!(warnings("10.0.0.1", guarded).starts_with("open ports beside guarded ones: peer, admin. "));
     assert_eq!([warnings("10.0.0.1", ""), warnings("127.0.0.1", guarded)], ["", ""]);
 }

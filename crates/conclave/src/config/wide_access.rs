@@ -88,6 +88,7 @@ mod tests {
             ("tls_optional = true", Some("peers.tls_optional")),
             ("[admin]\noperators_file = 'o'\nanonymous_role = 'operator'", Some("nobody needs an account")),
             ("[zookeeper]\nrequired_schemes = 'digest'", Some("accepts any password")),
+            ("[zookeeper]\nrequired_schemes = 'sasl'", Some("no client can log in")),
             (
                 "[rocketmq]\ntls_certificate = 'c'\ntls_key = 'k'\ntls_client_authorities = 'clients.pem'",
                 Some("rocketmq.tls_mode"),

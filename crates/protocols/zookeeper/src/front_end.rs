@@ -14,7 +14,7 @@ use settings::{MIB, MemoryKey, Section, Values};
 use tokio::sync::watch::Receiver;
 use tracing::warn;
 
-use crate::auth::{DIGEST, gssapi, users};
+use crate::auth::{DIGEST, SASL, gssapi, users};
 use crate::prepare::ZooKeeper;
 use crate::serve::{SECURE_PORT, ZooKeeperService};
 use crate::settings::{KEYS, ZooKeeperOptions, ZooKeeperSettings};
@@ -57,6 +57,15 @@ pub static FRONT_END: FrontEnd = FrontEnd {
 };
 
 impl ZooKeeperSettings {
+    /// The reason, if the member demands SASL and can verify no login.
+    pub(crate) fn lockout(&self) -> Option<&'static str> {
+        let schemes = &self.options.required_schemes;
+        let has_users = self.sasl_users.is_some() || self.kerberos_keytab_file.is_some();
+        (schemes.len() == 1 && schemes.contains(SASL) && !has_users).then_some(
+            "zookeeper.required_schemes demands sasl, but no client can log in: set zookeeper.sasl_users or zookeeper.kerberos_keytab_file",
+        )
+    }
+
     fn keytab(&self, base: &Path) -> Result<Option<Reloaded<kerberos::Keytab>>, String> {
         let open = |file| gssapi::keytab(&base.join(file), self.kerberos_principal.as_deref());
         self.kerberos_keytab_file.as_ref().map(open).transpose()
@@ -148,7 +157,9 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     let secure = |address: &String| {
         of(tls.client_authorities.is_some() && !tls.client_optional).at("zookeeper.tls_listen", address.clone())
     };
-    [of(options.listener.demands_certificates())].into_iter().chain(tls_listen.as_ref().map(secure)).collect()
+    let mut first = of(options.listener.demands_certificates());
+    first.warning = section.values::<ZooKeeperSettings>().lockout().or(first.warning);
+    [first].into_iter().chain(tls_listen.as_ref().map(secure)).collect()
 }
 
 fn commands() -> Vec<ProtocolCommand> {

@@ -98,21 +98,36 @@ impl Answers {
 
 /// Asks all servers.
 pub(crate) fn check(arguments: CheckArguments, section: &Section) -> Surveyed {
-    let options = section.values::<ZooKeeperSettings>().options.clone();
-    Box::pin(async move { ask(&arguments, &options).await })
+    let settings = section.values::<ZooKeeperSettings>().clone();
+    Box::pin(async move { ask(&arguments, &settings).await })
 }
 
-async fn ask(arguments: &CheckArguments, options: &ZooKeeperOptions) -> Result<Survey, CommandError> {
+/// Each server of a connection string once, with its port and without the chroot.
+fn addresses(servers: &[String]) -> BTreeSet<String> {
+    let hosts = servers.iter().map(|listed| listed.split('/').next().unwrap_or_default().trim());
+    let with_port =
+        |host: &str| if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:2181") };
+    hosts.filter(|host| !host.is_empty()).map(with_port).collect()
+}
+
+async fn ask(arguments: &CheckArguments, settings: &ZooKeeperSettings) -> Result<Survey, CommandError> {
+    let options = &settings.options;
+    let addresses = addresses(&arguments.servers);
+    let listed = addresses.len();
+    if listed == 0 {
+        return Err(CommandError::Configuration(
+            "--servers is empty: list the client addresses of all servers".to_owned(),
+        ));
+    }
     let mut survey = Survey::default();
+    survey.problems.extend(settings.lockout().map(str::to_owned));
     let mut all = Vec::new();
-    for listed in &arguments.servers {
-        let host = listed.split('/').next().unwrap_or_default().trim();
-        let address = if host.contains(':') { host.to_owned() } else { format!("{host}:2181") };
+    for address in addresses {
         let identity = arguments.cert.as_deref().zip(arguments.key.as_deref());
         let server = OldServer::new(&address, arguments.cacert.as_deref(), identity)?;
         let status = server.ask(b"srvr").await.map_err(|error| {
             CommandError::Remote(format!(
-                "cannot ask {address}: {error}. Name a client port. For TLS, add --cacert, --cert and --key"
+                "cannot ask {address}: {error}. Name the client port of a running server. For TLS, add --cacert, --cert and --key"
             ))
         })?;
         let mut answers = Answers { address, words: BTreeMap::from([("srvr", status)]) };
@@ -127,7 +142,7 @@ async fn ask(arguments: &CheckArguments, options: &ZooKeeperOptions) -> Result<S
         let anonymous = OldServer::new(&server.address, arguments.cacert.as_deref(), None)?;
         let stranger = if anonymous.ask(b"srvr").await.is_ok() { &anonymous } else { &server };
         logins(stranger, options, &mut survey).await;
-        gaps(&answers, arguments.servers.len(), &mut survey);
+        gaps(&answers, listed, &mut survey);
         compare_server(&answers, options, &mut survey);
         all.push(answers);
     }
@@ -330,6 +345,12 @@ mod tests {
         let mut survey = Survey::default();
         compare_server(&answers, &ZooKeeperOptions::default(), &mut survey);
         assert_eq!(survey.needs[0].reason, "[::1] has 2 connections to old:2181");
+    }
+
+    #[test]
+    fn a_repeated_or_empty_server_does_not_count() {
+        let servers = ["a", " a:2181/kafka", "[::1]", ""].map(str::to_owned);
+        assert_eq!(addresses(&servers).into_iter().collect::<Vec<_>>(), ["[::1]:2181", "a:2181"]);
     }
 
     #[test]

@@ -70,6 +70,9 @@ pub(super) fn take(
             continue;
         }
         let why = match KEYS.iter().find(|(known, _)| *known == name) {
+            None if UNPREFIXED.iter().any(|known| known.eq_ignore_ascii_case(name)) => {
+                "ZooKeeper reads no flag of this name"
+            }
             None if !has_prefix || ["log.", "root.logger", "jmx."].iter().any(|start| name.starts_with(start)) => {
                 continue;
             }

@@ -397,6 +397,12 @@ fn the_file_overrides_only_the_jvm_flags_that_it_overrides_in_zookeeper() {
 }
 
 #[test]
+fn a_jvm_flag_in_the_wrong_case_is_named() {
+    let text = with_flags("", "-Djute.maxBuffer=5000000").unwrap().text;
+    assert!(text.contains("-Djute.maxBuffer: ignored"), "{text}");
+}
+
+#[test]
 fn missing_jvm_flags_are_never_silent() {
     assert!(check("dataDir=d\nclientPort=2181\n", None).text.contains("# warning: no JVM flags"));
     assert!(with_flags("", "").unwrap().text.contains("# warning: no JVM flags"));

@@ -21,7 +21,13 @@ fn report(folder: &Path, protocol: &str, servers: &str, keys: &str) -> String {
     let first = conclave(&command);
     assert!(!first.success, "{first:?}");
     let (_, lines) = first.output.split_once("of each member:").unwrap_or_else(|| panic!("{first:?}"));
-    fs::write(&file, head + lines).unwrap();
+    fs::write(&file, format!("{head}{lines}")).unwrap();
+    if lines.contains("required_schemes") {
+        let second = conclave(&command);
+        assert!(!second.success && second.output.contains("no client can log in"), "{second:?}");
+        fs::write(folder.join("users"), "bob:secret\n").unwrap();
+        fs::write(&file, format!("{head}{lines}sasl_users = 'users'\n")).unwrap();
+    }
     well(&command);
     first.output
 }

@@ -34,7 +34,16 @@ pub(crate) struct CheckArguments {
 pub(crate) fn check(arguments: CheckArguments, section: &Section) -> Surveyed {
     let options = section.values::<EtcdOptions>().clone();
     let access = arguments.access.or_environment();
-    Box::pin(async move { ask(&access, &options).await.map_err(|error| CommandError::Remote(format!("{error:#}"))) })
+    Box::pin(async move { ask(&access, &options).await.map_err(|error| CommandError::Remote(with_remedy(&error))) })
+}
+
+/// The errors of gRPC show neither a refused certificate nor a peer port.
+fn with_remedy(error: &anyhow::Error) -> String {
+    let mut text = format!("{error:#}");
+    if text.contains("transport error") || text.contains("h2 protocol error") {
+        text.push_str(". Name the client port of a running member. For TLS, add --cacert, --cert and --key");
+    }
+    text
 }
 
 async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
@@ -194,6 +203,12 @@ fn metric(page: &str, name: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_failed_connection_gets_the_hint_about_certificates() {
+        assert!(with_remedy(&anyhow::Error::msg("a:1: transport error")).ends_with("--cert and --key"));
+        assert_eq!(with_remedy(&anyhow::Error::msg(STALLED)), STALLED);
+    }
 
     #[test]
     fn flags_count_unless_etcd_has_a_configuration_file() {
