@@ -346,9 +346,12 @@ pub(super) async fn decide(
     };
     let min_in_sync = cluster_min_in_sync(Tables(&shared.member.view()));
     let line = super::audit::begin(member, principal, host, frame).await;
+    let heartbeat = (frame.key == ApiKey::BrokerHeartbeat).then(|| PendingHeartbeat::new(shared));
     let decided = submit(member, &command).await;
     super::audit::end(line, member, frame, &decided);
-    count_timeout(shared, frame.key, decided.as_ref().err());
+    if let Some(heartbeat) = heartbeat {
+        heartbeat.end(decided.as_ref().err());
+    }
     if let Err(SubmitError::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
         &decided
         && let Some(answer) =
@@ -375,12 +378,37 @@ pub(super) async fn decide(
     Ok((answer, report))
 }
 
-fn count_timeout(shared: &Shared, key: ApiKey, error: Option<&SubmitError>) {
-    if let Some(SubmitError::Failed(Failure::NotApplied(reason) | Failure::Unknown(reason))) = error
-        && matches!(reason, Reason::TimedOut { .. })
-        && key == ApiKey::BrokerHeartbeat
-    {
-        shared.counters().timed_out_heartbeats += 1;
+/// Counts a heartbeat that times out. A broker usually gives up before `limits.request_timeout`, which drops the request.
+struct PendingHeartbeat<'a> {
+    shared: &'a Shared,
+    began: Instant,
+    /// `None` until the member has an outcome.
+    has_timed_out: Option<bool>,
+}
+
+impl<'a> PendingHeartbeat<'a> {
+    /// By default a broker waits 2 seconds. One that closes its connection before this time has rather stopped.
+    const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+    fn new(shared: &'a Shared) -> Self {
+        PendingHeartbeat { shared, began: Instant::now(), has_timed_out: None }
+    }
+
+    fn end(mut self, error: Option<&SubmitError>) {
+        self.has_timed_out = Some(matches!(
+            error,
+            Some(SubmitError::Failed(
+                Failure::NotApplied(Reason::TimedOut { .. }) | Failure::Unknown(Reason::TimedOut { .. })
+            ))
+        ));
+    }
+}
+
+impl Drop for PendingHeartbeat<'_> {
+    fn drop(&mut self) {
+        if self.has_timed_out.unwrap_or_else(|| self.began.elapsed() >= Self::TIMEOUT_MIN) {
+            self.shared.counters().timed_out_heartbeats += 1;
+        }
     }
 }
 
