@@ -1,5 +1,6 @@
 //! Back-pressure: when a connection takes its next request, what it waits for, and how its session lives meanwhile.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Buf;
@@ -10,7 +11,7 @@ use super::client::{Client, Stage};
 use super::delays::Stalls;
 use super::long_list::UnsentResponse;
 use super::memory::Granted;
-use crate::watch::WatchType;
+use crate::watch::{WATCHED_BYTES, WatchType, listed_bytes};
 use crate::wire::{FrameError, Frames, Identity};
 
 /// Bytes that are read from a client even while no request of it may be taken: its pings stand among them, and every
@@ -185,9 +186,16 @@ impl Client {
     pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, WatchType)>) -> bool {
         let limit = self.shared.options.watch_bytes;
         let least = self.uncharged(WATCH_BYTES_MIN);
+        // All watches of a path share its memory. Only a recursive one adds to it.
+        let shared_type =
+            |watch_type: WatchType| if watch_type == WatchType::Recursive { watch_type } else { WatchType::Data };
+        let watches: BTreeSet<_> =
+            watches.into_iter().map(|(path, watch_type)| (path, shared_type(watch_type))).collect();
+        // The request itself counts. Otherwise watches that fit one by one would not fit in the batches of a reconnect.
+        let listed: usize = watches.iter().map(|(path, _)| WATCHED_BYTES + listed_bytes(path)).sum();
         let mut present = self.watches();
         let own = present.bytes();
-        present.omits_paths = own > least / 3 && self.watch_account.is_scarce(limit);
+        present.omits_paths = own + listed > least / 3 && self.watch_account.is_scarce(limit, listed);
         let more: usize = watches.into_iter().map(|(path, watch_type)| present.growth(path, watch_type)).sum();
         drop(present);
         let left = self.watch_account.left(limit).saturating_sub(more);

@@ -59,10 +59,10 @@ impl WatchAccount {
         }
     }
 
-    /// Whether this address, or all together, use more than a third of their limit.
-    pub(super) fn is_scarce(&self, limit: usize) -> bool {
-        self.bytes.load(Ordering::Relaxed) > limit / 3
-            || self.memory.all.load(Ordering::Relaxed) > self.memory.total(limit) / 3
+    /// Whether this address, or all together, would exceed a third of their limit with `more` bytes.
+    pub(super) fn is_scarce(&self, limit: usize, more: usize) -> bool {
+        self.bytes.load(Ordering::Relaxed) + more > limit / 3
+            || self.memory.all.load(Ordering::Relaxed) + more > self.memory.total(limit) / 3
     }
 
     /// The key that leaves this address less room.

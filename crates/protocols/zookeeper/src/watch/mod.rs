@@ -102,7 +102,7 @@ impl SubscriptionChange {
 pub(crate) const WATCHED_BYTES: usize = 96;
 
 /// The memory of a path that is kept whole. The allocator rounds its length up.
-fn listed_bytes(path: &str) -> usize {
+pub(crate) fn listed_bytes(path: &str) -> usize {
     64 + path.len() + path.len() / 8
 }
 

@@ -14,6 +14,7 @@ use crate::client::{
 
 const MULTI_READ: i32 = 22;
 const SET_WATCHES: i32 = 101;
+const SET_WATCHES2: i32 = 105;
 const SYSTEM_ERROR: i32 = -1;
 const MARSHALLING_ERROR: i32 = -5;
 const NO_NODE: i32 = -101;
@@ -208,7 +209,7 @@ fn watches_take_no_more_memory_than_their_limit() {
     // The front end runs on this thread.
     let allocated = allocation_counter::measure(|| {
         runtime.block_on(async {
-            assert_eq!(greedy.call(SET_WATCHES, &set_watches(0..2500)).await.code, 0);
+            assert_eq!(greedy.call(SET_WATCHES, &set_watches(0..1800)).await.code, 0);
             while greedy.call(EXISTS, &with_watch(&format!("/other/{watches}"), true)).await.code == NO_NODE {
                 watches += 1;
                 assert!(watches < 5000, "no watch is refused");
@@ -259,6 +260,19 @@ async fn the_memory_limits_new_sessions_and_no_resumed_one() {
     third.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
     assert_eq!(third.rest().await, b"");
     assert_eq!(member.resume(first.session, first.password).await.session, first.session);
+}
+
+/// With listed paths, or with each path counted twice, these watches would exceed the limit.
+#[tokio::test]
+async fn watches_that_fit_one_by_one_also_fit_in_one_request() {
+    let member = Member::start(ZooKeeperOptions { watch_bytes: MIB / 4, ..ZooKeeperOptions::default() }).await;
+    let names = (0..1200).flat_map(|number| buffer(format!("/{number:0100}").as_bytes()));
+    let list: Vec<u8> = 1200_u32.to_be_bytes().into_iter().chain(names).collect();
+    // The paths have watches for their creation, and persistent ones.
+    let request = [&[0; 12][..], &list, &[0; 4], &list, &[0; 4]].concat();
+    let mut client = member.client().await;
+    assert_eq!(client.call(SET_WATCHES2, &request).await.code, 0);
+    assert_eq!(member.reports.answer("wchs").unwrap()["num_paths"], 1200);
 }
 
 /// Nodes and limits are a fortieth of 40,000 nodes and of the limits that follow from 1 GiB.
