@@ -53,7 +53,7 @@ settings::section! {
         /// Maximum number of applications. The Nacos services of all namespaces count too.
         applications: u64 = 200_000 => Count(1, 100_000_000);
         /// Maximum number of instances of one application.
-        instances_per_application: u64 = 50_000 => Count(1, 1_000_000);
+        instances_per_application: u64 = 10_000 => Count(1, 1_000_000);
         /// Maximum size of the metadata of an instance, keys and values together.
         metadata_bytes: usize = 32 << 10 => Bytes(KIB, 128 * KIB);
     }

@@ -182,6 +182,15 @@ fn encode(state: &State, service: &ServiceName, clusters: &str, healthy_only: bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Settings;
+
+    #[test]
+    fn the_list_of_a_full_service_fits_into_a_message_of_the_java_client() {
+        const INSTANCE_BYTES: u64 = 350;
+        const MESSAGE_BYTES: u64 = 10 << 20;
+        let instances = Settings::default().naming.limits().service_instances;
+        assert!(instances * INSTANCE_BYTES <= MESSAGE_BYTES, "{instances} instances do not fit");
+    }
 
     #[test]
     fn the_cache_stays_within_its_limit() {

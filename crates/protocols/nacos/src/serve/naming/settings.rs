@@ -15,7 +15,7 @@ settings::section! {
         /// Maximum number of services in all namespaces.
         services: u64 = 200_000 => Count(1, 100_000_000);
         /// Maximum number of instances of one service.
-        instances_per_service: u64 = 50_000 => Count(1, 1_000_000);
+        instances_per_service: u64 = 10_000 => Count(1, 1_000_000);
         /// Maximum number of ephemeral instances of one gRPC connection.
         instances_per_connection: u64 = 100_000 => Count(1, 1_000_000);
         /// Maximum size of the metadata of an instance, a service or a cluster, keys and values together.
