@@ -38,6 +38,9 @@ const TOKEN_PREFIX: &str = "Bearer ";
 /// The factor by which the memory for a reply grows when it was too little.
 const REPLY_GROWTH: usize = 8;
 
+/// Long work waits this many request timeouts for a place. Clients that start together queue behind downloads of many seconds.
+const PLACE_TIMEOUTS: u32 = 10;
+
 /// How often a member looks whether accounts changed.
 const ACCOUNTS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -283,12 +286,12 @@ impl Shared {
     /// Does what takes long on a thread of its own, once one of the places for such work is free.
     ///
     /// # Errors
-    /// `too many requests`, if none is for as long as any request may take.
+    /// `too many requests`, if none is free within [`PLACE_TIMEOUTS`] times `limits.request_timeout`.
     pub(crate) async fn spawn_background<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<oneshot::Receiver<T>, Status> {
-        let time_limit = self.handle.limits().request_timeout;
+        let time_limit = self.handle.limits().request_timeout.saturating_mul(PLACE_TIMEOUTS);
         let limit = self.options.max_large_ranges as u64;
         let place = tokio::select! {
             biased;

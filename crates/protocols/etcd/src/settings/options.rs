@@ -50,7 +50,7 @@ settings::section! {
         leaderless_grace: Duration = seconds(3) => Time(milliseconds(100), seconds(600));
         /// Ranges with more keys are large: they run on their own thread and delay no small request.
         range_inline_keys: usize = 1000 => Count(1, 1_000_000);
-        /// Maximum number of concurrent large ranges, snapshots and hashes. Further ones wait up to `limits.request_timeout`.
+        /// Maximum number of concurrent large ranges, snapshots and hashes. Further ones wait up to ten times `limits.request_timeout`.
         max_large_ranges: usize = 32 => Count(1, 400);
         /// Time after which an unread large response or a half-sent large request is cancelled, if others wait for its thread or memory.
         unread_timeout or "unread_patience": Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));

@@ -127,6 +127,7 @@ async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
     let live = TestServer::start_with(options, limits).await;
     within(live.member.handle().until_caught_up()).await;
     let one = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
+    let began = tokio::time::Instant::now();
     let refused = [
         within(live.kv().range_stream(one.clone())).await.unwrap_err(),
         within(live.kv().range(one)).await.unwrap_err(),
@@ -136,6 +137,7 @@ async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
         assert_eq!((status.code(), status.message()), (Code::ResourceExhausted, "etcdserver: too many requests"));
         assert_eq!(status.metadata().get("conclave-limit").unwrap(), "etcd.max_large_ranges = 0");
     }
+    assert!(began.elapsed() >= Duration::from_secs(3), "each call waits for ten request timeouts");
     live.stop().await;
 }
 
