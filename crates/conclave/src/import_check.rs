@@ -145,6 +145,10 @@ fn add_memory(text: &str, member: &str, needs: &[Need], lines: &mut BTreeMap<Str
 
 /// The configuration of a file in which these values replace its own.
 fn with_lines(text: &str, member: &str, lines: &BTreeMap<String, String>) -> anyhow::Result<Configuration> {
+    Ok(config::parse(Path::new("the changed file"), &text_with_lines(text, member, lines)?)?.configuration)
+}
+
+fn text_with_lines(text: &str, member: &str, lines: &BTreeMap<String, String>) -> anyhow::Result<String> {
     // The parser's error would quote the line, which may hold a secret.
     let mut file: Table = text.parse().ok().context("the file is not strict TOML")?;
     file.insert("member".to_owned(), Value::String(member.to_owned()));
@@ -154,7 +158,7 @@ fn with_lines(text: &str, member: &str, lines: &BTreeMap<String, String>) -> any
             stated.extend(values);
         }
     }
-    Ok(config::parse(Path::new("the changed file"), &file.to_string())?.configuration)
+    Ok(file.to_string())
 }
 
 fn as_toml(lines: &BTreeMap<String, String>) -> String {
@@ -176,7 +180,8 @@ mod tests {
             "ensemble = 'e'\ndata = 'd'\n[[members]]\nid = 1\nname = 'm1'\npeer = '127.0.0.1:1'\nadmin = '127.0.0.1:2'\n\
              {name} = '127.0.0.1:3'\n[limits]\nmemory_bytes = '256MiB'\n"
         );
-        let configuration = with_lines(&text, "m1", lines).unwrap();
+        let text = text_with_lines(&text, "m1", lines).unwrap();
+        let configuration = config::parse(Path::new("m1.toml"), &text).unwrap().configuration;
         assert_eq!(configuration.excess(), None);
         (compare(name, &text, &configuration, &mut survey), survey.problems.len())
     }
