@@ -41,7 +41,17 @@ impl Pods {
         let mut pods = Pods { processes: [None, None, None], admin, etcd, configuration, folder };
         (0..3).for_each(|pod| pods.launch(pod));
         (0..3).for_each(|pod| pods.write_at(pod));
+        (0..3).for_each(|pod| pods.wait_for_peers(pod));
         pods
+    }
+
+    /// A write proves only the link to the leader. Without a link, a member takes a slow peer for a stopped one.
+    fn wait_for_peers(&self, pod: usize) {
+        wait_until("links to both peers", || {
+            let report = status(&self.admin[pod])?;
+            let mut members = report["members"].as_array()?.iter();
+            members.all(|member| member["id"] == report["id"] || member["connected"] == true).then_some(())
+        });
     }
 
     /// Writes the files of a mounted `ConfigMap`.

@@ -147,7 +147,13 @@ fn open_steps_are_a_problem_without_a_metric_or_an_exit_code() {
     let member = SecureMember::start();
     let status = member.wait_for_status(&["has all rights: 2 (etcd, zookeeper)", "Set an ACL"]);
     assert!(!status.contains("No open problems"), "{status}");
-    assert!(conclave().args(["status", "--admin", member.address("admin")]).output().unwrap().status.success());
+    // The command gives a member only 2 seconds.
+    let ended = wait_until("a status that reaches the member", || {
+        let ended = conclave().args(["status", "--admin", member.address("admin")]).output().unwrap();
+        let has_missed = String::from_utf8_lossy(&ended.stderr).contains("no member reachable");
+        (!has_missed).then_some(ended)
+    });
+    assert!(ended.status.success(), "{ended:?}");
     assert!(!http_request(member.address("admin"), "GET /metrics", "").unwrap().contains("open_steps"));
 }
 

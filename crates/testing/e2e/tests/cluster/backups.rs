@@ -57,10 +57,12 @@ fn stand_in(status: String, code: u16, backup: Vec<u8>) -> String {
     std::thread::spawn(move || {
         for mut stream in listener.incoming().map(Result::unwrap) {
             let head: Vec<String> =
-                BufReader::new(&stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-            let (code, body) = if head[0].contains("/status") { (200, status.as_bytes()) } else { (code, &backup[..]) };
-            write!(stream, "HTTP/1.0 {code} X\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
-            stream.write_all(body).unwrap();
+                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+            let Some(line) = head.first() else { continue };
+            let (code, body) = if line.contains("/status") { (200, status.as_bytes()) } else { (code, &backup[..]) };
+            // After a stall, the client may have given up.
+            let _ = write!(stream, "HTTP/1.0 {code} X\r\nContent-Length: {}\r\n\r\n", body.len());
+            let _ = stream.write_all(body);
         }
     });
     address
@@ -213,6 +215,13 @@ fn a_restore_passes_the_revisions_of_loads_and_of_earlier_restores() {
 
 /// Runs the program with these bytes in a pipe. Returns its output, or its errors if it fails.
 fn piped(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
+    test_kit::wait_until("a run that gets the member's status in time", || match piped_once(arguments, input) {
+        Err(errors) if errors.contains("timed out after 2s") => Err(errors),
+        outcome => Ok(outcome),
+    })
+}
+
+fn piped_once(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(binary());
     command.args(arguments).current_dir(folder.path()).env("TMPDIR", folder.path());
@@ -231,7 +240,7 @@ fn piped(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
 
 #[test]
 fn a_backup_goes_through_pipes_and_a_cut_one_changes_nothing() {
-    let mut ensemble = Ensemble::start(1).unwrap();
+    let mut ensemble = Ensemble::start_with(1, &["limits.request_timeout=60s"]).unwrap();
     let member = ensemble.members()[0].clone();
     let value = || etcdctl(&member.etcd, &["get", "key", "--print-value-only"], "").unwrap_or_default();
     etcdctl(&member.etcd, &["put", "key", "saved"], "").unwrap();
@@ -268,7 +277,7 @@ fn a_backup_goes_through_pipes_and_a_cut_one_changes_nothing() {
 
 #[test]
 fn a_save_to_standard_output_fails_for_a_bad_backup_a_closed_pipe_and_a_terminal() {
-    let ensemble = Ensemble::start(1).unwrap();
+    let ensemble = Ensemble::start_with(1, &["limits.request_timeout=60s"]).unwrap();
     let member = &ensemble.members()[0];
     let save = ["snapshot", "save", "-", "--admin", &member.admin];
     let backup = piped(&save, b"").unwrap();

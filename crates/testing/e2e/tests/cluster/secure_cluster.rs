@@ -3,6 +3,7 @@
 
 use conclave_e2e::process::CommandOutput;
 use conclave_e2e::{kafka, rocketmq_jars, tool};
+use test_kit::wait_until;
 
 use crate::machines::{HOSTS, Machines, TIMED_OUT};
 use crate::manual::blocks;
@@ -39,7 +40,10 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     assert!(setup.lines().count() <= 5, "a secure cluster takes at most five commands:\n{setup}");
     let mut printed = machines.succeeds(setup);
     // The last script waits only for a quorum.
-    shows(&wait_for_status(&machines, "1 voter may fail"), &["A STRANGER CAN", OPEN_STEPS]);
+    wait_until("a status with the open steps", || {
+        let status = wait_for_status(&machines, "1 voter may fail");
+        if status.contains("A STRANGER CAN") && status.contains(OPEN_STEPS) { Ok(()) } else { Err(status) }
+    });
     // Later shells begin where the page goes on.
     machines.succeeds("mv clients/* .; ln -s $HOME/authorities ../authorities");
     let (early, late) =
@@ -139,11 +143,15 @@ fn a_command_without_the_ca_sends_no_password() {
     let account = "--admin 10.0.0.1:7281 --credentials operator.credentials";
     let commands = ["status", "snapshot save leaked", "member remove m9", "why etcd", "console", "upgrade finish"];
     for command in commands {
-        let printed = machines.succeeds(&format!(
-            "strace -f -s 4096 -e trace=write,writev,sendto,sendmsg -o trace conclave {command} {account} 2>&1 || true; cat trace"
-        ));
-        shows(&printed, &["GET /status", "has TLS, so the password was not sent", "--admin-ca"]);
-        assert!(!printed.contains("Basic "), "{command}:\n{printed}");
+        let strace = "strace -f -s 4096 -e trace=write,writev,sendto,sendmsg -o trace";
+        let script = format!("{strace} conclave {command} {account} 2>&1 || true; cat trace");
+        // After a stall or in an election, a command gives up before it needs the password.
+        let printed = wait_until("the refusal to send the password", || {
+            let printed = machines.succeeds(&script);
+            assert!(!printed.contains("Basic "), "{command}:\n{printed}");
+            if printed.contains("--admin-ca") { Ok(printed) } else { Err(printed) }
+        });
+        shows(&printed, &["GET /status", "has TLS, so the password was not sent"]);
     }
 }
 
