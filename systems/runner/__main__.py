@@ -23,18 +23,21 @@ def run(name: str, variant: str) -> str:
             print(f"  not run: the runner has no original server of {system.protocol}")
             return "not run"
         packages += ORIGINALS[system.protocol].packages
+    folder = RUNS / f"{name}-{variant}"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    result = folder / "result.json"
+    # A failed installation or an interruption must not leave an earlier pass on the page.
+    result.write_text(json.dumps(Result(version=system.version, has_passed=False, steps=[])))
     try:
         for package in packages:
             package.install()
     except RuntimeError as error:
         print(f"  {error}")
         return "failed"
-    folder = RUNS / f"{name}-{variant}"
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
     began = time.monotonic()
     has_passed, steps = isolated.run(name, variant, folder)
-    (folder / "result.json").write_text(json.dumps(Result(version=system.version, has_passed=has_passed, steps=steps)))
+    result.write_text(json.dumps(Result(version=system.version, has_passed=has_passed, steps=steps)))
     seconds = time.monotonic() - began
     if not has_passed:
         print(f"  {seconds:4.0f} s  FAILED, the logs are in {folder}", flush=True)

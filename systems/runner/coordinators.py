@@ -148,5 +148,5 @@ class Sentinel(Coordinator):
         return "PONG" in call(REDIS / "redis-cli", "-p", PORTS["sentinel"] + server, "PING")
 
 
-# No registry has the server of Nacos.
+# None of our registries has the server of Nacos.
 ORIGINALS: dict[str, type[Coordinator]] = {"etcd": Etcd, "zookeeper": ZooKeeper, "sentinel": Sentinel}

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypedDict
 
 from .coordinators import ORIGINALS, Conclave
-from .processes import call, write
+from .processes import call
 from .trial import System, Trial
 
 TESTS = Path(__file__).resolve().parent.parent / "tests"
@@ -20,6 +20,8 @@ DEFAULT = "default"
 ORIGINAL = "original"
 
 TRIAL_SECONDS_MAX = 1800
+
+LAST_STEP = "the coordinator is healthy"
 
 
 class Result(TypedDict):
@@ -62,12 +64,10 @@ def main(name: str, variant: str) -> None:
     else:
         memory = {} if variant == DEFAULT else {"limits.memory_bytes": variant}
         trial = Trial(system, Conclave({**system.settings, **memory}))
-    try:
-        steps(trial)
-        trial.check_coordinator()
-        print(f"          a server of {trial.coordinator.title} used at most {trial.peak_bytes >> 20} MiB")
-    finally:
-        write("steps.json", json.dumps(trial.steps))
+    steps(trial)
+    trial.step(LAST_STEP)
+    trial.check_coordinator()
+    print(f"          a server of {trial.coordinator.title} used at most {trial.peak_bytes >> 20} MiB")
 
 
 if __name__ == "__main__":

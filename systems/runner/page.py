@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from .coordinators import ORIGINALS
-from .isolated import DEFAULT, ORIGINAL, TESTS, Result, load, names
+from .isolated import DEFAULT, LAST_STEP, ORIGINAL, TESTS, Result, load, names
 
 SYSTEMS = TESTS.parent
 ROOT = SYSTEMS.parent
@@ -60,7 +60,7 @@ def trials(protocol: str, results: dict[str, dict[str, Result]]) -> str:
         if system.protocol != protocol:
             continue
         current = {variant: result for variant, result in of_system.items() if result["version"] == system.version}
-        steps = current[DEFAULT]["steps"] if DEFAULT in current else []
+        steps = [step for step in current[DEFAULT]["steps"] if step != LAST_STEP] if DEFAULT in current else []
         verdicts = [verdict(current.get(variant)) for variant in variants]
         settings = ", ".join(f"`{key} = {json.dumps(value)}`" for key, value in system.settings.items())
         rows.append([f"[{system.title}](../systems/tests/{name}.py)", system.version, "; ".join(steps), *verdicts, settings or "none"])

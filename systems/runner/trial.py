@@ -1,5 +1,6 @@
 """One run of one system: its description, its steps, and the faults of its coordinator."""
 
+import json
 import re
 import time
 from collections.abc import Mapping
@@ -7,7 +8,7 @@ from dataclasses import dataclass, field
 
 from .coordinators import SERVERS, Conclave, Coordinator, address
 from .packages import Package
-from .processes import http
+from .processes import http, write
 
 
 @dataclass(frozen=True)
@@ -39,6 +40,7 @@ class Trial:
         """Begins a step. The page "Systems" lists these few words."""
         print(f"  {time.monotonic() - self._began:4.0f} s  {description}", flush=True)
         self.steps.append(description)
+        write("steps.json", json.dumps(self.steps))
 
     def kill_leader(self) -> None:
         """Kills the coordinator's leader, and waits for the next one. The server stays dead until the next such call."""

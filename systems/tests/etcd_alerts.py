@@ -81,7 +81,7 @@ def usual_work(trial):
 
 
 def no_fault(trial, prometheus, queries):
-    trial.step("calls, waits for a lock, cancelled watches and a handover raise no alert")
+    trial.step("calls, waits for a lock, cancelled watches and a handover raise no lasting alert")
     leader = trial.coordinator.leader()
     successor = post(trial.addresses[leader - 1], "maintenance/status")["header"]["member_id"]
     post(trial.addresses[leader], "maintenance/transfer-leadership", targetID=successor)

@@ -6,7 +6,7 @@ from base64 import b64encode
 from runner import System, http
 from runner.neighbour import neighbour
 
-SYSTEM = System("The large reads of APISIX and confd", "–", "etcd", [])
+SYSTEM = System("Large reads like those of APISIX and confd", "–", "etcd", [])
 
 ROUTES = 10_000
 ROUTE_BYTES = 10_000

@@ -133,6 +133,7 @@ def diverged_member(trial, prometheus):
         http(f"http://{follower}/debug/damage", method="POST")
     except HTTPError as error:
         assert error.code == 404, error
+        print("          MetadataErrors is not tested: that needs CONCLAVE_PROFILE=dev")
         return
     trial.step("for a member whose state differs")
     configurations = f"http://{address('nacos', trial.coordinator.leader())}/nacos/v1/cs/configs"

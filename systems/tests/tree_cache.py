@@ -26,7 +26,7 @@ def run(trial):
     server = client.ask("server")
     trial.kill_server(trial.addresses.index(server))
     trial.coordinator.wait_until_ready()
-    wait_for("another server", lambda: client.ask("server") != server)
+    wait_for("another server", lambda: client.ask("server") in set(trial.addresses) - {server})
 
     trial.step("a change of each node reaches the cache")
     with neighbour(trial):
