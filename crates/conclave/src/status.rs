@@ -2,7 +2,7 @@
 //! quorum. Knows no protocol by name.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod text;
 
 use std::collections::BTreeMap;

@@ -18,20 +18,26 @@ pub(super) async fn ask(sources: &[Source]) -> Vec<Report> {
     asked.join_all().await.into_iter().flatten().collect()
 }
 
-/// Asks until the reports are as wanted or the limit has passed, and returns the last ones.
+/// Asks until the reports are as wanted or the limit has passed, and returns the last ones. Reports with a quorum go first.
 pub(super) async fn ask_until(
     sources: &[Source],
     limit: Duration,
     are_wanted: impl Fn(&[Report]) -> bool,
 ) -> Vec<Report> {
     let deadline = Instant::now() + limit;
+    let mut reports = Vec::new();
     loop {
-        let reports = ask(sources).await;
+        reports = decisive(reports, ask(sources).await);
         if are_wanted(&reports) || Instant::now() >= deadline {
             return reports;
         }
         sleep(PAUSE).await;
     }
+}
+
+/// A round that meets a stall or an election must not hide a quorum: without one, the check lets any upgrade pass.
+fn decisive(earlier: Vec<Report>, later: Vec<Report>) -> Vec<Report> {
+    if have_quorum(&earlier) && !have_quorum(&later) { earlier } else { later }
 }
 
 pub(super) fn have_quorum(reports: &[Report]) -> bool {
@@ -49,4 +55,19 @@ pub(super) fn is_healthy(id: u64, reports: &[Report]) -> bool {
 /// Whether a quorum is left when one of the healthy voters stops. With fewer than three voters no wait would help, so any may stop.
 pub(super) fn one_may_stop(healthy: usize, voters: usize) -> bool {
     voters < 3 || healthy > voters / 2 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::tests::report;
+
+    #[test]
+    fn a_later_round_hides_no_quorum() {
+        let round = |id, can_commit| vec![Report { can_commit, ..report(id, &[]) }];
+        assert_eq!(decisive(round(1, true), Vec::new()), round(1, true));
+        assert_eq!(decisive(round(1, true), round(2, false)), round(1, true));
+        assert_eq!(decisive(round(1, true), round(2, true)), round(2, true));
+        assert_eq!(decisive(round(1, false), round(2, false)), round(2, false));
+    }
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::*;
 
 /// The status of a member of the first version. m2 leads, and the members in `connected` reach each other.
-fn report(id: u64, connected: &[u64]) -> Report {
+pub(crate) fn report(id: u64, connected: &[u64]) -> Report {
     let has_quorum = connected.len() > 1;
     let member = |other: u64| {
         json!({
