@@ -37,7 +37,8 @@ impl SampleClient for Client {
             vec![post("user/add", &root(password)), grant, post("enable", "{}")]
         };
         let request = |password: &str| post("authenticate", &root(password));
-        Some(SampleLogin { file: None, is_reloaded: false, settings: &[], setup, request })
+        // Hashes have a low priority. At the usual cost, a busy machine checks too few guesses to slow them down.
+        Some(SampleLogin { file: None, is_reloaded: false, settings: &["etcd.bcrypt_cost=4"], setup, request })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {

@@ -54,7 +54,12 @@ impl SampleClient for Client {
                 &format!("username=nacos&password={password}"),
             )
         };
-        Some(SampleLogin { is_reloaded: false, ..SampleLogin::of_file("nacos.admin_password_file", "", request) })
+        // Hashes have a low priority. At the usual cost, a busy machine checks too few guesses to slow them down.
+        Some(SampleLogin {
+            is_reloaded: false,
+            settings: &["nacos.password_cost=4"],
+            ..SampleLogin::of_file("nacos.admin_password_file", "", request)
+        })
     }
 
     fn send(&mut self, sample: Sample<'_>, output: &mut Vec<u8>) {
