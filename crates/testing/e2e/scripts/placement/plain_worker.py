@@ -14,7 +14,8 @@ TTL = 10  # seconds
 
 def work(shard: str, epoch: int) -> None:
     """Does one piece of the job, in less than half of the TTL. The epoch is the fencing token."""
-    print(f"{name} works on {shard} in epoch {epoch}", flush=True)
+    # Workers share the log. An unbuffered Python would write the end of the line separately.
+    print(f"{name} works on {shard} in epoch {epoch}\n", end="", flush=True)
 
 
 def renew_lease() -> None:
