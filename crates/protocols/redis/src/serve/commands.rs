@@ -186,7 +186,8 @@ impl Shared {
     }
 
     async fn watch(&self, client: &Client, database: Database, transaction: &mut Transaction, keys: &[Bytes]) -> Value {
-        let (member, max_bytes) = (&client.member, self.settings.request_bytes());
+        let member = &client.member;
+        let max_bytes = self.settings.request_bytes();
         match barrier(member, Operation::new("watch").on(&keys[0])).await {
             Ok(view) => transaction.watch(database, keys, view.revision(), max_bytes, member.share()),
             Err(failure) => transaction.lose_watch(refusal(&failure)),

@@ -199,7 +199,8 @@ pub(super) fn registration(
     client: String,
     source: Source,
 ) -> Result<Register, Error> {
-    let (settings, limit) = (&shared.settings, shared.settings.request_bytes());
+    let settings = &shared.settings;
+    let limit = settings.request_bytes();
     if sent.get().len() > limit {
         return Err(Error::TooLarge(format!(
             "the instance has more than eureka.max_request_bytes = {limit}: raise it"
