@@ -3,11 +3,14 @@
 //! Its row is replicated, and the leader runs it. A copy at the old servers is an HTTP instance, so it outlasts the leader's
 //! connections. A failed read changes nothing. Knows no client's connection.
 
+mod accounts;
+mod configs;
 mod data;
 mod forward;
 mod instances;
 pub(crate) mod pages;
 mod plan;
+mod services;
 #[cfg(test)]
 mod tests;
 
