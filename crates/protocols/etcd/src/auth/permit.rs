@@ -201,6 +201,8 @@ fn interval(key: &Bytes, range_end: &Bytes) -> Interval {
 fn granted(state: &State, user: &StoredUser, access: Access) -> Vec<Interval> {
     let roles = user.roles.iter().filter_map(|name| accounts::role(state, name));
     let permissions = roles.flat_map(|role| role.key_permission).filter(|permission| allows(permission, access));
+    // etcd before 3.4.25 and 3.5.8 stores a permission with an empty key, and an import brings it. In etcd it grants nothing.
+    let permissions = permissions.filter(|permission| !permission.key.is_empty());
     let mut intervals: Vec<Interval> =
         permissions.map(|permission| interval(&permission.key, &permission.range_end)).collect();
     intervals.sort();
@@ -281,6 +283,18 @@ mod tests {
             let each = !wanted.is_empty() && probes.iter().filter(|probe| wanted.contains(probe)).all(holds);
             prop_assert_eq!(covered(&intervals, &start, &end), each);
         }
+    }
+
+    #[test]
+    fn an_imported_permission_with_an_empty_key_grants_nothing() {
+        let mut state = State::new(crate::tables::TABLES);
+        let valid = Permission { key: "a".into(), range_end: "b".into(), ..everything() };
+        let role = crate::wire::authpb::Role { name: "old".into(), key_permission: vec![everything(), valid] };
+        let mut transaction = state.begin(0);
+        accounts::put_role(&mut transaction, "old", &role);
+        transaction.finish();
+        let user = StoredUser { roles: vec!["old".to_owned()], ..StoredUser::default() };
+        assert_eq!(granted(&state, &user, Access::Write), [(Bytes::from("a"), Some(Bytes::from("b")))]);
     }
 
     #[test]
