@@ -123,6 +123,7 @@ fn check(parts: &[Part<'_>], report: &LoadReport, may_replace: bool) -> anyhow::
             may_replace || !present.holds_data,
             "the cluster has data of {name}: add --replace to replace them. Nothing was changed"
         );
+        load::check_row_sizes(source, report.request_bytes).map_err(Error::msg)?;
         check_room(&report, name, present, source)?;
         report.state_bytes = (report.state_bytes + loaded.bytes).saturating_sub(present.bytes + present.staged_bytes);
     }

@@ -139,6 +139,15 @@ const REMOVE: u8 = 2;
 const ONLY: u8 = 3;
 const COUNT: u8 = 4;
 
+/// Bytes from which on a batch is full.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// A key for an error. A long one is cut.
+pub(super) fn shown_key(key: &[u8]) -> String {
+    let text = String::from_utf8_lossy(&key[..key.len().min(1024)]);
+    text.escape_debug().to_string()
+}
+
 /// Changes for one request.
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -157,6 +166,13 @@ impl Batch {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.edits.len()
+    }
+
+    /// Whether a row of this size belongs into the next batch. A large row goes alone, because `limits.request_bytes` may
+    /// leave little room beside it.
+    #[must_use]
+    pub fn is_full_for(&self, row_bytes: usize) -> bool {
+        !self.edits.is_empty() && self.edits.len().max(row_bytes) >= BATCH_BYTES
     }
 
     /// Puts a row with these numbers.

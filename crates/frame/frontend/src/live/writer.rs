@@ -8,7 +8,7 @@ use node::ProtocolId;
 use tokio::time::sleep;
 
 use super::Target;
-use super::request::{Batch, ImportStatus, Reply, Request, RequestId, Task, UNREADABLE, WriteBatch};
+use super::request::{Batch, Edit, ImportStatus, Reply, Request, RequestId, Task, UNREADABLE, WriteBatch, shown_key};
 
 /// How long members may have no leader before an importer gives up. Its position is not lost.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
@@ -94,7 +94,7 @@ impl ImportWriter {
             self.last.request += 1;
             let write =
                 WriteBatch { expected: self.present, id: self.last, revision, is_equal, position, edits: &batch.edits };
-            let request = Request { protocol: self.protocol, task: Task::Write(write) }.encode();
+            let request = Request { protocol: self.protocol, task: Task::Write(write.clone()) }.encode();
             let more = match self.ask(&request).await? {
                 Reply::Written { id, changed, first, more } => {
                     self.present = id;
@@ -110,7 +110,7 @@ impl ImportWriter {
                 Reply::Conflict(_) => {
                     return Err("another `conclave import follow` took over: run one at a time".to_owned());
                 }
-                Reply::Refused(why) => return Err(why),
+                Reply::Refused(why) => return Err(with_largest_row(why, &write)),
                 Reply::Status(_) => return Err(UNREADABLE.to_owned()),
             };
             if !more {
@@ -121,6 +121,19 @@ impl ImportWriter {
 
     async fn ask(&self, request: &Bytes) -> Result<Reply, String> {
         Reply::read(&until_answered(&*self.target, request).await?).ok_or(UNREADABLE.to_owned())
+    }
+}
+
+/// Adds the largest row to a refusal for size. The members refuse such a request without a look at its rows.
+fn with_largest_row(why: String, write: &WriteBatch<'_>) -> String {
+    let is_for_size = why.contains("limits.request_bytes") || why.contains("limits.change_bytes");
+    let rows = write.edits().into_iter().flatten().filter_map(|edit| match edit {
+        Edit::Row { key, value, .. } => Some((key.len() + value.len(), key)),
+        _ => None,
+    });
+    match rows.max() {
+        Some((bytes, key)) if is_for_size => format!("{why}. The largest row has {bytes} bytes: {}", shown_key(key)),
+        _ => why,
     }
 }
 
@@ -139,5 +152,41 @@ pub(super) async fn until_answered(target: &dyn Target, request: &Bytes) -> Resu
             Err(_) => {}
         }
         sleep(PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::{LeaseId, RowNumbers, TableId};
+
+    use super::*;
+    use crate::BoxFuture;
+    use crate::live::NoAnswer;
+
+    /// Members that refuse each write for this reason.
+    struct Refusing(&'static str);
+
+    impl Target for Refusing {
+        fn submit(&self, request: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
+            let is_status = matches!(Request::read(&request), Some(Request { task: Task::Status, .. }));
+            let reply = if is_status { Reply::Status(None) } else { Reply::Refused(self.0.to_owned()) };
+            Box::pin(std::future::ready(Ok(reply.encode())))
+        }
+
+        fn print(&self, _: &str) {}
+    }
+
+    #[tokio::test]
+    async fn a_refusal_for_size_names_the_largest_row() {
+        let numbers = RowNumbers { created: 1, modified: 1, version: 1, lease: LeaseId::NONE };
+        let mut batch = Batch::new(ProtocolId(1));
+        batch.row(TableId(0x10), b"large", &[0; 95], numbers);
+        batch.row(TableId(0x10), b"small", &[], numbers);
+        for (why, added) in
+            [("limits.request_bytes = 9", ". The largest row has 100 bytes: large"), ("quota exceeded", "")]
+        {
+            let mut writer = ImportWriter::begin(Arc::new(Refusing(why)), ProtocolId(1)).await.unwrap();
+            assert_eq!(writer.write(&batch, 1, &[], false).await, Err(format!("{why}{added}")));
+        }
     }
 }

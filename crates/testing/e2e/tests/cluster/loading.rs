@@ -330,3 +330,20 @@ fn the_registry_of_a_backup_replaces_the_services_and_leaves_the_configurations(
     change("DELETE", web.to_owned());
     assert!(nacos.healthy_ports("web").unwrap().is_empty());
 }
+
+#[test]
+fn a_load_names_each_row_that_is_too_large_before_it_asks() {
+    let source = Ensemble::start_with(1, &["etcd.max_request_bytes=3MiB"]).unwrap();
+    let from = &source.members()[0];
+    // The keys `first`, `second` and `small`, in Base64.
+    for (key, length) in [("Zmlyc3Q=", 2_800_000), ("c2Vjb25k", 2_800_000), ("c21hbGw=", 4)] {
+        let put = json!({"key": key, "value": "A".repeat(length)});
+        wait_until("the put", || etcd(from, "kv/put", &put));
+    }
+    let backup = save(&source, "large");
+    let target = Ensemble::start(1).unwrap();
+    let errors = refused(&loading(&target.members()[0], &backup, "etcd", &[]));
+    for part in ["limits.request_bytes = 2097152: 2", " first: 2100", " second: 2100"] {
+        assert!(errors.contains(part), "{errors}");
+    }
+}

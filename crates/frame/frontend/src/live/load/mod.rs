@@ -34,7 +34,7 @@ pub use record::generation;
 pub(super) use request::audited;
 pub use request::begun_by;
 pub(super) use request::{is_essential, is_load};
-pub use send::{Loaded, Progress, Source, load, staged_bytes};
+pub use send::{Loaded, Progress, Source, check_row_sizes, load, staged_bytes};
 
 use super::{Stage, import_status};
 

@@ -12,6 +12,7 @@ use super::decide::GIVEN_UP;
 use super::record::{ROW_PREFIX_BYTES, StagedLease};
 use super::request::{Item, Report, Request};
 use crate::live::Target;
+use crate::live::request::shown_key;
 use crate::live::writer::until_answered;
 
 /// The pause between two questions for the progress of the leader.
@@ -19,6 +20,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Bytes of the rows in one request at most, unless it is a single row.
 const BATCH_BYTES: usize = 512 << 10;
+
+/// Oversized rows that the error names.
+const NAMED_MAX: usize = 20;
 
 /// What is loaded.
 #[derive(Clone, Copy)]
@@ -83,6 +87,41 @@ pub fn staged_bytes(source: &Source<'_>) -> u64 {
     let rows: u64 = source.tables.iter().map(|table| source.state.table_bytes(table.id)).sum();
     let leases = source.leases().count() * (StagedLease::BYTES + HEADER_BYTES);
     rows + source.rows() * (ROW_PREFIX_BYTES + HEADER_BYTES) as u64 + leases as u64
+}
+
+/// Checks that each row fits into a request. `request_bytes` is `limits.request_bytes` of the members.
+///
+/// # Errors
+/// The text names the rows that do not fit, and the limits that they need.
+pub fn check_row_sizes(source: &Source<'_>, request_bytes: usize) -> Result<(), String> {
+    let head_bytes = Request::Stage { run: 0, number: 0, items: &[] }.encode(source.protocol).len();
+    let mut item = Vec::new();
+    let mut named = Vec::new();
+    let mut count = 0_u64;
+    let mut largest = 0_usize;
+    for table in source.tables {
+        let mut rows = source.state.prefix(table.id, &[]);
+        while let Some((key, row)) = rows.next() {
+            item.clear();
+            Item::Row { table: table.id, key, row: source.sent(table, key, row)? }.write(&mut item);
+            let bytes = head_bytes + item.len();
+            if bytes > request_bytes {
+                count += 1;
+                largest = largest.max(bytes);
+                if named.len() < NAMED_MAX {
+                    named.push(format!("{} {}: {bytes} bytes", table.name, shown_key(key)));
+                }
+            }
+        }
+    }
+    if count == 0 {
+        return Ok(());
+    }
+    Err(format!(
+        "rows larger than limits.request_bytes = {request_bytes}: {count}\n{}\nOn all members, raise it to at least {largest}, and keep \
+         limits.change_bytes above twice that. Nothing was changed",
+        named.join("\n")
+    ))
 }
 
 /// Replaces the protocol's data in the ensemble. `request_bytes` is `limits.request_bytes` of the members.

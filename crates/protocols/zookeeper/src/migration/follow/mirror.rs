@@ -16,9 +16,6 @@ use crate::prepare::PROTOCOL;
 use crate::tables::quota::{self, Usage};
 use crate::tables::{NODES, QUOTAS, SESSIONS, SPECS, path, session_key};
 
-/// Bytes from which on an order is complete.
-const BATCH_BYTES: usize = 256 * 1024;
-
 /// Where a pass over all rows goes on.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cursor {
@@ -109,7 +106,7 @@ impl Mirror {
         let (mut batch, mut rows, mut to) = (Batch::new(PROTOCOL), 0, None);
         for row in self.rows(table, from) {
             let row = row?;
-            if batch.bytes() >= BATCH_BYTES {
+            if batch.is_full_for(row.key.len() + row.value.len()) {
                 to = Some(row.key);
                 break;
             }
@@ -243,7 +240,7 @@ struct Batches {
 impl Batches {
     /// Puts the row with this key, or removes it.
     fn put(&mut self, table: TableId, key: &[u8], row: Option<TableRow>) {
-        if self.last.bytes() >= BATCH_BYTES {
+        if self.last.is_full_for(key.len() + row.as_ref().map_or(0, |row| row.value.len())) {
             self.complete.push(std::mem::replace(&mut self.last, Batch::new(PROTOCOL)));
         }
         match row {

@@ -270,3 +270,28 @@ fn servers_are_named_as_in_their_configuration() {
         assert!(line.parse::<QuorumServer>().unwrap_err().contains("both ports"), "{line}");
     }
 }
+
+#[test]
+fn a_large_node_shares_its_request_with_no_other() {
+    let mut servers = Servers::new(1);
+    let mut mirror = Mirror::new(Replay::begin(servers.tree(), 0));
+    for (path, bytes, creations) in [("/a", 200_000, 1), ("/b", 1_000_000, 2), ("/c", 200_000, 3)] {
+        let data = vec![7; bytes];
+        let mut body = Writer::new();
+        body.string(path);
+        body.buffer(Some(&data));
+        Access::write_list(&[Access::world(permission::ALL)], &mut body);
+        body.boolean(false);
+        body.int(creations);
+        mirror.apply(servers.commit(7, 1, &body.finish()));
+    }
+    let mut batches = mirror.changes().unwrap();
+    let mut next = Some(Cursor::default());
+    while let Some(cursor) = next {
+        let part = mirror.part(&cursor).unwrap();
+        batches.push(part.batch);
+        next = part.next;
+    }
+    let largest = batches.iter().map(Batch::bytes).max().unwrap();
+    assert!((1_000_000..1_001_000).contains(&largest), "{largest}");
+}
