@@ -9,7 +9,7 @@ use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::etcd::server::RealServer;
 use conclave_e2e::fill::{Fill, fill as fill_keys};
-use conclave_e2e::process::{Process, send, wait_gone};
+use conclave_e2e::process::{Process, run, send, wait_gone};
 use conclave_e2e::zookeeper::live::{Finish, take_over};
 use conclave_e2e::zookeeper::server::classes;
 use conclave_e2e::{WAIT_TIMEOUT, admin, binary};
@@ -159,6 +159,41 @@ async fn clients_of_a_running_etcd_go_on_with_an_ensemble() {
     let missing: Vec<&String> = expected.iter().filter(|line| !found.contains(line)).collect();
     assert_eq!(missing, Vec::<&String>::new());
     new.stop().unwrap();
+}
+
+#[test]
+fn a_user_that_etcd_deletes_during_the_import_is_gone_without_a_finish() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = RealServer::start(folder.path()).unwrap();
+    for user in ["gone", "stays"] {
+        etcdctl(&old.address, &["user", "add", user, "--no-password"], "").unwrap();
+    }
+    let new = Ensemble::start_with(1, &["etcd.awaits_import=true"]).unwrap();
+    let member = &new.members()[0];
+    let mut follower = follow(&["etcd", "--endpoints", &old.address], &new);
+    follower.wait_for_line("end of the copy", |line| line.starts_with("following ")).unwrap();
+    etcdctl(&old.address, &["user", "delete", "gone"], "").unwrap();
+    follower.wait_for_line("copy of the users", |line| line.contains("changed users")).unwrap();
+    drop(follower);
+    well(&["import", "open", "etcd", "--new-history", "--admin", &member.admin]);
+    assert_eq!(wait_until("the users", || etcdctl(&member.etcd, &["user", "list"], "")), "stays\n");
+}
+
+#[test]
+fn keys_whose_users_were_not_copied_cannot_be_opened() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = RealServer::start(folder.path()).unwrap();
+    etcdctl(&old.address, &["put", "key", "secret"], "").unwrap();
+    etcdctl(&old.address, &["user", "add", "root", "--no-password"], "").unwrap();
+    let new = Ensemble::start_with(1, &["etcd.awaits_import=true"]).unwrap();
+    let member = &new.members()[0];
+    // The snapshot with the users has no folder.
+    let mut command = Command::new(binary());
+    command.args(["import", "follow", "etcd", "--endpoints", &old.address, "--admin", &member.admin]);
+    let failed = run(command.env("TMPDIR", folder.path().join("missing")), "").unwrap();
+    assert!(failed.errors.contains("TMPDIR"), "{}", failed.errors);
+    let reached = wait_until("the stage", || Some(stage(member, "etcd")).filter(|name| !name.is_empty()));
+    assert_eq!(reached, "none");
 }
 
 #[test]

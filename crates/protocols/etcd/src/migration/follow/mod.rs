@@ -24,7 +24,7 @@ mod source;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::live::{Batch, ImportWriter, Stage, Target};
@@ -59,6 +59,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// How often etcd is asked for its newest revision.
 const LOOK: Duration = Duration::from_secs(1);
+
+/// How often etcd is asked whether its users or roles have changed.
+const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Each copy of the users costs etcd a snapshot. The pause after it is this many times as long as the copy.
+const SNAPSHOT_PAUSE_FACTOR: u32 = 10;
 
 /// The place in the source.
 #[derive(Clone, PartialEq, Message)]
@@ -158,23 +164,42 @@ impl Follower {
         }
         let mut watch = source.watch(self.position.revision + 1).await?;
         let mut look = interval(LOOK);
+        // The users come before the keys: a copy with all keys can be opened, and without users it would demand no login.
+        if self.accounts.is_none() {
+            self.take_accounts(source).await?;
+        }
+        let mut accounts_due = Instant::now() + ACCOUNTS_INTERVAL;
         loop {
             // Changes come first, so that pages are read at a revision that etcd still has.
             self.take_waiting(source, &mut watch).await?;
+            if Instant::now() >= accounts_due {
+                accounts_due = self.refresh_accounts(source).await?;
+            }
             if let Some(from) = self.position.copied.clone() {
                 self.take_page(source, &mut watch, (&from, Step::Copy)).await?;
-            } else if self.accounts.is_none() {
-                self.take_accounts(source).await?;
             } else if finish {
                 return self.finish(source, &mut watch).await;
             } else {
                 tokio::select! {
                     events = watch.next() => self.take(source, events?).await?,
-                    _ = look.tick() => self.progress.head = source.head().await?,
+                    _ = look.tick() => self.progress.head.revision = source.revision().await?,
                 }
             }
             self.tell();
         }
+    }
+
+    /// Takes the users and roles again if etcd shows a change. Returns the time of the next check.
+    async fn refresh_accounts(&mut self, source: &Source) -> anyhow::Result<Instant> {
+        let mut pause = ACCOUNTS_INTERVAL;
+        let found = source.accounts().await?;
+        if self.accounts != Some(found) {
+            let begun = Instant::now();
+            self.take_accounts(source).await?;
+            self.import_writer.print("copied the changed users and roles");
+            pause = pause.max(begun.elapsed() * SNAPSHOT_PAUSE_FACTOR);
+        }
+        Ok(Instant::now() + pause)
     }
 
     /// Takes changes that are there already, but not all: under steady writes, pages would wait for ever.
@@ -198,7 +223,7 @@ impl Follower {
         self.learn_leases(source, events.iter().filter_map(|event| event.kv.as_ref())).await?;
         let mut batch = Batch::new(PROTOCOL);
         for event in &events {
-            if batch.bytes() >= rows::ORDER_BYTES {
+            if batch.is_full_for(event.encoded_len()) {
                 // A part of a revision is no place to go on from.
                 self.place(&std::mem::replace(&mut batch, Batch::new(PROTOCOL)), newest).await?;
             }

@@ -17,9 +17,6 @@ use crate::tables::{AUTH, KEYS, PROTOCOL};
 use crate::wire::mvccpb::event::EventType;
 use crate::wire::mvccpb::{Event, KeyValue};
 
-/// Bytes from which on an order is complete.
-pub(super) const ORDER_BYTES: usize = 256 * 1024;
-
 /// Keys of the first page. Later ones have as many as make a page of [`PAGE_BYTES`].
 pub(super) const FIRST_PAGE: i64 = 16;
 const PAGE_KEYS_MAX: i64 = 8192;
@@ -75,7 +72,7 @@ impl Follower {
         let (mut placed, mut bytes) = (WriteOutcome::default(), 0);
         let (mut begin, mut batch) = (from.to_vec(), Batch::new(PROTOCOL));
         for key in &keys {
-            if batch.bytes() >= ORDER_BYTES {
+            if batch.is_full_for(key.encoded_len()) {
                 bytes += batch.bytes();
                 self.place_part(&mut batch, (&begin, Some(&key.key)), step, &mut placed).await?;
                 begin = key.key.to_vec();
@@ -175,7 +172,7 @@ impl Follower {
         for &id in &ids {
             // One that ended just now is not known.
             let Some(&ttl_milliseconds) = self.leases.get(&id) else { continue };
-            if batch.bytes() >= ORDER_BYTES {
+            if batch.is_full_for(0) {
                 batch.only_leases(begin, Some(LeaseId(id)));
                 self.place(&std::mem::replace(&mut batch, Batch::new(PROTOCOL)), self.position.revision).await?;
                 begin = Some(LeaseId(id));

@@ -88,6 +88,8 @@ pub(super) struct MemberStatus {
 pub(super) struct Accounts {
     /// Counts the changes. etcd 3.4 does not tell it.
     revision: Option<u64>,
+    /// `auth enable` does not count as a change.
+    is_enabled: Option<bool>,
     users: Vec<String>,
     roles: Vec<String>,
 }
@@ -126,6 +128,12 @@ impl Source {
         let RangeResponse { header, count, .. } = self.range(all).await?;
         let header = header.unwrap_or_default();
         Ok(Head { cluster: header.cluster_id, revision: header.revision.unsigned_abs(), keys: count.unsigned_abs() })
+    }
+
+    /// The newest revision. Unlike [`Source::head`], it does not make etcd walk its whole index.
+    pub(super) async fn revision(&self) -> Asked<u64> {
+        let one = RangeRequest { key: UNBOUNDED.into(), count_only: true, ..RangeRequest::default() };
+        Ok(self.range(one).await?.header.unwrap_or_default().revision.unsigned_abs())
     }
 
     pub(super) async fn status(&self) -> Asked<MemberStatus> {
@@ -196,14 +204,15 @@ impl Source {
 
     pub(super) async fn accounts(&self) -> Asked<Accounts> {
         let mut client = client!(AuthClient, self);
-        let revision = match client.auth_status(self.0.request(AuthStatusRequest {})).await {
-            Ok(status) => Some(status.into_inner().auth_revision),
+        let status = match client.auth_status(self.0.request(AuthStatusRequest {})).await {
+            Ok(status) => Some(status.into_inner()),
             Err(status) if status.code() == Code::Unimplemented => None,
             Err(status) => return Err(status.into()),
         };
         let users = client.user_list(self.0.request(AuthUserListRequest {})).await?.into_inner().users;
         let roles = client.role_list(self.0.request(AuthRoleListRequest {})).await?.into_inner().roles;
-        Ok(Accounts { revision, users, roles })
+        let (revision, is_enabled) = status.map(|status| (status.auth_revision, status.enabled)).unzip();
+        Ok(Accounts { revision, is_enabled, users, roles })
     }
 
     /// Copies the whole database into a file: only there are the hashes of passwords.
