@@ -66,6 +66,33 @@ pub(crate) struct ListedApplication<'a> {
     pub(crate) instance: Vec<&'a RawValue>,
 }
 
+/// The name and the lease of a listed instance that [`read_nested`] refuses.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Outline {
+    instance_id: Option<String>,
+    host_name: Option<String>,
+    pub(crate) lease_info: Option<OutlinedLease>,
+}
+
+/// See [`Outline`].
+#[derive(Deserialize)]
+pub(crate) struct OutlinedLease {
+    #[serde(rename = "lastRenewalTimestamp")]
+    pub(crate) renewed_milliseconds: i64,
+    #[serde(rename = "durationInSecs", default)]
+    pub(crate) duration_seconds: u32,
+    #[serde(rename = "renewalIntervalInSecs", default)]
+    pub(crate) interval_seconds: u32,
+}
+
+impl Outline {
+    /// The ID for a report. It is empty if the instance has none.
+    pub(crate) fn id(&self) -> String {
+        excerpt(self.instance_id.as_deref().or(self.host_name.as_deref()).unwrap_or_default())
+    }
+}
+
 pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Error> {
     serde_json::from_slice(body).map_err(|error| Error::Syntax(excerpt(&error.to_string())))
 }

@@ -285,6 +285,18 @@ async fn the_leader_copies_living_instances_and_the_status_names_their_applicati
 }
 
 #[tokio::test]
+async fn the_status_names_an_unreadable_instance_only_while_it_lives() {
+    let (old, member) = Server::with_member(&[]).await;
+    let mut unreadable = version("unreadable", 1);
+    unreadable["ipAddr"] = json!("");
+    old.with(|old| old.listed = vec![unreadable]);
+    let problem = eventually("the problem", async || member.problem("instances_differ")).await;
+    assert_eq!(problem.subjects, ["A/unreadable"]);
+    old.with(|old| old.listed[0]["leaseInfo"]["lastRenewalTimestamp"] = json!(1));
+    eventually("its end", async || member.problem("instances_differ").is_none()).await;
+}
+
+#[tokio::test]
 async fn the_status_reports_a_silent_peer_that_lists_an_expired_instance() {
     let (old, member) = Server::with_member(&[]).await;
     member.register(&version("cancelled", 1)).await;

@@ -37,7 +37,7 @@ pub(super) struct Findings<'a> {
     pub(super) missed: Vec<(Name, Wanted)>,
     /// Instances that the peer lacks, or has with another status.
     pub(super) differing: Vec<Name>,
-    /// Applications with an instance that cannot be read. The ID is empty.
+    /// Instances that cannot be read, and may live. The ID is empty if it cannot be read either.
     pub(super) unreadable: BTreeSet<Name>,
     /// Whether the list shows the life of an instance that has expired in the registry. Its client may have moved back.
     pub(super) lists_expired: bool,
@@ -65,7 +65,7 @@ pub(super) fn compare<'a>(
         let name = application_name(&application.name);
         for text in application.instance {
             let Ok(instance) = peer::read_nested(text, &name, limits) else {
-                findings.unreadable.insert((name.clone(), String::new()));
+                findings.unreadable.extend(id_unless_dead(text, now_milliseconds).map(|id| (name.clone(), id)));
                 continue;
             };
             let lease = instance.lease;
@@ -74,7 +74,7 @@ pub(super) fn compare<'a>(
                 status: instance.status,
                 dirty_milliseconds: instance.dirty_milliseconds.unwrap_or(0),
                 renewed_milliseconds: lease.renewed_milliseconds,
-                lease_milliseconds: 1000 * i64::from(lease.duration_seconds).max(2 * i64::from(lease.interval_seconds)),
+                lease_milliseconds: lease_milliseconds(lease.duration_seconds, lease.interval_seconds),
             };
             all.insert((name.clone(), instance.id().to_owned()), listed);
         }
@@ -121,6 +121,20 @@ pub(super) fn compare<'a>(
         }
     }
     Ok(findings)
+}
+
+/// The ID of an instance that cannot be read. A dead one is no difference, although Eureka's self-preservation keeps it in the list.
+fn id_unless_dead(text: &RawValue, now_milliseconds: i64) -> Option<String> {
+    let outline: peer::Outline = peer::parse(text.get().as_bytes()).unwrap_or_default();
+    let may_live = outline.lease_info.as_ref().is_none_or(|lease| {
+        let span = lease_milliseconds(lease.duration_seconds, lease.interval_seconds);
+        lease.renewed_milliseconds.saturating_add(span) >= now_milliseconds - LIST_AGE_MILLISECONDS
+    });
+    may_live.then(|| outline.id())
+}
+
+fn lease_milliseconds(duration_seconds: u32, interval_seconds: u32) -> i64 {
+    1000 * i64::from(duration_seconds).max(2 * i64::from(interval_seconds))
 }
 
 /// The differences of the last comparison, each with the time at which it began.
