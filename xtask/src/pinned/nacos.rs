@@ -94,12 +94,12 @@ pub(crate) fn clients(root: &Path, wanted: impl Fn(&str) -> bool) -> anyhow::Res
             variables.push((variable, copied(&folder(root).join(name), jars)?.join("*")));
         }
     }
-    if wanted("nacos-move") || wanted("nacos-switch") {
+    if wanted("nacos-move") || wanted("nacos-move-large") || wanted("nacos-switch") {
         for (name, variable, client) in RING {
             variables.push((variable, copied(&folder(root).join(name), &[client, LOGGING, JDK_LOGGING])?.join("*")));
         }
     }
-    if wanted("nacos-move") {
+    if wanted("nacos-move") || (wanted("nacos-move-large") && std::env::var_os("CONCLAVE_TEST_NACOS").is_none()) {
         variables.push(("CONCLAVE_RNACOS", rnacos(root)?));
     }
     if wanted("nacos-go") {

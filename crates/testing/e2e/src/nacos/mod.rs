@@ -1,6 +1,7 @@
 //! Clients of Nacos for tests and measurements: two lean ones of our own, and programs with the official ones.
 
 pub mod failover;
+pub mod gaps;
 pub mod grpc;
 pub mod http;
 pub mod rnacos;

@@ -78,6 +78,7 @@ const SCENARIOS: &[Scenario] = &[
     ("nacos-dubbo", || nacos::framework("Dubbo", "CONCLAVE_NACOS_DUBBO", false)),
     ("nacos-no-quorum", nacos::without_quorum),
     ("nacos-move", nacos_move::by_deployments),
+    ("nacos-move-large", nacos_move::large::under_faults),
     ("nacos-switch", nacos_move::by_a_switch),
     ("eureka-spring", || eureka::spring("CONCLAVE_EUREKA_SPRING")),
     ("eureka-spring-2.2", || eureka::spring("CONCLAVE_EUREKA_OLD_SPRING")),

@@ -1,5 +1,6 @@
 //! Moves of a ring of Nacos's Java clients between old servers and an ensemble, with the commands of the manual.
 
+pub(super) mod large;
 mod ring;
 
 use std::process::Command;
@@ -62,17 +63,28 @@ struct Cluster {
 impl Cluster {
     /// With `has_token_key`, the members sign and accept tokens as Nacos does with [`TOKEN_KEY`].
     fn start(members: usize, has_token_key: bool) -> anyhow::Result<Cluster> {
+        Cluster::start_by(PASSWORD, has_token_key.then_some(TOKEN_KEY), |settings| {
+            Ensemble::start_with(members, settings)
+        })
+    }
+
+    /// `start` gets the settings for this password of the user `nacos`, and for this key of the old servers.
+    fn start_by(
+        admin_password: &str,
+        token_key: Option<&str>,
+        start: impl FnOnce(&[&str]) -> anyhow::Result<Ensemble>,
+    ) -> anyhow::Result<Cluster> {
         let secrets = tempfile::tempdir()?;
         let [password, key] = ["password", "key"].map(|name| secrets.path().join(name));
-        std::fs::write(&password, PASSWORD)?;
-        std::fs::write(&key, TOKEN_KEY)?;
+        std::fs::write(&password, admin_password)?;
         let mut settings = vec![format!("nacos.admin_password_file={}", password.display())];
-        if has_token_key {
+        if let Some(token_key) = token_key {
+            std::fs::write(&key, token_key)?;
             let last_day = output_of(Command::new("date").args(["--utc", "--date=+2 days", "+%F"]), "")?;
             settings.push(format!("nacos.previous_token_key_file={}", key.display()));
             settings.push(format!("nacos.previous_token_key_until={}", last_day.trim()));
         }
-        let ensemble = Ensemble::start_with(members, &settings.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let ensemble = start(&settings.iter().map(String::as_str).collect::<Vec<_>>())?;
         Ok(Cluster { ensemble, secrets })
     }
 

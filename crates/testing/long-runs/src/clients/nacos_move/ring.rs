@@ -26,7 +26,7 @@ use crate::clients::java::Java;
 /// The password of the user `nacos` on all servers.
 pub(super) const PASSWORD: &str = "password-of-the-ring";
 /// The versions of the client, and the variables with their class paths.
-const CLIENTS: [(&str, &str); 2] = [("1.4", "CONCLAVE_NACOS_RING_1"), ("2.2", "CONCLAVE_NACOS_RING_2")];
+pub(super) const CLIENTS: [(&str, &str); 2] = [("1.4", "CONCLAVE_NACOS_RING_1"), ("2.2", "CONCLAVE_NACOS_RING_2")];
 /// The data IDs of `Ring.java`, as in a URL. The second is `订单.yml`.
 const CONFIGURATIONS: [&str; 2] = ["ring.yml", "%E8%AE%A2%E5%8D%95.yml"];
 /// The shortest time between two publications.
