@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use registry::{Address, Instance};
 use test_kit::Random;
 
-use super::plan::{Here, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, Steps};
+use super::plan::{Here, LINGER_MILLISECONDS, Life, MARKS, ORIGIN, Old, Plan, Steps, has_room_for_marks};
 use crate::migration::client::Failure;
 use crate::migration::source::Verb;
 
@@ -39,9 +39,39 @@ struct World {
     /// The same at the old servers.
     old: BTreeMap<u32, (Old, Option<u64>)>,
     plan: Plan,
+    /// Nacos honours the timeouts in the metadata.
+    is_nacos: bool,
+    /// An operator's values. Nacos applies them to each registration at their port.
+    edits: BTreeMap<u32, Instance>,
+    request_count: usize,
 }
 
 impl World {
+    /// Nacos, some seconds after a client has started.
+    fn nacos_with(port: u32, place: Place) -> World {
+        let mut world = World { is_nacos: true, ..World::default() };
+        world.move_client(port, place);
+        world.pass(5000);
+        world
+    }
+
+    fn pass(&mut self, milliseconds: u64) {
+        for _ in 0..milliseconds / TICK {
+            self.tick();
+            self.round();
+        }
+    }
+
+    fn shown(&self, port: u32) -> Old {
+        let mut row = self.old[&port].0.clone();
+        if let Some(edit) = self.edits.get(&port) {
+            row.instance.weight = edit.weight;
+            row.instance.enabled = edit.enabled;
+            row.instance.metadata.extend(edit.metadata.clone());
+        }
+        row
+    }
+
     fn place(&self, port: u32) -> Place {
         self.clients.get(&port).map_or(Place::Stopped, |(place, _)| *place)
     }
@@ -73,10 +103,15 @@ impl World {
             }
         }
         self.own.retain(|_, beat| beat.is_none_or(|beat| now - beat < 30_000));
-        self.old.retain(|_, (_, beat)| beat.is_none_or(|beat| now - beat < 30_000));
-        for (row, beat) in self.old.values_mut() {
-            row.instance.healthy = beat.is_none_or(|beat| now - beat < 15_000);
-        }
+        let is_nacos = self.is_nacos;
+        let timeout = |row: &Old, key: &str, default: u64| -> u64 {
+            row.instance.metadata.get(key).filter(|_| is_nacos).and_then(|value| value.parse().ok()).unwrap_or(default)
+        };
+        self.old.retain(|_, (row, beat)| {
+            let silence = beat.map_or(0, |beat| now - beat);
+            row.instance.healthy = silence < timeout(row, "preserved.heart.beat.timeout", 15_000);
+            silence < timeout(row, "preserved.ip.delete.timeout", 30_000)
+        });
     }
 
     fn here(&self) -> Here {
@@ -90,10 +125,12 @@ impl World {
     }
 
     fn round(&mut self) {
-        let old: Vec<Old> = self.old.values().map(|(row, _)| row.clone()).collect();
+        let old: Vec<Old> = self.old.keys().map(|port| self.shown(*port)).collect();
+        self.plan.is_nacos = self.is_nacos;
         let Steps { copies, requests } = self.plan.step(self.now, &self.here(), &old);
         self.copies = copies.unwrap_or_else(|| self.copies.clone());
         assert!(self.copies.iter().all(|copy| copy.metadata.is_empty()), "a copy has the metadata of the bridge");
+        self.request_count += requests.len();
         for (verb, row) in requests {
             let port = row.instance.address.port;
             assert!(
@@ -103,6 +140,10 @@ impl World {
             match verb {
                 Verb::Register => _ = self.old.insert(port, (row, Some(self.now))),
                 Verb::Beat => self.old.get_mut(&port).unwrap().1 = Some(self.now),
+                Verb::Unmark => {
+                    let edit = self.edits.get_mut(&port).expect("without an edit, Nacos would set the weight to 1");
+                    edit.metadata.retain(|key, _| !MARKS.contains(&key.as_str()));
+                }
                 Verb::Deregister => {
                     assert_ne!(self.place(port), Place::OldServers, "the client at {port} loses its registration");
                     self.old.remove(&port);
@@ -120,7 +161,8 @@ impl World {
 }
 
 fn move_at_random(seed: u64) {
-    let (mut random, mut world) = (Random::new(seed), World::default());
+    let mut random = Random::new(seed);
+    let mut world = World { is_nacos: seed.is_multiple_of(2), ..World::default() };
     for _ in 0..60 {
         let port = u32::try_from(random.below(PORTS.into())).unwrap();
         // A client stays for a while. One that stops and starts within a round has a gap of one beat.
@@ -141,10 +183,7 @@ fn move_at_random(seed: u64) {
     }
     // No copy keeps another one alive.
     (0..PORTS).for_each(|port| world.move_client(port, Place::Stopped));
-    for _ in 0..120_000 / TICK {
-        world.tick();
-        world.round();
-    }
+    world.pass(120_000);
     assert_eq!((world.copies.len(), world.old.len()), (0, 0));
 }
 
@@ -239,4 +278,116 @@ fn a_persistent_copy_that_loses_its_mark_gets_it_again_and_ends_with_its_instanc
     assert_eq!(plan.step(2 * TICK, &here, &unmarked).requests, [(Verb::Register, copy.clone())]);
     let ended = plan.step(3 * TICK, &Here::default(), std::slice::from_ref(&copy));
     assert_eq!(ended.requests, [(Verb::Deregister, copy)]);
+}
+
+#[test]
+fn a_copy_at_nacos_needs_one_beat_a_minute() {
+    let mut world = World::nacos_with(2, Place::Members);
+    world.pass(600_000);
+    assert_eq!(world.request_count, 1 + 10);
+    assert_eq!(world.lists(2), [true; 2]);
+}
+
+#[test]
+fn a_new_leader_writes_nothing_at_first() {
+    let mut world = World::nacos_with(2, Place::Members);
+    world.move_client(1, Place::OldServers);
+    world.pass(TICK);
+    let mut plan = Plan::default();
+    plan.is_nacos = true;
+    plan.phase = 7000;
+    let old = [world.shown(1), world.shown(2)];
+    assert_eq!(plan.step(0, &world.here(), &old), Steps::default());
+    assert_eq!(plan.step(7000, &world.here(), &old).requests, [(Verb::Beat, world.shown(2))]);
+}
+
+#[test]
+fn a_client_that_moves_back_inherits_no_mark_from_an_edit_of_its_copy() {
+    let mut world = World::nacos_with(2, Place::Members);
+    world.edits.insert(2, Instance { weight: 5.0, ..world.shown(2).instance });
+    world.pass(5000);
+    assert_eq!(world.request_count, 2);
+    world.move_client(2, Place::OldServers);
+    world.pass(TICK);
+    assert_eq!(world.copies, [Instance { weight: 5.0, ..instance(2) }]);
+}
+
+#[test]
+fn a_new_leader_spares_a_client_with_the_marks_of_a_copy() {
+    let old = [World::nacos_with(2, Place::Members).shown(2)];
+    let here = Here { own: Vec::new(), copies: vec![(instance(2), false)] };
+    assert_eq!(Plan::default().step(0, &here, &old), Steps::default());
+}
+
+#[test]
+fn a_client_may_register_over_its_copy_before_it_leaves_the_members() {
+    let mut world = World::nacos_with(1, Place::Members);
+    assert!(world.shown(1).has_interval());
+    world.move_client(1, Place::OldServers);
+    world.old.insert(1, (row(1), Some(world.now)));
+    world.pass(2000);
+    world.own.clear();
+    world.pass(TICK);
+    assert_eq!(world.request_count, 1);
+    assert_eq!(world.lists(1), [true; 2]);
+}
+
+#[test]
+fn a_copy_that_a_beat_has_created_gets_its_metadata() {
+    let mut world = World::nacos_with(2, Place::Members);
+    let complete = world.shown(2);
+    world.old.get_mut(&2).unwrap().0.instance.metadata.retain(|key, _| key == ORIGIN);
+    world.pass(TICK);
+    assert_eq!(world.shown(2), complete);
+}
+
+#[test]
+fn a_disabled_instance_is_copied_and_a_disabled_copy_is_reported() {
+    let mut world = World::nacos_with(2, Place::OldServers);
+    let disabled = Instance { enabled: false, ..instance(2) };
+    world.edits.insert(2, disabled.clone());
+    world.pass(2 * LINGER_MILLISECONDS);
+    assert_eq!(world.copies, [disabled]);
+    world.move_client(2, Place::Members);
+    world.pass(5000);
+    assert!(world.copies.is_empty());
+    assert!(world.plan.refusals().any(|(_, cause)| cause.contains("do not list its copy")));
+    world.edits.insert(2, instance(2));
+    world.pass(TICK);
+    assert_eq!(world.plan.refusals().count(), 0);
+}
+
+#[test]
+fn a_copy_gets_the_marks_that_fit() {
+    for (length, marks) in [(800, 4), (957, 2), (1003, 1), (1004, 4)] {
+        let own = Instance { metadata: [("k".to_owned(), "é".repeat(length - 1))].into(), ..instance(1) };
+        assert_eq!(has_room_for_marks(&own.metadata), length <= 1003);
+        let here = Here { own: vec![(own, Life::Connection)], copies: Vec::new() };
+        let (_, copy) = Plan::of(u64::MAX).step(0, &here, &[]).requests.remove(0);
+        assert_eq!(copy.instance.metadata.len(), 1 + marks, "{length}");
+    }
+}
+
+#[test]
+fn a_refusal_stays_until_a_request_succeeds() {
+    let here = Here { own: vec![(instance(1), Life::Connection)], copies: Vec::new() };
+    let mut plan = Plan::default();
+    plan.step(0, &here, &[]);
+    plan.note_answer(0, Verb::Register, &instance(1), Some("too long".to_owned()));
+    assert_eq!(plan.step(TICK, &here, &[]), Steps::default());
+    assert!(plan.refusals().any(|(_, cause)| cause == "too long"));
+    assert_eq!(plan.step(2 * TICK, &here, &[]).requests.len(), 1);
+    plan.note_answer(2 * TICK, Verb::Register, &instance(1), None);
+    assert_eq!(plan.refusals().count(), 0);
+}
+
+#[test]
+fn after_a_failure_each_copy_waits_for_its_client() {
+    let here = Here { own: Vec::new(), copies: vec![(instance(1), false), (instance(2), false)] };
+    let mut plan = Plan::of(1);
+    plan.expects_loss = true;
+    assert_eq!(plan.step(0, &here, &[row(1)]).copies, None);
+    assert_eq!(plan.clone().step(LINGER_MILLISECONDS, &here, &[row(1)]).copies, Some(vec![instance(1)]));
+    plan.step(TICK, &here, &[row(1), row(2)]);
+    assert_eq!(plan.step(2 * TICK, &here, &[row(1)]).copies, Some(vec![instance(1)]), "it has returned and stopped");
 }

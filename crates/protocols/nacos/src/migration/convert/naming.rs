@@ -15,6 +15,10 @@ pub(crate) fn service_subject(name: &ServiceName) -> String {
     format!("service/{name}")
 }
 
+pub(crate) fn instance_subject(name: &ServiceName, ip: &str, port: u32) -> String {
+    format!("instance/{name}/{ip}:{port}")
+}
+
 pub(crate) fn check_service(name: &ServiceName) -> Result<(), Error> {
     if names::service_name(&name.namespace, &name.group, &name.name)? != *name {
         return Err(Error::Invalid("clients cannot name this service".to_owned()));
@@ -47,7 +51,12 @@ pub(crate) fn service(
     }
     let mut registrations = Vec::new();
     for source in instances {
-        let subject = format!("instance/{name}/{}:{}", source.ip, source.port);
+        let subject = instance_subject(name, &source.ip, source.port.into());
+        if !crate::bridge::has_room_for_marks(&source.metadata) {
+            let cause =
+                "its metadata leave no room for the mark of a bridge. Shorten them before its application moves";
+            findings.notes.push(format!("{subject:?}: {cause}"));
+        }
         let is_copied = !source.ephemeral && !source.metadata.contains_key(crate::bridge::ORIGIN);
         if let Some(instance) = findings.take(&subject, instance(source, settings)).filter(|_| is_copied) {
             let (service, client) = (name.clone(), CLIENT.to_owned());

@@ -1,18 +1,24 @@
 //! Calls about the services and instances of the old servers.
 
+use std::collections::BTreeMap;
+
 use hyper::Method;
-use registry::ServiceName;
+use registry::{Address, ServiceName};
 use serde_json::json;
 
 use super::{Api, Source};
-use crate::migration::answers::{CatalogService, Envelope, Hosts, Instance, Name, Page, Service};
+use crate::migration::answers::{
+    CatalogService, Envelope, Hosts, Instance, ListedService, Name, Overview, Page, Service,
+};
 use crate::migration::client::{Call, Failure};
 use crate::serve::naming::grouped_name;
 use crate::tables::namespaces::shown_id;
 
 const SERVICE_PAGE: &str = "10000";
-/// The instances of a cluster have no order, so one page holds them all.
+/// Lists with instances have no order, so one page holds them all.
 const INSTANCE_PAGE: &str = "1000000";
+/// The code in the answer to the beat of a registered instance.
+const BEAT_ACCEPTED: u64 = 10_200;
 
 /// A request about one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +26,8 @@ pub(crate) enum Verb {
     Register,
     Beat,
     Deregister,
+    /// Removes the marks of a copy from the metadata that an operator has set for its address.
+    Unmark,
 }
 
 impl Source {
@@ -32,6 +40,32 @@ impl Source {
         ];
         let names = self.list(self.choose("/v1/ns/catalog/services", "/v3/admin/ns/service/list"), &query).await?;
         Ok(names.iter().map(|Name { group, name }| ServiceName::new(shown_id(namespace), group, name)).collect())
+    }
+
+    /// All services of a namespace with all their instances, in one request. `None` if the server lacks or refuses this list.
+    pub(crate) async fn overviews(&self, namespace: &str) -> Result<Option<Vec<(ServiceName, Overview)>>, Failure> {
+        let namespace = shown_id(namespace);
+        let query = [
+            ("namespaceId", namespace),
+            ("withInstances", "true"),
+            (self.choose("hasIpCount", "ignoreEmptyService"), "false"),
+            ("pageNo", "1"),
+            ("pageSize", INSTANCE_PAGE),
+        ];
+        let answer =
+            self.client.get(self.choose("/v1/ns/catalog/services", "/v3/admin/ns/service/list"), &query).await?;
+        let listed: Result<Option<Vec<ListedService>>, Failure> = match self.api {
+            Api::V1 => answer.json(),
+            Api::V3 => self
+                .unwrap::<Page<ListedService>>(&answer)
+                .map(|page| (page.items.len() == page.total).then_some(page.items)),
+        };
+        let named =
+            |one: ListedService| (ServiceName::new(namespace, &one.group_name, &one.service_name), Overview::from(one));
+        match listed {
+            Err(Failure::Refused(_)) => Ok(None),
+            listed => Ok(listed?.map(|all| all.into_iter().map(named).collect())),
+        }
     }
 
     /// A service with all its instances, also the disabled ones.
@@ -81,6 +115,51 @@ impl Source {
         self.client.get("/v1/ns/instance/list", &query).await?.json().map(|Hosts { hosts }| hosts)
     }
 
+    /// Sends a beat, and returns the interval of the HTTP instance at an address, if there is one. Lists come from a cache, but this does not.
+    pub(crate) async fn beat_milliseconds(
+        &self,
+        service: &ServiceName,
+        address: &Address,
+    ) -> Result<Option<u64>, Failure> {
+        let grouped = grouped_name(service);
+        let port = address.port.to_string();
+        let query = [
+            ("namespaceId", service.namespace.as_str()),
+            ("groupName", &service.group),
+            ("serviceName", &grouped),
+            ("clusterName", &address.cluster),
+            ("ip", &address.ip),
+            ("port", &port),
+        ];
+        let answer: serde_json::Value =
+            self.client.call(Call::new(&Method::PUT, "/v1/ns/instance/beat", &query)).await?.json()?;
+        Ok(answer["clientBeatInterval"].as_u64().filter(|_| answer["code"] == BEAT_ACCEPTED))
+    }
+
+    async fn unmark(&self, service: &ServiceName, address: &Address, is_ephemeral: bool) -> Result<(), Failure> {
+        let grouped = grouped_name(service);
+        let namespace = ("namespaceId", service.namespace.as_str());
+        let group = ("groupName", service.group.as_str());
+        let apart = [namespace, group, ("serviceName", service.name.as_str())];
+        // Nacos 1 keeps no metadata of operators, and would remove the marks from the copy itself.
+        if self.api == Api::V1 && self.client.get("/v2/ns/service", &apart).await?.is_absent() {
+            return Ok(());
+        }
+        let instances = json!([{"ip": address.ip, "port": address.port, "clusterName": address.cluster}]).to_string();
+        let marks = BTreeMap::from(crate::bridge::MARKS.map(|key| (key, "")));
+        let marks = json!(marks).to_string();
+        let query = [
+            namespace,
+            group,
+            ("serviceName", if self.api == Api::V1 { grouped.as_str() } else { service.name.as_str() }),
+            ("consistencyType", if is_ephemeral { "ephemeral" } else { "persist" }),
+            ("instances", instances.as_str()),
+            ("metadata", marks.as_str()),
+        ];
+        let path = self.choose("/v1/ns/instance/metadata/batch", "/v3/admin/ns/instance/metadata/batch");
+        self.client.call(Call::new(&Method::DELETE, path, &query)).await?.body().map(drop)
+    }
+
     pub(crate) async fn send(
         &self,
         verb: Verb,
@@ -93,13 +172,14 @@ impl Source {
         let (method, path, name, value) = match verb {
             Verb::Register => (Method::POST, "/v1/ns/instance", "metadata", json!(metadata)),
             Verb::Deregister => (Method::DELETE, "/v1/ns/instance", "metadata", json!({})),
+            Verb::Unmark => return self.unmark(service, address, is_ephemeral).await,
             // A server that has just lost the instance makes a new one of the beat. That one must have its origin too.
             Verb::Beat => {
                 let origin = [crate::bridge::ORIGIN, crate::bridge::ENSEMBLE]
                     .into_iter()
                     .filter_map(|key| metadata.get_key_value(key));
                 let beat = json!({"ip": address.ip, "port": address.port, "cluster": address.cluster, "weight": weight,
-                    "serviceName": grouped, "metadata": origin.collect::<std::collections::BTreeMap<_, _>>()});
+                    "serviceName": grouped, "metadata": origin.collect::<BTreeMap<_, _>>()});
                 (Method::PUT, "/v1/ns/instance/beat", "beat", beat)
             }
         };

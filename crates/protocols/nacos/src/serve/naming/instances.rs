@@ -45,8 +45,15 @@ pub(crate) async fn deregister(
     address: Address,
 ) -> Result<(), Error> {
     authorize(shared, caller, Action::Write, service)?;
+    // A bridge would copy a persistent instance again from the old servers. If those fail, it still ends here, and the client gets the error.
+    let is_persistent = registry::service(&caller.member.view(), service).is_some_and(|row| row.persistent);
+    let forwarded = if is_persistent {
+        Box::pin(crate::bridge::forward_deregistration(shared, service, &address)).await
+    } else {
+        Ok(())
+    };
     let deregister = Deregister { service: service.clone(), address, client: describe(caller) };
-    submit(shared, caller, service, deregister).await.map(drop)
+    submit(shared, caller, service, deregister).await.and(forwarded)
 }
 
 /// Takes a beat, and returns the milliseconds until the next one. A beat that is on time writes no log entry.
