@@ -11,14 +11,15 @@ mod tokens;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use frontend::FrontEndError;
 use frontend::audit::{self, Outcome};
 use frontend::credentials::{self, is_equal};
-use node::View;
+use node::{Handle, View};
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
-pub(crate) use self::permissions::{Action, ReadRights, Resource};
+pub(crate) use self::permissions::{Action, ReadRights, Resource, names_public};
 use self::previous_key::PreviousKey;
 pub(crate) use self::previous_key::is_published;
 pub(crate) use self::settings::{AuthSettings, KEYS};
@@ -36,6 +37,9 @@ const TOKEN_WITHOUT_RIGHTS_SECONDS: u64 = 60;
 /// Clients compare these texts.
 const INVALID: &str = "token invalid!";
 const EXPIRED: &str = "token expired!";
+
+/// The time after which a watch that has lost its right is checked again.
+pub(crate) const RECHECK: Duration = Duration::from_secs(2);
 
 /// A member's state for logins.
 pub(crate) struct Auth {
@@ -168,6 +172,18 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
         (None, _) => format!("the role {}", rows::ADMINISTRATOR_ROLE),
     };
     Err(Error::Denied(format!("authorization failed! The user {user} lacks {needed}")))
+}
+
+/// Whether the user of a watch still has its right. A watch without a user began while authentication was off, and goes on.
+pub(crate) fn may_still_read(view: &View, user: Option<&str>, resource: Resource<'_>) -> bool {
+    user.is_none_or(|user| permissions::allows(view, user, Action::Read, resource))
+}
+
+/// Waits until [`may_still_read`]. The watch must not end, because its client would never start it again.
+pub(crate) async fn until_readable(member: &Handle, user: Option<&str>, resource: Resource<'_>) {
+    while !may_still_read(&member.view(), user, resource) {
+        tokio::time::sleep(RECHECK).await;
+    }
 }
 
 /// Checks a password and issues a token.

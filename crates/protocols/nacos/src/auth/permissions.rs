@@ -121,6 +121,11 @@ fn covers(pattern: &str, [namespace, group, name]: &[String; 3]) -> bool {
     matches(or(namespaces, PUBLIC), namespace) && (rest == "*" || rest.match_indices(':').any(is_split))
 }
 
+/// Whether a resource covers the public namespace by its name, and would not cover an empty one.
+pub(crate) fn names_public(resource: &str) -> bool {
+    resource.split_once(':').is_some_and(|(namespaces, _)| matches(namespaces, PUBLIC) && !matches(namespaces, ""))
+}
+
 /// Whether `text` fits a pattern in which `*` stands for any text. Takes linear time.
 pub(super) fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };

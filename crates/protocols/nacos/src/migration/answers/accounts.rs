@@ -26,4 +26,6 @@ pub(crate) struct Accounts {
     pub(crate) users: BTreeSet<Account>,
     pub(crate) bindings: BTreeSet<Account>,
     pub(crate) permissions: BTreeSet<Account>,
+    /// The version of Nacos whose rules the permissions follow. `None` if it is unknown, or makes no difference.
+    pub(crate) version: Option<[u32; 3]>,
 }

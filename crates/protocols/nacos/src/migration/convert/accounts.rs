@@ -1,9 +1,10 @@
 //! Conversion of users, roles and permissions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Findings;
 use crate::auth::accounts::{check_name, check_permission, user_of_hash};
+use crate::auth::names_public;
 use crate::error::Error;
 use crate::migration::answers;
 use crate::settings::Settings;
@@ -11,6 +12,9 @@ use crate::tables::accounts::{ADMINISTRATOR, ADMINISTRATOR_ROLE, Permission, Rol
 
 /// The role of the old servers' further administrators. It may read and write all data.
 const ALL_DATA_ROLE: &str = "ROLE_ALL_DATA";
+
+const NO_ADMINISTRATOR: &str =
+    "it is no administrator, but nacos.previous_token_key_file would make it one at the members: use another user";
 
 /// The rows of users and roles, by their names. Each user has a new key for its tokens.
 #[derive(Default)]
@@ -21,12 +25,8 @@ pub(crate) struct Accounts {
 
 /// No user gets a right that it lacked.
 pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings: &mut Findings) -> Accounts {
-    let (mut accounts, mut bound) = (Accounts::default(), BTreeMap::<String, Vec<String>>::new());
-    for answers::Account { username, role, .. } in source.bindings {
-        if findings.take(&format!("role/{role}"), check_name("role", &role)).is_some() {
-            bound.entry(username).or_default().push(role);
-        }
-    }
+    let mut accounts = Accounts::default();
+    let mut bound = roles_of_users(source.bindings, findings);
     let has_room = |count: usize, key: &str, limit: u64| match count as u64 {
         count if count > limit => Err(Error::OverLimit(format!("the limit is nacos.{key} = {limit}"))),
         _ => Ok(()),
@@ -35,11 +35,13 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
     for answers::Account { username, hash, .. } in source.users {
         let mut roles = bound.remove(&username).unwrap_or_default();
         let administrator = roles.iter_mut().find(|role| *role == ADMINISTRATOR_ROLE);
+        if username == ADMINISTRATOR && administrator.is_none() {
+            findings.refused.insert(format!("user/{username}"), NO_ADMINISTRATOR.to_owned());
+            continue;
+        }
         // A member shows a mask.
-        let is_hidden = hash.trim_matches('*').is_empty();
-        if is_hidden || (username == ADMINISTRATOR && administrator.is_none()) {
-            let cause = if is_hidden { "the server shows no password hash" } else { "it is no administrator" };
-            findings.notes.push(format!("user {username:?} is not copied: {cause}"));
+        if hash.trim_matches('*').is_empty() {
+            findings.notes.push(format!("user {username:?} is not copied: the server shows no password hash"));
             continue;
         }
         if let Some(role) = administrator.filter(|_| username != ADMINISTRATOR) {
@@ -57,17 +59,79 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
         }
     }
     for answers::Account { role, resource, action, .. } in source.permissions {
-        let (subject, permission) = (format!("permission/{role}/{resource}"), Permission { resource, action });
+        if role == ADMINISTRATOR_ROLE {
+            continue;
+        }
+        let subject = format!("permission/{role}/{resource}");
+        let permission = Permission { resource, action };
         let granted = accounts.roles.get(&role).map_or(0, |role| role.permissions.len());
         let checked = check_name("role", &role)
             .and_then(|()| check_permission(&permission))
             .and_then(|()| check_pattern(&permission.resource))
-            .and_then(|()| has_room(granted + 1, "max_grants", max_grants));
-        if role != ADMINISTRATOR_ROLE && findings.take(&subject, checked).is_some() {
-            accounts.roles.entry(role).or_default().permissions.push(permission);
+            .and_then(|()| has_room(granted + 1, "max_grants", max_grants))
+            .and_then(|()| narrow(&permission.resource, source.version));
+        let Some(narrowed) = findings.take(&subject, checked) else { continue };
+        let Some(resource) = narrowed else {
+            findings
+                .notes
+                .push(format!("{subject:?} is not copied: it grants nothing in the server's public namespace"));
+            continue;
+        };
+        if resource != permission.resource {
+            findings.notes.push(format!("{subject:?} becomes {resource:?}: the server applies it only to services"));
+        }
+        if resource.contains(".*") {
+            findings.notes.push(format!("{subject:?} may grant less: at the members, a dot matches only a dot"));
+        }
+        let permission = Permission { resource, action: permission.action };
+        let permissions = &mut accounts.roles.entry(role).or_default().permissions;
+        if !permissions.contains(&permission) {
+            permissions.push(permission);
         }
     }
     accounts
+}
+
+/// The roles of each user.
+fn roles_of_users(bindings: BTreeSet<answers::Account>, findings: &mut Findings) -> BTreeMap<String, Vec<String>> {
+    let is_taken = bindings.iter().any(|one| one.role == ADMINISTRATOR_ROLE && one.username != ADMINISTRATOR);
+    let mut bound = BTreeMap::<String, Vec<String>>::new();
+    for answers::Account { username, role, .. } in bindings {
+        let checked = if is_taken && role == ALL_DATA_ROLE {
+            Err(Error::Invalid("the further administrators get a role of this name: use another name".to_owned()))
+        } else {
+            check_name("role", &role)
+        };
+        if findings.take(&format!("role/{role}"), checked).is_some() {
+            bound.entry(username).or_default().push(role);
+        }
+    }
+    bound
+}
+
+/// The resource that grants as much at the members as this one does at the server. `None` if it grants nothing.
+///
+/// Before version 3, Nacos compares permissions with an empty name for the public namespace. The name `public` counts only for
+/// services: over HTTP up to 1.4.0, and over gRPC from 2.0 to 2.2.
+fn narrow(resource: &str, version: Option<[u32; 3]>) -> Result<Option<String>, Error> {
+    if !names_public(resource) || version.is_some_and(|[major, ..]| major >= 3) {
+        return Ok(Some(resource.to_owned()));
+    }
+    let unclear = || {
+        let advice = "name each namespace in full, and leave the name of the public one empty";
+        Error::Invalid(format!("it could grant more in the public namespace of the members: {advice}"))
+    };
+    let rest = resource.strip_prefix("public:").ok_or_else(unclear)?;
+    if !matches!(version.ok_or_else(unclear)?, [1, 0..=3, _] | [1, 4, 0] | [2, 0..=2, _]) {
+        return Ok(None);
+    }
+    match rest.split_once(':').unwrap_or(("*", "*")) {
+        (group, "*" | "*/*") => Ok(Some(format!("public:{group}:naming/*"))),
+        (_, name) if name.contains(':') => Err(unclear()),
+        (_, name) if name.starts_with("naming/") => Ok(Some(resource.to_owned())),
+        (_, name) if name.starts_with("config/") => Ok(None),
+        _ => Err(unclear()),
+    }
 }
 
 /// Nacos reads a resource as a regular expression. Members know only `*`.
@@ -79,4 +143,49 @@ fn check_pattern(resource: &str) -> Result<(), Error> {
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_public_grants_only_as_much_as_in_the_version_of_the_server() {
+        let services = Some("public:*:naming/*");
+        for (version, expected) in [
+            ([1, 4, 0], services),
+            ([1, 4, 1], None),
+            ([2, 2, 3], services),
+            ([2, 3, 0], None),
+            ([3, 0, 0], Some("public:*")),
+        ] {
+            assert_eq!(narrow("public:*", Some(version)).unwrap().as_deref(), expected, "{version:?}");
+        }
+        assert!(narrow("public:*:*", None).is_err());
+        assert!(narrow("public:*:*orders", Some([2, 2, 3])).is_err());
+    }
+
+    #[test]
+    fn no_name_of_a_role_or_a_user_gives_the_rights_of_an_administrator() {
+        let rows = || {
+            [("boss", ADMINISTRATOR_ROLE), ("app", ALL_DATA_ROLE), ("nacos", "team")].map(|(name, role)| {
+                answers::Account {
+                    username: name.to_owned(),
+                    role: role.to_owned(),
+                    hash: "$2a$04$abcdefghijklmnopqrstuu5s2v8.iXieOjg/.AySBTTZIIVFJeBui".to_owned(),
+                    ..answers::Account::default()
+                }
+            })
+        };
+        let source = answers::Accounts {
+            users: rows().into(),
+            bindings: rows().into(),
+            permissions: BTreeSet::new(),
+            version: None,
+        };
+        let mut findings = Findings::default();
+        let copied = accounts(source, &Settings::default(), &mut findings);
+        assert!(copied.users["app"].roles.is_empty());
+        assert_eq!(findings.refused.into_keys().collect::<Vec<_>>(), ["role/ROLE_ALL_DATA", "user/nacos"]);
+    }
 }
