@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::names::{DATA_ID_LENGTH, GROUP_LENGTH, check_key, check_namespace, covering, fits, is_match};
 use super::{ConfigKey, newest_view, search};
-use crate::auth::{Action, Resource, authorize};
+use crate::auth::{Action, Resource, authorize, until_readable};
 use crate::error::Error;
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared};
@@ -61,6 +61,11 @@ struct Pattern {
 }
 
 impl Pattern {
+    fn resource(&self) -> Resource<'_> {
+        let ConfigKey { namespace, group, data_id } = &self.parts;
+        Resource::Config { namespace, group: covering(group), name: covering(data_id) }
+    }
+
     fn parse(text: &str) -> Result<Pattern, Error> {
         match text.splitn(4, ">>").collect::<Vec<_>>()[..] {
             [tenant, group, data_id]
@@ -111,15 +116,20 @@ pub(crate) async fn watch(
     is_initializing: bool,
 ) -> Result<Watching, Error> {
     let parsed = Pattern::parse(pattern)?;
-    let ConfigKey { namespace, group, data_id } = &parsed.parts;
-    let resource = Resource::Config { namespace, group: covering(group), name: covering(data_id) };
-    authorize(shared, caller, Action::Read, resource)?;
+    authorize(shared, caller, Action::Read, parsed.resource())?;
     let limit = shared.settings.config.max_matches;
     let known: BTreeSet<ConfigKey> = received.iter().filter_map(|key| parsed.key_of(key)).take(limit).collect();
     let charge = caller.member.share().try_reserve(WATCH_BYTES + MATCH_BYTES * known.len())?;
     let mailbox = caller.member.mailbox().without_large_values();
-    let mut watch =
-        Watch { shared: Arc::clone(shared), session: Arc::clone(session), pattern: parsed, known, mailbox, charge };
+    let mut watch = Watch {
+        shared: Arc::clone(shared),
+        session: Arc::clone(session),
+        user: caller.user.clone(),
+        pattern: parsed,
+        known,
+        mailbox,
+        charge,
+    };
     let (changes, is_complete) = watch.compare_all().await;
 
     let mut watches = shared.configs.lock_watches();
@@ -147,6 +157,7 @@ pub(crate) fn unwatch(shared: &Shared, session: &Session, pattern: &str) {
 struct Watch {
     shared: Arc<Shared>,
     session: Arc<Session>,
+    user: Option<String>,
     pattern: Pattern,
     /// The matches that the client has, once it acknowledges the changes that are under way.
     known: BTreeSet<ConfigKey>,
@@ -192,7 +203,9 @@ impl Watch {
             self.session.deliver(self.sync_push(INITIAL_END, &[], 0, 0)).await?;
         }
         loop {
-            match self.mailbox.recv().await {
+            let delivery = self.mailbox.recv().await;
+            until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
+            match delivery {
                 Delivery::Changes { changes, .. } => {
                     let keys = changes.iter().filter_map(|(_, change)| ConfigKey::decode(&change.key));
                     let keys: Vec<ConfigKey> = keys.filter(|key| self.pattern.matches(key)).collect();

@@ -49,6 +49,14 @@ struct Pattern {
 }
 
 impl Pattern {
+    fn resource(&self) -> Resource<'_> {
+        Resource::Naming {
+            namespace: &self.namespace,
+            group: exact_or_all(&self.group),
+            name: exact_or_all(&self.name),
+        }
+    }
+
     fn parse(text: &str) -> Result<Pattern, Error> {
         let mut parts = text.splitn(3, ">>");
         match (parts.next(), parts.next(), parts.next()) {
@@ -174,8 +182,7 @@ pub(crate) async fn watch_pattern(
 ) -> Result<Watched, Error> {
     let (text, settings) = (request.group_key_pattern, &shared.settings.naming);
     let (pattern, limit) = (Arc::new(Pattern::parse(&text)?), settings.pattern_matches);
-    let (group, name) = (exact_or_all(&pattern.group), exact_or_all(&pattern.name));
-    auth::authorize(shared, caller, Action::Read, Resource::Naming { namespace: &pattern.namespace, group, name })?;
+    auth::authorize(shared, caller, Action::Read, pattern.resource())?;
     let view = newest_view(caller).await;
     let first = Difference::find(view, Arc::clone(&pattern), request.received_group_keys, limit).await;
     let first = first.ok_or_else(connection_closed)?;
@@ -195,6 +202,7 @@ pub(crate) async fn watch_pattern(
     changed.notify_one();
     let reporter = Reporter {
         session: Arc::clone(session),
+        user: caller.user.clone(),
         text: text.clone(),
         pattern: Arc::clone(&pattern),
         changed: Arc::clone(&changed),
@@ -217,6 +225,7 @@ pub(crate) fn unwatch_pattern(shared: &Shared, session: &Session, pattern: &str)
 /// The task of one watch. It sends one push at a time, so that they arrive in order. `None` means that the connection is closed.
 struct Reporter {
     session: Arc<Session>,
+    user: Option<String>,
     text: String,
     pattern: Arc<Pattern>,
     changed: Arc<Notify>,
@@ -240,6 +249,7 @@ impl Reporter {
         loop {
             self.changed.notified().await;
             tokio::time::sleep(self.delay).await;
+            auth::until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
             let (view, pattern) = (self.session.member.view(), Arc::clone(&self.pattern));
             difference = Difference::find(view, pattern, difference.known, self.limit).await?;
             self.memory.resize(WATCH_BYTES + 3 * self.text.len() + difference.bytes());

@@ -2,8 +2,9 @@
 //! repeats a push until the client acknowledges it.
 //!
 //! Invariant: a round skips a subscriber only if its last push had the same content, and it got no other list since.
+//! The exception is a subscriber whose user has lost the right. It gets the newest list when the right returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use super::subscriptions::Subscription;
 use super::{lists, lock, publishers};
+use crate::auth::{self, Resource};
 use crate::serve::Shared;
 use crate::serve::grpc::Push;
 use crate::serve::grpc::transit::{Lane, Transit, Turn};
@@ -134,12 +136,20 @@ pub(super) async fn run(shared: &Arc<Shared>) {
     registry::watch_all(&mailbox);
     let mut repetitions = tokio::time::interval(CLOCK_SKEW);
     repetitions.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut rechecks = tokio::time::interval(auth::RECHECK);
+    rechecks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut withheld = BTreeSet::<ServiceName>::new();
     let mut pauses = BTreeMap::new();
     loop {
         tokio::select! {
             delivery = mailbox.recv() => note(shared, &mailbox, delivery),
             () = subscriptions.added.notified() => {}
             _ = repetitions.tick() => subscriptions.repeat_first_lists(CLOCK_SKEW),
+            _ = rechecks.tick(), if !withheld.is_empty() => {
+                for service in std::mem::take(&mut withheld) {
+                    subscriptions.note_change(service);
+                }
+            }
         }
         let mut delay = pin!(sleep(shared.settings.naming.push_delay));
         loop {
@@ -154,7 +164,10 @@ pub(super) async fn run(shared: &Arc<Shared>) {
         pauses.retain(|_, end| *end > now);
         let due = subscriptions.take_due(|service| pauses.contains_key(service));
         sleep(CLOCK_STEP).await;
-        for (service, subscriptions) in due {
+        for (service, mut subscriptions) in due {
+            if drop_forbidden(shared, &service, &mut subscriptions) {
+                withheld.insert(service.clone());
+            }
             let bytes = push_service(shared, &service, &subscriptions).await;
             pauses.insert(service, now + pause(shared.settings.naming.push_delay, bytes));
         }
@@ -185,6 +198,19 @@ fn note(shared: &Arc<Shared>, mailbox: &Mailbox, delivery: Delivery) {
             naming.publishers.note_unknown_changes();
         }
     }
+}
+
+/// Takes the subscriptions whose users have lost the right out of a round. Returns whether there are any.
+fn drop_forbidden(shared: &Shared, service: &ServiceName, subscriptions: &mut Vec<Arc<Subscription>>) -> bool {
+    let resource = Resource::Naming { namespace: &service.namespace, group: &service.group, name: &service.name };
+    let view = shared.member.view();
+    let count = subscriptions.len();
+    let mut verdicts = BTreeMap::<Option<String>, bool>::new();
+    subscriptions.retain(|subscription| {
+        let user = lock(&subscription.user).clone();
+        *verdicts.entry(user).or_insert_with_key(|user| auth::may_still_read(&view, user.as_deref(), resource))
+    });
+    subscriptions.len() < count
 }
 
 /// Returns the size of the largest list.

@@ -41,6 +41,8 @@ pub(crate) struct Subscriber {
 pub(super) struct Subscription {
     pub(super) session: Arc<Session>,
     pub(super) clusters: String,
+    /// The user of the last request for it.
+    pub(super) user: Mutex<Option<String>>,
     /// The newest list, until the client acknowledges it.
     pub(super) pending: Mutex<Option<Arc<Edition>>>,
     pub(super) told: Mutex<Told>,
@@ -114,6 +116,7 @@ impl Subscriptions {
     fn add(
         &self,
         session: &Arc<Session>,
+        user: Option<String>,
         service: &ServiceName,
         clusters: &str,
         limits: &NamingSettings,
@@ -124,6 +127,7 @@ impl Subscriptions {
         }
         let key = (session.id, clusters.to_owned());
         if let Some(known) = index.services.get(service).and_then(|subscriptions| subscriptions.get(&key)) {
+            *lock(&known.user) = user;
             known.is_due.store(true, Ordering::Relaxed);
         } else {
             index.check_room(session.id, service, limits)?;
@@ -131,6 +135,7 @@ impl Subscriptions {
             let subscription = Subscription {
                 session: Arc::clone(session),
                 clusters: clusters.to_owned(),
+                user: Mutex::new(user),
                 pending: Mutex::default(),
                 told: Mutex::default(),
                 wait: Mutex::default(),
@@ -258,7 +263,7 @@ pub(crate) async fn subscribe(
     newest_view(caller).await;
     // The list comes first, so that the first push is newer.
     let list = lists::first_list(shared, service, clusters);
-    shared.naming.subscriptions.add(session, service, clusters, &shared.settings.naming)?;
+    shared.naming.subscriptions.add(session, caller.user.clone(), service, clusters, &shared.settings.naming)?;
     Ok(list)
 }
 
