@@ -1,65 +1,171 @@
-//! Copies of the users, roles and permissions of the old servers.
+//! Copies of the users, roles and permissions of the old servers. Their rounds go by the clock, and wait for no content.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use state::State;
 
-use super::data::{Round, is_mass_loss};
-use super::keep_refusal;
+use super::compare::Comparison;
+use super::data::is_mass_loss;
+use super::{Run, Side, keep_refusal, pause};
 use crate::migration::client::Failure;
-use crate::migration::convert;
+use crate::migration::convert::{self, Findings};
 use crate::prepare::moving::{Change, PutAccount};
-use crate::tables::accounts::{self, ACCOUNTS, ADMINISTRATOR, role_key, user_key};
-use crate::tables::bridge::marked;
+use crate::tables::accounts::{self, ACCOUNTS, ADMINISTRATOR, User, role_key, user_key};
+use crate::tables::bridge::{self, is_marked, marked};
 
-impl Round<'_> {
-    pub(super) async fn accounts(&mut self) -> Result<(), Failure> {
-        let run = self.run;
-        // The old servers log each request without a login, so the question is not repeated.
-        if run.bridge.old.username.is_none()
-            || !(run.demands_login.load(Ordering::Relaxed) || run.patient.demands_login().await?)
-        {
-            return Ok(());
+/// The time from one round to the next. A round has three or four requests, and one more for each further page.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// A hash of bcrypt whose bits are all zero, so no known password has it.
+const NO_PASSWORD: &str = "$2a$10$.....................................................";
+
+pub(super) async fn run(run: &Run) {
+    loop {
+        let next = Instant::now() + INTERVAL;
+        run.note(Side::Accounts, round(run).await);
+        pause(super::PAUSE).await;
+        while Instant::now() < next && !is_finishing(&run.shared.member.view()) {
+            pause(super::PAUSE).await;
         }
-        run.demands_login.store(true, Ordering::Relaxed);
-        let Some(source) = run.patient.accounts().await? else { return Ok(()) };
-        let found = convert::accounts(source, &run.shared.settings, &mut self.findings);
-        let (changes, lost) = account_changes(&run.shared.member.view(), found);
-        if let Some(lost) = lost {
-            self.findings.refused.insert("accounts".to_owned(), format!("the old servers lack {lost}, which stay"));
-        }
-        for put in changes {
-            keep_refusal(&mut self.findings, "accounts", run.change(Change::PutAccount(put)).await)?;
-        }
-        Ok(())
     }
 }
 
-/// The changes that make the copied accounts equal to those of the old servers, and the size of a mass loss.
-fn account_changes(state: &State, found: convert::Accounts) -> (Vec<PutAccount>, Option<usize>) {
+fn is_finishing(state: &State) -> bool {
+    bridge::bridge(state).is_some_and(|row| row.finishing.is_some())
+}
+
+async fn round(run: &Run) -> Result<Findings, Failure> {
+    let mut findings = Findings::default();
+    let Some(found) = read(run, &mut findings).await? else { return Ok(findings) };
+    let changes = account_changes(&*run.newest_view().await?, found, &mut findings);
+    for put in changes {
+        let key = put.key.clone();
+        let stored = run.change(Change::PutAccount(put)).await;
+        if keep_refusal(&mut findings, &subject(&key), stored)?.is_none()
+            && key != user_key(ADMINISTRATOR)
+            && is_marked(&run.shared.member.view(), ACCOUNTS, &key)
+        {
+            // The earlier copy may hold a withdrawn right.
+            run.change(Change::PutAccount(PutAccount { key, row: None })).await?;
+        }
+    }
+    Ok(findings)
+}
+
+/// Reads both sides afresh, and names each user and role that differs.
+pub(super) async fn compare(run: &Run, comparison: &mut Comparison) -> Result<(), Failure> {
+    let found = read(run, &mut comparison.findings).await?;
+    let view = run.newest_view().await?;
+    let users = accounts::users(&view).map(|(name, _)| user_key(&name));
+    let keys = users.chain(accounts::roles(&view).map(|(name, _)| role_key(&name)));
+    for key in keys.filter(|key| !is_marked(&view, ACCOUNTS, key)) {
+        comparison.only_here(&subject(&key));
+    }
+    let Some(found) = found else { return Ok(()) };
+    comparison.count("users", found.users.len());
+    comparison.count("roles", found.roles.len());
+    comparison.count("permissions", found.roles.values().map(|role| role.permissions.len()).sum());
+    for put in account_changes(&view, found, &mut comparison.findings) {
+        comparison.differs(&subject(&put.key), difference(&view, &put));
+    }
+    Ok(())
+}
+
+fn difference(state: &State, put: &PutAccount) -> &'static str {
+    match (state.get(ACCOUNTS, &put.key), &put.row) {
+        (None, _) => "the members lack it",
+        (_, None) => "the old servers lack it",
+        _ if is_user(&put.key) => "its password or its roles differ",
+        _ => "its permissions differ",
+    }
+}
+
+/// `None` if the old servers demand no login, or list no users.
+async fn read(run: &Run, findings: &mut Findings) -> Result<Option<convert::Accounts>, Failure> {
+    // The old servers log each refused request, so the question is not repeated.
+    let demands_login = run.bridge.old.username.is_some()
+        && (run.demands_login.load(Ordering::Relaxed) || run.quick.demands_login().await?);
+    run.demands_login.store(demands_login, Ordering::Relaxed);
+    let source = if demands_login { run.quick.accounts().await? } else { None };
+    if source.is_none() && !marked(&run.shared.member.view(), ACCOUNTS).is_empty() {
+        let cause = "the old servers demand no login or list no users any more, so the copies keep their rights";
+        findings.refused.insert("accounts".to_owned(), cause.to_owned());
+    }
+    Ok(source.map(|source| convert::accounts(source, &run.shared.settings, findings)))
+}
+
+fn is_user(key: &[u8]) -> bool {
+    key.starts_with(&user_key(""))
+}
+
+fn subject(key: &[u8]) -> String {
+    let kind = if is_user(key) { "user" } else { "role" };
+    format!("{kind}/{}", String::from_utf8_lossy(key.get(1..).unwrap_or_default()))
+}
+
+/// The changes that make the copied accounts equal to those of the old servers. Removals come first.
+fn account_changes(state: &State, found: convert::Accounts, findings: &mut Findings) -> Vec<PutAccount> {
+    let convert::Accounts { mut users, roles } = found;
     let mut missing: BTreeSet<Vec<u8>> = marked(state, ACCOUNTS).into_iter().collect();
-    let (copied, mut changes) = (missing.len(), Vec::new());
-    let users = found.users.into_iter().map(|(name, mut user)| {
+    if !is_finishing(state) {
+        let locked = lock_after_mass_loss(state, |name| users.contains_key(name), findings);
+        users.extend(locked);
+    }
+    let mut rows: Vec<_> = roles.iter().map(|(name, role)| (role_key(name), role.encode_to_vec())).collect();
+    for (name, mut user) in users {
         // As in Nacos, tokens outlast a new password.
         if let Some(present) = accounts::user(state, &name) {
             user.secrets.token_key = present.secrets.token_key;
         }
-        (user_key(&name), user.encode_to_vec())
+        user.roles.retain(|role| {
+            let key = role_key(role);
+            let is_own = !roles.contains_key(role) && !missing.contains(&key) && state.get(ACCOUNTS, &key).is_some();
+            if is_own {
+                let cause = "only the members give it permissions, so copied users do not get it: use another name";
+                findings.refused.insert(subject(&key), cause.to_owned());
+            }
+            !is_own
+        });
+        rows.push((user_key(&name), user.encode_to_vec()));
+    }
+    rows.retain(|(key, row)| {
+        !missing.remove(key) || state.get(ACCOUNTS, key).is_none_or(|present| present.value() != row.as_slice())
     });
-    for (key, row) in found.roles.into_iter().map(|(name, role)| (role_key(&name), role.encode_to_vec())).chain(users) {
-        if !missing.remove(&key) || state.get(ACCOUNTS, &key).is_none_or(|present| present.value() != row) {
-            changes.push(PutAccount { key, row: Some(row) });
-        }
-    }
     // Without the administrator, authentication would end.
-    missing.remove(&user_key(ADMINISTRATOR));
-    if is_mass_loss(missing.len(), copied) {
-        return (changes, Some(missing.len()));
+    if missing.remove(&user_key(ADMINISTRATOR)) {
+        let cause = "the old servers lack it, but the members need it: change its password after the move";
+        findings.refused.entry(format!("user/{ADMINISTRATOR}")).or_insert_with(|| cause.to_owned());
     }
-    changes.extend(missing.into_iter().map(|key| PutAccount { key, row: None }));
-    (changes, None)
+    let removals = missing.into_iter().map(|key| PutAccount { key, row: None });
+    removals.chain(rows.into_iter().map(|(key, row)| PutAccount { key, row: Some(row) })).collect()
+}
+
+/// The rows that stay after a mass loss of users. They have no password and no role.
+///
+/// They keep the keys of their tokens, so that running clients work again once the old servers' database is back.
+fn lock_after_mass_loss(
+    state: &State,
+    is_listed: impl Fn(&str) -> bool,
+    findings: &mut Findings,
+) -> Vec<(String, User)> {
+    let mut users: Vec<_> =
+        accounts::users(state).filter(|(name, _)| is_marked(state, ACCOUNTS, &user_key(name))).collect();
+    let copied = users.len();
+    users.retain(|(name, _)| name != ADMINISTRATOR && !is_listed(name));
+    if !is_mass_loss(users.len(), copied) {
+        return Vec::new();
+    }
+    let cause =
+        format!("the old servers lack {} of {copied} users: they are locked, and --finish deletes them", users.len());
+    findings.refused.insert("accounts".to_owned(), cause);
+    for (_, user) in &mut users {
+        NO_PASSWORD.clone_into(&mut user.secrets.password_hash);
+        user.roles.clear();
+    }
+    users
 }
 
 #[cfg(test)]
@@ -68,13 +174,16 @@ mod tests {
     use crate::bridge::data::tests::{bridged, decide, verdict};
     use crate::command::{Kind, Verdict};
     use crate::prepare::accounts::{AccountCommand, AccountReply, Change as AccountChange};
-    use crate::tables::accounts::{Secrets, User};
+    use crate::tables::accounts::Secrets;
 
     /// Copies users whose hash and token key are `secret`, and returns the number of changes.
     fn copy(state: &mut State, names: &[&str], secret: &str) -> usize {
         let secrets = Secrets { password_hash: secret.to_owned(), token_key: secret.into() };
-        let users = names.iter().map(|name| ((*name).to_owned(), User { secrets: secrets.clone(), roles: Vec::new() }));
-        let (changes, _) = account_changes(state, convert::Accounts { users: users.collect(), ..Default::default() });
+        let users = names
+            .iter()
+            .map(|name| ((*name).to_owned(), User { secrets: secrets.clone(), roles: vec!["team".to_owned()] }));
+        let found = convert::Accounts { users: users.collect(), ..Default::default() };
+        let changes = account_changes(state, found, &mut Findings::default());
         changes
             .into_iter()
             .map(|put| verdict(state, Change::PutAccount(put).unguarded()))
@@ -93,12 +202,41 @@ mod tests {
         assert!(is_done(&mut state, "own", AccountChange::CreateUser(Secrets::default())));
         assert_eq!(
             [copy(&mut state, &all, "one"), copy(&mut state, &all, "one"), copy(&mut state, &[], "one")],
-            [5, 0, 0]
+            [5, 0, 4]
         );
         assert!(!is_done(&mut state, "a", AccountChange::SetPassword(Secrets::default())));
         copy(&mut state, &["a", "b", "c"], "two");
         assert_eq!(accounts::users(&state).map(|(name, _)| name).collect::<Vec<_>>(), ["a", "b", "c", "nacos", "own"]);
         let Secrets { password_hash, token_key } = accounts::user(&state, "a").unwrap().secrets;
         assert_eq!((password_hash.as_str(), &token_key[..]), ("two", &b"one"[..]));
+    }
+
+    #[test]
+    fn a_mass_loss_keeps_no_right_and_no_password() {
+        let mut state = bridged();
+        let all = ["nacos", "a", "b", "c"];
+        copy(&mut state, &all, "one");
+        let team = PutAccount { key: role_key("team"), row: Some(Vec::new()) };
+        verdict(&mut state, Change::PutAccount(team).unguarded());
+        copy(&mut state, &["nacos"], "one");
+        let locked = accounts::user(&state, "a").unwrap();
+        assert!(locked.roles.is_empty() && accounts::roles(&state).next().is_none());
+        assert_eq!(locked.secrets.password_hash, NO_PASSWORD);
+        assert_eq!(copy(&mut state, &["nacos"], "one"), 0);
+        copy(&mut state, &all, "two");
+        assert_eq!(accounts::user(&state, "a").unwrap().secrets.token_key, b"one");
+        verdict(&mut state, Change::Finish(false).unguarded());
+        copy(&mut state, &["nacos"], "two");
+        assert_eq!(accounts::users(&state).count(), 1);
+    }
+
+    #[test]
+    fn a_copied_user_does_not_get_a_role_of_the_members_by_its_name() {
+        let mut state = bridged();
+        let mut transaction = state.begin(0);
+        transaction.put(ACCOUNTS, &role_key("team"), &[], state::LeaseId::NONE);
+        transaction.finish();
+        copy(&mut state, &["a"], "one");
+        assert!(accounts::user(&state, "a").unwrap().roles.is_empty());
     }
 }
