@@ -99,6 +99,9 @@ pub(crate) struct Write {
     /// An empty application or empty labels replace the old ones. An older leader keeps those.
     #[prost(bool, tag = "5")]
     pub(crate) clears_details: bool,
+    /// The times of a copy stay, unless they are 0. An older leader sets its own.
+    #[prost(bool, tag = "6")]
+    pub(crate) keeps_times: bool,
 }
 
 /// The treatment of a variant that exists already.

@@ -1,45 +1,44 @@
-//! Rounds that copy namespaces, configurations, accounts and persistent services from the old servers. They never write there.
+//! Rounds that copy namespaces, configurations and persistent services from the old servers. They never write there.
 //!
-//! Each round compares the contents of all configurations. It examines the other data of a part of the items, in turns.
+//! The first round and those before the end examine all items. The others examine the changed items, and a few more in turns.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::configs::copy_namespace;
-use super::{Run, Side, keep_refusal, pause};
+use super::watch::Watch;
+use super::{Run, Side, compare, namespaces, pause};
 use crate::migration::client::Failure;
 use crate::migration::convert::Findings;
 use crate::tables::bridge;
-use crate::tables::namespaces::stored_id;
 
-/// A round examines about this many items of a list, and each item once in [`TURNS_MIN`] to [`TURNS_MAX`] rounds.
-const EXAMINED: usize = 10;
-const TURNS_MIN: usize = 4;
-const TURNS_MAX: usize = 50;
+/// The attempts to make both sides equal before the end. A change between the copy and the comparison spoils one.
+const ATTEMPTS: usize = 3;
+const REST_MIN: Duration = Duration::from_secs(1);
 /// The pause after a round, as a multiple of its time. It bounds the load on the old servers' database.
 const REST_FACTOR: u32 = 2;
-const REST_MAX: Duration = Duration::from_secs(120);
+const REST_MAX: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(run: &Run) {
+pub(super) async fn run(run: &Arc<Run>) {
     let mut is_copied = bridge::report(&run.shared.member.view()).is_some_and(|report| report.is_copied);
-    let mut earlier = Findings::default();
+    let mut watch = Watch::default();
+    let mut attempts = 0;
     for number in 0.. {
-        let (started, finishing) =
-            (Instant::now(), bridge::bridge(&run.shared.member.view()).and_then(|row| row.finishing));
+        let started = Instant::now();
+        let finishing = bridge::bridge(&run.shared.member.view()).and_then(|row| row.finishing);
         let turn = (is_copied && finishing.is_none()).then_some(number);
-        let mut round = Round { run, turn, earlier: &earlier, findings: Findings::default() };
-        let outcome = round.all().await.map(|()| round.findings);
-        if let Ok(findings) = &outcome {
-            is_copied = true;
-            earlier = Findings { refused: findings.refused.clone(), notes: Vec::new() };
-        }
-        let failure = outcome.as_ref().err().map(ToString::to_string);
-        let rests = turn.is_some() && failure.is_none();
+        let mut round = Round { run, turn, findings: Findings::default() };
+        let outcome = round.all(&mut watch).await.map(|()| round.findings);
+        watch.listen(run);
+        is_copied |= outcome.is_ok();
+        let rests = turn.is_some() && outcome.is_ok();
         run.note(Side::Data, outcome);
         if let Some(skips_refused) = finishing {
-            run.finish(failure, skips_refused).await;
+            attempts += 1;
+            if compare::finish(run, &mut watch, skips_refused, attempts >= ATTEMPTS).await {
+                attempts = 0;
+            }
         }
-        let next = Instant::now() + (started.elapsed() * REST_FACTOR).min(REST_MAX);
+        let next = Instant::now() + (started.elapsed() * REST_FACTOR).clamp(REST_MIN, REST_MAX);
         let is_finishing = || bridge::bridge(&run.shared.member.view()).is_some_and(|row| row.finishing.is_some());
         pause(super::PAUSE).await;
         while rests && Instant::now() < next && !is_finishing() {
@@ -52,44 +51,18 @@ pub(super) struct Round<'a> {
     pub(super) run: &'a Run,
     /// `None` if it examines all items.
     pub(super) turn: Option<usize>,
-    pub(super) earlier: &'a Findings,
     pub(super) findings: Findings,
 }
 
 impl Round<'_> {
-    async fn all(&mut self) -> Result<(), Failure> {
-        let (run, mut namespaces) = (self.run, BTreeSet::from([String::new()]));
-        run.newest_view().await?;
-        for namespace in run.patient.namespaces().await? {
-            if namespaces.insert(stored_id(&namespace.id).to_owned()) {
-                let subject = format!("namespace/{}", namespace.id);
-                keep_refusal(&mut self.findings, &subject, copy_namespace(run, namespace).await)?;
-            }
-        }
-        namespaces.extend(run.bridge.old.namespaces.iter().cloned());
-        if self.is_due(0, 1) {
-            self.accounts().await?;
-        } else {
-            let is_account = |subject: &str| {
-                ["user/", "role/", "permission/", "accounts"].iter().any(|kind| subject.starts_with(kind))
-            };
-            self.findings
-                .refused
-                .extend(self.earlier.refused.clone().into_iter().filter(|(subject, _)| is_account(subject)));
-        }
-        self.configs(&namespaces).await?;
-        self.services(&namespaces).await
-    }
-
-    /// Whether this round examines the item at a place of a list.
-    pub(super) fn is_due(&self, place: usize, count: usize) -> bool {
-        self.turn.is_none_or(|turn| (turn + place).is_multiple_of((count / EXAMINED).clamp(TURNS_MIN, TURNS_MAX)))
-    }
-
-    /// Keeps the refusal of an item that is not examined.
-    pub(super) fn repeat(&mut self, subject: &str) {
-        let cause = self.earlier.refused.get(subject);
-        self.findings.refused.extend(cause.map(|cause| (subject.to_owned(), cause.clone())));
+    async fn all(&mut self, watch: &mut Watch) -> Result<(), Failure> {
+        self.run.newest_view().await?;
+        let listed = self.run.patient.namespaces().await?;
+        let ids = namespaces::ids(self.run, &listed);
+        let counts = namespaces::config_counts(&listed);
+        namespaces::copy(self.run, listed, &mut self.findings).await?;
+        watch.round(self, &ids, &counts).await?;
+        self.services(&ids).await
     }
 }
 
@@ -129,6 +102,22 @@ pub(super) mod tests {
         state.enable_tables(|_| true);
         assert_eq!(verdict(&mut state, Change::Begin(OldServers::default()).unguarded()), Verdict::Done);
         state
+    }
+
+    #[test]
+    fn only_a_copy_keeps_its_times() {
+        use crate::tables::configs::{Variant, config};
+
+        let mut state = bridged();
+        let key = ConfigKey::new("", "G", "a");
+        for (keeps_times, given, expected) in [(true, [5, 6], [5, 6]), (true, [7, 8], [7, 8]), (false, [9, 9], [7, 0])]
+        {
+            let copy = Config { created_milliseconds: given[0], modified_milliseconds: given[1], ..Config::default() };
+            let writes = vec![Write { key: key.encode(), config: copy, keeps_times, ..Write::default() }];
+            verdict(&mut state, Change::Publish(Publish { writes, ..Publish::default() }).unguarded());
+            let stored = config(&state, &key, &Variant::Formal).unwrap();
+            assert_eq!([stored.created_milliseconds, stored.modified_milliseconds], expected);
+        }
     }
 
     #[test]

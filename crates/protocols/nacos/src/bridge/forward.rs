@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::Semaphore;
+use registry::{Address, Instance, ServiceName};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{QUICK_TIMEOUT, check_ensemble, connect};
 use crate::command::{Kind, Policy, Publish, Remove, Write};
 use crate::error::Error;
 use crate::migration::client::Failure;
-use crate::migration::source::Source;
+use crate::migration::source::{Source, Verb};
 use crate::prepare::moving::Change;
 use crate::serve::Shared;
 use crate::tables::CONFIGS;
@@ -44,26 +45,42 @@ impl Forwarder {
 /// The command to submit for a publication or a removal. With a bridge, the old servers have made the change by then.
 /// The command keeps its conditions, because the bridge may end before the leader decides it.
 pub(crate) async fn forward(shared: &Shared, command: Kind) -> Result<Kind, Error> {
-    if bridge(&shared.member.view()).is_none() {
-        return Ok(command);
-    }
-    // A member without a quorum could not store the change, and its bridge may have ended.
-    let view = shared.member.barrier().await.map_err(|failure| Error::Unavailable(failure.to_string()))?;
-    let Some(bridge) = bridge(&view) else { return Ok(command) };
-    check_ensemble(&view, &bridge.old).map_err(failed)?;
-    drop(view);
-    let Ok(_turn) = shared.forwarder.turns.try_acquire() else {
-        return Err(Error::OverLimit(format!(
-            "too many changes wait for the old servers: the limit is {FORWARDS_MAX}"
-        )));
-    };
-    let source = shared.forwarder.source(bridge.old).map_err(failed)?;
+    let Some((source, _turn)) = old_servers(shared).await? else { return Ok(command) };
     // Boxed, so that the future of each request stays small.
     Ok(match command {
         Kind::Publish(publish) => Change::Publish(Box::pin(self::publish(shared, &source, publish)).await?).unguarded(),
         Kind::Remove(remove) => Change::Remove(Box::pin(self::remove(shared, &source, remove)).await?).unguarded(),
         other => other,
     })
+}
+
+/// Deregisters a persistent instance at the old servers. Otherwise the bridge would copy it again.
+pub(crate) async fn forward_deregistration(
+    shared: &Shared,
+    service: &ServiceName,
+    address: &Address,
+) -> Result<(), Error> {
+    let Some((source, _turn)) = old_servers(shared).await? else { return Ok(()) };
+    let sent = source.send(Verb::Deregister, service, &Instance::new(address.clone()), false).await;
+    sent.map_err(|failure| Error::Unavailable(format!("cannot deregister it at the old servers: {failure}")))
+}
+
+/// The old servers, and a turn to send them a change. `None` without a bridge.
+async fn old_servers(shared: &Shared) -> Result<Option<(Arc<Source>, SemaphorePermit<'_>)>, Error> {
+    if bridge(&shared.member.view()).is_none() {
+        return Ok(None);
+    }
+    // A member without a quorum could not store the change, and its bridge may have ended.
+    let view = shared.member.barrier().await.map_err(|failure| Error::Unavailable(failure.to_string()))?;
+    let Some(bridge) = bridge(&view) else { return Ok(None) };
+    check_ensemble(&view, &bridge.old).map_err(failed)?;
+    drop(view);
+    let Ok(turn) = shared.forwarder.turns.try_acquire() else {
+        return Err(Error::OverLimit(format!(
+            "too many changes wait for the old servers: the limit is {FORWARDS_MAX}"
+        )));
+    };
+    Ok(Some((shared.forwarder.source(bridge.old).map_err(failed)?, turn)))
 }
 
 async fn publish(shared: &Shared, source: &Source, publish: Publish) -> Result<Publish, Error> {

@@ -4,18 +4,21 @@
 //! connections. A failed read changes nothing. Knows no client's connection.
 
 mod accounts;
+mod compare;
 mod configs;
 mod data;
 mod forward;
 mod instances;
+mod namespaces;
 pub(crate) mod pages;
 mod plan;
 mod services;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -25,24 +28,26 @@ use frontend::{Explanation, UnknownSubject};
 use node::{Reason, StreamId, View};
 use prost::Message as _;
 use registry::{Action, EndSession, Limits, Refusal, ServiceName, SessionId};
-use state::State;
+use state::{State, TableId};
 
-pub(crate) use self::forward::{Forwarder, forward};
-pub(crate) use self::plan::{ENSEMBLE, ORIGIN};
+pub(crate) use self::forward::{Forwarder, forward, forward_deregistration};
+pub(crate) use self::plan::{ENSEMBLE, MARKS, ORIGIN, has_room_for_marks};
 use crate::browser::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
 use crate::command::{Kind, Outcome, Verdict};
 use crate::error::Error;
 use crate::migration::READ_TIMEOUT;
 use crate::migration::client::{Client, Failure, SENDER};
-use crate::migration::convert::{Findings, service_subject};
+use crate::migration::convert::{Findings, keep_refusal, service_subject};
 use crate::migration::source::{Api, Source};
-use crate::prepare::moving::Change;
+use crate::prepare::moving::{Change, SetMark};
 use crate::serve::{Shared, now_milliseconds};
 use crate::tables::bridge::{self as rows, Bridge, OldServers, Report};
 use crate::tables::{DECISIONS, PROTOCOL};
 
 /// The shortest pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The time in which a new leader notices that it must run the bridge.
+const TAKEOVER_PAUSE: Duration = Duration::from_millis(100);
 /// The time for an answer about instances, or to a forwarded change.
 const QUICK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Failures count as a broken bridge after this time.
@@ -68,20 +73,25 @@ struct Run {
     patient: Source,
     /// Whether the old servers have refused a request without a login.
     demands_login: AtomicBool,
+    /// See [`Report::examined_milliseconds`].
+    examined_milliseconds: AtomicU64,
     /// By [`Side`].
-    health: Mutex<[Health; 2]>,
+    health: Mutex<[Health; 3]>,
 }
 
 #[derive(Clone, Copy)]
 enum Side {
     Instances,
     Data,
+    Accounts,
 }
 
 #[derive(Default)]
 struct Health {
     /// The refusals of the last complete round.
-    refusals: Option<Vec<String>>,
+    refusals: Option<Findings>,
+    /// The number of rounds that have ended.
+    rounds: u64,
     /// The start of the failures in a row, and the last one.
     failing: Option<(Instant, String)>,
 }
@@ -94,7 +104,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         Some(((status.term, bridge.session, bridge.generation), bridge))
     };
     loop {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(if rows::bridge(&shared.member.view()).is_some() { TAKEOVER_PAUSE } else { PAUSE }).await;
         let Some((begun, bridge)) = duty() else { continue };
         let is_over = async {
             while duty().is_some_and(|(present, _)| present == begun) {
@@ -127,9 +137,10 @@ async fn lead(shared: &Arc<Shared>, bridge: &Bridge) {
                 quick,
                 patient,
                 demands_login: AtomicBool::new(false),
+                examined_milliseconds: AtomicU64::new(0),
                 health,
             });
-            tokio::join!(instances::run(&run), data::run(&run), run.report());
+            tokio::join!(instances::run(&run), data::run(&run), accounts::run(&run), run.report());
         }
         Err(failure) => {
             let report = rows::report(&shared.member.view()).unwrap_or_default();
@@ -163,30 +174,23 @@ pub(crate) fn refuse_own(shared: &Shared, headers: &hyper::HeaderMap) -> Result<
 }
 
 fn connect(old: &OldServers, timeout: Duration) -> Result<Source, Failure> {
-    Ok(Source::new(Client::new(old, timeout).map_err(Failure::Broken)?, Api::V1))
+    Ok(Source::new(Client::new(old, timeout).map_err(Failure::Broken)?, if old.is_v3 { Api::V3 } else { Api::V1 }))
 }
 
 async fn pause(time: Duration) {
     tokio::time::sleep(time.max(PAUSE)).await;
 }
 
-/// Notes the refusal of one item, and passes any other failure on.
-fn keep_refusal<T>(findings: &mut Findings, subject: &str, outcome: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    match outcome {
-        Err(broken @ Failure::Broken(_)) => Err(broken),
-        outcome => Ok(findings.take(subject, outcome)),
-    }
-}
-
 impl Run {
-    fn lock_health(&self) -> MutexGuard<'_, [Health; 2]> {
+    fn lock_health(&self) -> MutexGuard<'_, [Health; 3]> {
         self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn note(&self, side: Side, outcome: Result<Findings, Failure>) {
         let health = &mut self.lock_health()[side as usize];
+        health.rounds += 1;
         match outcome {
-            Ok(findings) => *health = Health { refusals: Some(findings.refusals().collect()), failing: None },
+            Ok(findings) => *health = Health { refusals: Some(findings), rounds: health.rounds, failing: None },
             Err(failure) => {
                 let since = health.failing.take().map_or_else(Instant::now, |(since, _)| since);
                 health.failing = Some((since, failure.to_string()));
@@ -203,7 +207,8 @@ impl Run {
             return None;
         }
         let is_copied = earlier.is_copied || health.iter().all(|health| health.refusals.is_some());
-        let refusals: BTreeSet<&String> = health.iter().flat_map(|health| health.refusals.iter().flatten()).collect();
+        let refusals: BTreeSet<String> =
+            health.iter().filter_map(|health| health.refusals.as_ref()).flat_map(Findings::refusals).collect();
         let (refused_count, refusals) = (refusals.len() as u64, refusals.into_iter().take(NAMED_REFUSALS));
         let refusals = refusals.map(|line| format!("{line:.1000}")).collect();
         drop(health);
@@ -211,7 +216,18 @@ impl Run {
         let (old_count, old_services) =
             (services.len() as u64, services.iter().take(NAMED_SERVICES).map(service_subject).collect());
         let time_milliseconds = earlier.time_milliseconds;
-        Some(Report { time_milliseconds, is_copied, failure, old_count, old_services, refused_count, refusals })
+        let examined_milliseconds =
+            self.examined_milliseconds.load(Ordering::Relaxed).max(earlier.examined_milliseconds);
+        Some(Report {
+            time_milliseconds,
+            is_copied,
+            failure,
+            old_count,
+            old_services,
+            refused_count,
+            refusals,
+            examined_milliseconds,
+        })
     }
 
     async fn report(&self) {
@@ -224,7 +240,9 @@ impl Run {
     async fn report_once(&self) -> Option<Report> {
         let earlier = rows::report(&self.shared.member.view())?;
         let report = self.findings(&earlier)?;
-        if report != earlier || now_milliseconds().abs_diff(earlier.time_milliseconds) >= REPORT_MILLISECONDS {
+        // A newer pass alone is not worth a write.
+        let has_news = Report { examined_milliseconds: earlier.examined_milliseconds, ..report.clone() } != earlier;
+        if has_news || now_milliseconds().abs_diff(earlier.time_milliseconds) >= REPORT_MILLISECONDS {
             // The next round repeats it.
             self.change(Change::Report(report.clone())).await.ok()?;
         }
@@ -236,22 +254,12 @@ impl Run {
         Some(report)
     }
 
-    /// Ends the bridge after a round that has examined all data, or tells the operator why not.
-    async fn finish(&self, failure: Option<String>, skips_refused: bool) {
-        let Some(report) = self.report_once().await else { return };
-        let failing = self.lock_health()[Side::Instances as usize].failing.clone().map(|(_, cause)| cause);
-        let change = match failure.or(failing) {
-            Some(cause) => {
-                Change::Resume(format!("the bridge is broken: {cause}. If the old servers are lost, use --abandon"))
-            }
-            None if report.old_count > 0 => Change::Resume("applications still register at the old servers".to_owned()),
-            None if report.refused_count > 0 && !skips_refused => {
-                Change::Resume("some items are refused: change them, or add --skip-refused".to_owned())
-            }
-            None => Change::End("was finished".to_owned()),
-        };
-        // The next round repeats it.
-        let _ = self.change(change).await;
+    /// Sets or clears the mark on a row that the old servers have.
+    async fn mark(&self, table: TableId, key: &[u8], is_set: bool) -> Result<(), Failure> {
+        if rows::is_marked(&self.shared.member.view(), table, key) == is_set {
+            return Ok(());
+        }
+        self.change(Change::SetMark(SetMark { table: table.0.into(), key: key.to_vec(), is_set })).await
     }
 
     async fn newest_view(&self) -> Result<Arc<View>, Failure> {
@@ -262,7 +270,9 @@ impl Run {
         let operation = command.operation();
         let change = if let Kind::Move(request) = &command { request.change.as_ref() } else { None };
         let audit = match change {
-            Some(Change::Report(_) | Change::Mark(_) | Change::Resume(_)) => Audit::default(),
+            Some(
+                Change::Report(_) | Change::Mark(_) | Change::SetMark(_) | Change::Compared(_) | Change::Resume(_),
+            ) => Audit::default(),
             Some(Change::PutAccount(_) | Change::End(_)) => self.audit(audit::Kind::Admin).named(&operation),
             _ => self.audit(audit::Kind::Write).named(&operation),
         };

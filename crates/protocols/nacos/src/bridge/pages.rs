@@ -14,10 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{QUICK_TIMEOUT, connect, end_copies, failure, old_services};
 use crate::command::{Outcome, Verdict};
+use crate::migration::convert::WriteLimits;
 use crate::prepare::moving::Change;
-use crate::serve::Shared;
+use crate::serve::{Shared, now_milliseconds};
 use crate::tables::PROTOCOL;
-use crate::tables::bridge::{self, OldServers};
+use crate::tables::bridge::{self, Compared, OldServers};
 
 pub(crate) const STATUS: &str = "/nacos/bridge";
 pub(crate) const OWN: &str = "/nacos/bridge/own";
@@ -51,6 +52,15 @@ pub(crate) struct Standing {
     pub(crate) content_bytes: usize,
     /// `nacos.metadata_bytes`
     pub(crate) metadata_bytes: usize,
+    /// `nacos.max_details_bytes`. An older member tells neither this nor the following fields.
+    pub(crate) details_bytes: Option<usize>,
+    pub(crate) max_variants: Option<usize>,
+    pub(crate) max_namespaces: Option<usize>,
+    pub(crate) write_limits: WriteLimits,
+    pub(crate) refused_count: u64,
+    /// The age of the last complete pass over all configurations.
+    pub(crate) examined_seconds: Option<u64>,
+    pub(crate) compared: Compared,
 }
 
 type Answer = Result<Json<Standing>, (StatusCode, String)>;
@@ -79,6 +89,11 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
         awaits_upgrade: !bridge::excludes_older_members(&view),
         content_bytes: settings.config.max_content_bytes,
         metadata_bytes: settings.naming.metadata_bytes,
+        details_bytes: Some(settings.config.max_details_bytes),
+        max_variants: Some(settings.config.max_variants),
+        max_namespaces: Some(settings.config.max_namespaces),
+        write_limits: WriteLimits::of(shared.member.limits()),
+        compared: bridge::compared(&view).unwrap_or_default(),
         ..Standing::default()
     };
     let Some((bridge, report)) = bridge::bridge(&view).zip(bridge::report(&view)) else { return Ok(Json(limits)) };
@@ -87,6 +102,9 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
         is_finishing: bridge.finishing.is_some(),
         failure: failure(&report),
         old_services: old_services(&view, &bridge).iter().map(ToString::to_string).collect(),
+        examined_seconds: (report.examined_milliseconds > 0)
+            .then(|| now_milliseconds().saturating_sub(report.examined_milliseconds).div_ceil(1000)),
+        refused_count: report.refused_count,
         refusals: report.refusals,
         obstacle: bridge.obstacle,
         addresses: Some(bridge.old.addresses),

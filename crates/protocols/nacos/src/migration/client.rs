@@ -29,6 +29,12 @@ const QUOTED_CHARACTERS: usize = 200;
 const IDLE_MAX: usize = 16;
 /// The pause after a refused login. Servers lock a user out that tries more often.
 const LOGIN_PAUSE: Duration = Duration::from_secs(15);
+/// The pause after the first refusal, and after the answer of a server that is still starting.
+const SHORT_LOGIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// Nacos drops a larger form, unless its operator has raised the limit.
+pub(super) const FORM_BYTES: usize = 2 << 20;
+const ILLEGAL: &str = "Nacos takes this only with nacos.core.param.check.enabled=false";
 
 /// The header with the ID of the ensemble whose bridge sends a request.
 pub(crate) const SENDER: &str = "conclave-bridge";
@@ -47,6 +53,13 @@ pub(crate) enum Failure {
     Refused(String),
 }
 
+impl Failure {
+    /// Whether the server's check of parameters refuses a name. Items from before that check can have such names.
+    pub(crate) fn is_illegal(&self) -> bool {
+        matches!(self, Failure::Refused(cause) if cause.ends_with(ILLEGAL))
+    }
+}
+
 /// The checks of the serving side refuse one item.
 impl From<crate::error::Error> for Failure {
     fn from(error: crate::error::Error) -> Failure {
@@ -61,7 +74,7 @@ pub(crate) struct Client {
     /// User and password.
     login: Option<(String, String)>,
     token: Mutex<Option<String>>,
-    /// The last refused login. One login at a time holds the lock.
+    /// The end of the pause after the last refused login, and its failure. One login at a time holds the lock.
     refusal: tokio::sync::Mutex<Option<(Instant, Failure)>>,
     timeout: Duration,
 }
@@ -119,6 +132,11 @@ impl Answer {
         let message = format!("{}: status {}: {text:?}", self.request, self.status);
         Err(match self.status.as_u16() {
             401 | 403 => Failure::Broken(message + ". Name an administrator with --username and --password-file"),
+            400 if text.contains("' is illegal") => Failure::Refused(format!("{message}. {ILLEGAL}")),
+            410 => {
+                let advice = "Set nacos.core.api.compatibility.client.enabled=true in Nacos 3";
+                Failure::Broken(format!("{message}. {advice}, and repeat the command without --api"))
+            }
             502..=504 => Failure::Broken(message),
             _ => Failure::Refused(message),
         })
@@ -156,7 +174,7 @@ impl Client {
         let Some((username, password)) = self.login.as_ref().filter(|_| answer.is_denied()) else { return Ok(answer) };
         let mut refusal = self.refusal.lock().await;
         if *lock(&self.token) == token {
-            if let Some((_, failure)) = refusal.as_ref().filter(|(time, _)| time.elapsed() < LOGIN_PAUSE) {
+            if let Some((_, failure)) = refusal.as_ref().filter(|(end, _)| Instant::now() < *end) {
                 return Err(failure.clone());
             }
             let login = self.log_in(username, password).await?;
@@ -164,10 +182,13 @@ impl Client {
                 let (request, status) = (login.request, login.status);
                 let failure =
                     Failure::Broken(format!("{request}: login failed with status {status}: check the password"));
-                *refusal = Some((Instant::now(), failure.clone()));
+                let is_short = refusal.is_none() || matches!(status.as_u16(), 404 | 502..=504);
+                *refusal =
+                    Some((Instant::now() + if is_short { SHORT_LOGIN_PAUSE } else { LOGIN_PAUSE }, failure.clone()));
                 return Err(failure);
             };
             *lock(&self.token) = Some(access_token);
+            *refusal = None;
         }
         drop(refusal);
         let token = lock(&self.token).clone();
@@ -308,10 +329,15 @@ fn connector(authorities: Option<&Path>) -> Result<Connector, String> {
     Connector::new(&file, None).map_err(|error| format!("{error}. Name a PEM file with --cacert"))
 }
 
-fn encode(pairs: &[(&str, &str)]) -> String {
+pub(super) fn encode(pairs: &[(&str, &str)]) -> String {
     let mut encoded = String::new();
     for (name, value) in pairs {
         let _ = write!(encoded, "{}{name}=", if encoded.is_empty() { "" } else { "&" });
+        // Full escaping triples JSON and Chinese text. Only a body has such a value, and there the separators suffice.
+        if value.len() > FORM_BYTES / 4 {
+            encoded.push_str(&value.replace('%', "%25").replace('&', "%26").replace('+', "%2B"));
+            continue;
+        }
         for byte in value.bytes() {
             if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
                 encoded.push(char::from(byte));
@@ -326,6 +352,14 @@ fn encode(pairs: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_content_fits_into_a_form_and_arrives_unchanged() {
+        let content = "订单".repeat(125_000) + "a=1&b+c %41\n";
+        let form = encode(&[("content", &content)]);
+        assert!(form.len() < FORM_BYTES);
+        assert!(form_urlencoded::parse(form.as_bytes()).map(|(_, value)| value.into_owned()).eq([content]));
+    }
 
     #[test]
     fn an_address_gets_the_port_and_the_context_path_of_nacos() {

@@ -8,12 +8,14 @@ use frontend::{AdminClient, CommandError, CommandResult, ProtocolCommand};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::source::Api;
-use super::{Options, TOKENS, copy};
+use super::client::{Client, Failure};
+use super::rows::Rows;
+use super::source::{Api, Source};
+use super::{Options, READ_TIMEOUT, TOKENS, copy};
 use crate::bridge::pages::{ABANDON, BEGIN, FINISH, OWN, STATUS, Standing, UPGRADE_FIRST};
 use crate::settings::Settings;
 use crate::tables::accounts::has_administrator;
-use crate::tables::bridge::own_subjects;
+use crate::tables::bridge::{OldServers, own_subjects};
 
 /// The pause between two questions to the members.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -32,7 +34,7 @@ struct Arguments {
     /// Show the bridge, and all services that still register at the old servers
     #[arg(long)]
     status: bool,
-    /// Copy the last changes and end the bridge. It refuses while an application registers at the old servers
+    /// Copy the last changes, compare both sides and end the bridge. It refuses while an application registers at the old servers
     #[arg(long, conflicts_with = "dry_run")]
     finish: bool,
     /// End the bridge at once, without any check. The members keep the copied configurations and users
@@ -51,7 +53,9 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
         return begin(members, addresses, options, &standing).await;
     }
     if standing.addresses.is_none() {
-        return Ok("There is no bridge. The members own the configurations.\n".to_owned());
+        let compared = printed(&standing.compared.lines);
+        let heading = if compared.is_empty() { "" } else { "The last comparison with the old servers:\n" };
+        return Ok(format!("There is no bridge. The members own the configurations.\n{heading}{compared}"));
     }
     if arguments.abandon {
         ask(members, ABANDON, Some(json!({}))).await?;
@@ -63,16 +67,34 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     if !arguments.finish {
         return Ok(describe(&standing));
     }
+    let earlier = standing.compared;
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
     let standing = wait(members, PATIENCE, |standing| !standing.is_finishing).await?;
+    // A broken bridge compares nothing, and neither does an older leader.
+    let compared = if standing.compared == earlier { String::new() } else { printed(&standing.compared.lines) };
     if standing.addresses.is_some() {
         return Err(CommandError::Remote(format!(
-            "cannot finish: {}\n{}",
+            "cannot finish: {}\n{compared}{}",
             standing.obstacle,
             describe(&standing).trim_end()
         )));
     }
-    Ok("The bridge has ended. The members own the configurations and the users. Stop the old servers.\n".to_owned())
+    Ok(compared + "The bridge has ended. The members own the configurations and the users. Stop the old servers.\n")
+}
+
+/// Chooses the API, and copies all data into memory with the members' limits.
+async fn rehearse(old: &mut OldServers, standing: &Standing) -> Result<Rows, Failure> {
+    let client = Client::new(old, READ_TIMEOUT).map_err(Failure::Broken)?;
+    old.is_v3 = Source::needs_v3(&client).await?;
+    let mut settings = Settings::default();
+    settings.config.max_content_bytes = standing.content_bytes;
+    settings.config.max_details_bytes = standing.details_bytes.unwrap_or(settings.config.max_details_bytes);
+    settings.config.max_variants = standing.max_variants.unwrap_or(settings.config.max_variants);
+    settings.config.max_namespaces = standing.max_namespaces.unwrap_or(settings.config.max_namespaces);
+    settings.naming.metadata_bytes = standing.metadata_bytes;
+    let mut rows = Rows::new(crate::serve::now_milliseconds(), settings);
+    rows.limits = standing.write_limits;
+    copy(old, Some(if old.is_v3 { Api::V3 } else { Api::V1 }), rows, false).await
 }
 
 async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, standing: &Standing) -> CommandResult {
@@ -80,10 +102,8 @@ async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, st
     if standing.awaits_upgrade {
         return Err(CommandError::Remote(UPGRADE_FIRST.to_owned()));
     }
-    let (old, mut settings) = (options.old_servers(addresses)?, Settings::default());
-    (settings.config.max_content_bytes, settings.naming.metadata_bytes) =
-        (standing.content_bytes, standing.metadata_bytes);
-    let copied = copy(&old, Some(Api::V1), settings, false).await;
+    let mut old = options.old_servers(addresses)?;
+    let copied = rehearse(&mut old, standing).await;
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
     rows.findings.notes.retain(|note| note != TOKENS || !standing.has_previous_key);
     if !rows.demands_login && standing.authentication == Some(true) {
@@ -185,8 +205,16 @@ fn describe(standing: &Standing) -> String {
         None => "makes its first copy".to_owned(),
     };
     let mut lines = vec![format!("The bridge to {} {state}.", standing.addresses.as_deref().unwrap_or_default())];
+    let age = |seconds| format!("All configurations were compared within the last {seconds} seconds.");
+    lines.extend(standing.examined_seconds.map(age));
     lines.extend(standing.old_services.iter().map(|service| format!("on the old servers: {service}")));
     lines.extend(standing.refusals.iter().map(|line| format!("refused: {line}")));
+    let unnamed = standing.refused_count.saturating_sub(standing.refusals.len() as u64);
+    lines.extend((unnamed > 0).then(|| format!("{unnamed} more items are refused: a dry run names them")));
+    printed(&lines)
+}
+
+fn printed(lines: &[String]) -> String {
     lines.iter().map(|line| line.replace(char::is_control, " ") + "\n").collect()
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use frontend::{CommandError, Import, ImportResult, ProtocolCommand};
 
 use self::client::{Client, Failure};
+use self::convert::{Findings, WriteLimits, keep_illegal, keep_refusal};
 use self::rows::Rows;
 use self::source::{Api, Source};
 use crate::serve::config::check_key;
@@ -42,6 +43,9 @@ struct Arguments {
     /// Version of the HTTP API [default: v3 if the server has it]
     #[arg(long)]
     api: Option<Api>,
+    /// `limits.request_bytes` of the members, if you have raised it for large contents
+    #[arg(long, value_name = "BYTES")]
+    request_bytes: Option<usize>,
 }
 
 // The options of both imports. A description here would replace that of the command.
@@ -78,7 +82,7 @@ impl Options {
             password: self.password_file.as_ref().map(password).transpose()?,
             authorities: self.cacert.as_ref().map(absolute).transpose()?.map(|file| file.display().to_string()),
             namespaces: self.namespace.iter().map(|id| stored_id(id).to_owned()).collect(),
-            ensemble_id: 0,
+            ..OldServers::default()
         })
     }
 
@@ -102,8 +106,15 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     let old = arguments.options.old_servers(&arguments.source)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CommandError::Data(format!("cannot start a runtime: {error}")))?;
-    let copied = runtime.block_on(copy(&old, arguments.api, Settings::default(), true));
+    let mut rows = Rows::new(crate::serve::now_milliseconds(), Settings::default());
+    if let Some(request_bytes) = arguments.request_bytes {
+        rows.limits = WriteLimits { request_bytes, change_bytes: request_bytes.saturating_mul(2) };
+    }
+    let copied = runtime.block_on(copy(&old, arguments.api, rows, true));
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
+    if rows.findings.refused.values().any(|cause| cause.contains("limits.request_bytes")) {
+        rows.note("if the members have a higher limits.request_bytes, name it with --request-bytes".to_owned());
+    }
     if rows.demands_login && !has_administrator(&rows.state) {
         rows.note(
             "the server demands logins, but the user nacos is not copied: set nacos.admin_password_file".to_owned(),
@@ -116,13 +127,12 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     Ok((rows.finish(import)?, report))
 }
 
-async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_history: bool) -> Result<Rows, Failure> {
+async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: bool) -> Result<Rows, Failure> {
     let client = Client::new(old, READ_TIMEOUT).map_err(Failure::Broken)?;
     let source = match api {
         Some(api) => Source::new(client, api),
         None => Source::detect(client).await?,
     };
-    let mut rows = Rows::new(crate::serve::now_milliseconds(), settings);
     let mut namespaces = BTreeSet::from([String::new()]);
     for namespace in source.namespaces().await? {
         if namespaces.insert(stored_id(&namespace.id).to_owned()) {
@@ -131,11 +141,14 @@ async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_histo
     }
     namespaces.extend(old.namespaces.iter().cloned());
     for namespace in &namespaces {
-        for listed in source.configs(namespace, true).await? {
+        let configs = source.configs(namespace, true).await;
+        for listed in keep_illegal(&mut rows.findings, namespace, configs)?.unwrap_or_default() {
             let key = ConfigKey::new(namespace, &listed.group, &listed.data_id);
-            copy_config(&source, &key, with_history, &mut rows).await?;
+            let outcome = copy_config(&source, &key, with_history, &mut rows).await;
+            keep_refusal(&mut rows.findings, &key.subject(), outcome)?;
         }
-        for name in source.services(namespace).await? {
+        let services = source.services(namespace).await;
+        for name in keep_illegal(&mut rows.findings, namespace, services)?.unwrap_or_default() {
             match source.service(&name).await {
                 Ok(found) => rows.add_service(&name, found),
                 // The server deletes a service a minute after its last instance.
@@ -147,6 +160,7 @@ async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_histo
             }
         }
     }
+    rows.findings.notes.extend(source.strays(&namespaces).await?);
     rows.demands_login = source.demands_login().await?;
     if !rows.demands_login {
         // The administrator would turn authentication on, and lock all applications out.
@@ -161,26 +175,52 @@ async fn copy(old: &OldServers, api: Option<Api>, settings: Settings, with_histo
 }
 
 async fn copy_config(source: &Source, key: &ConfigKey, with_history: bool, rows: &mut Rows) -> Result<(), Failure> {
-    if rows.findings.take(&key.subject(), check_key(key)).is_none() {
+    check_key(key)?;
+    let Some(formal) = source.config(key).await? else { return Ok(()) };
+    // The server decrypts variants and versions too, and may show no MD5 that would tell it.
+    if rows.checked(key, &Variant::Formal, formal.clone()).is_none() {
         return Ok(());
     }
-    let Some(formal) = source.config(key).await? else { return Ok(()) };
     if formal.is_bare {
         rows.note("descriptions, most types and the history are not copied: the server does not show them".to_owned());
-    } else if with_history {
-        for id in source.history(key, rows.settings.config.history_versions).await?.unwrap_or_default() {
-            if let Some(version) = source.version(key, &id).await? {
-                rows.add_version(key, version);
-            }
-        }
-    }
-    rows.add_config(key, &Variant::Formal, formal);
-    // The server decrypts a beta variant too, and shows no MD5 that would tell it.
-    if rows.findings.refused.contains_key(&key.subject()) {
+        rows.add_config(key, &Variant::Formal, formal);
         return Ok(());
     }
-    if let Some(beta) = source.beta(key).await? {
-        rows.add_config(key, &Variant::Beta, beta);
+    if with_history && keep_refusal(&mut Findings::default(), "", copy_history(source, key, rows).await)?.is_none() {
+        rows.note(format!("{:?}: some versions are not copied", key.subject()));
+    }
+    rows.add_config(key, &Variant::Formal, formal);
+    for variant in variants(source, key, &mut rows.findings).await? {
+        let found = source.variant(key, &variant).await;
+        if let Some(found) =
+            keep_refusal(&mut rows.findings, &convert::variant_subject(key, &variant), found)?.flatten()
+        {
+            rows.add_config(key, &variant, found);
+        }
     }
     Ok(())
+}
+
+async fn copy_history(source: &Source, key: &ConfigKey, rows: &mut Rows) -> Result<(), Failure> {
+    for listed in source.versions(key, rows.settings.config.history_versions).await?.into_iter().rev() {
+        if let Some(version) = source.version(key, &listed.id).await? {
+            rows.add_version(key, version);
+        }
+    }
+    Ok(())
+}
+
+/// The variants that may exist. An unreadable history costs only the tagged ones.
+pub(crate) async fn variants(
+    source: &Source,
+    key: &ConfigKey,
+    findings: &mut Findings,
+) -> Result<Vec<Variant>, Failure> {
+    match source.variants(key).await {
+        Err(Failure::Refused(cause)) => {
+            findings.notes.push(format!("{:?}: cannot look for tagged variants: {cause}", key.subject()));
+            Ok(vec![Variant::Beta])
+        }
+        found => found,
+    }
 }

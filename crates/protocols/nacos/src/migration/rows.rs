@@ -7,14 +7,14 @@ use registry::ServiceName;
 use state::{Formats, RowNumbers, State, TableSpec};
 
 use super::answers;
-use super::convert::{self, Findings};
+use super::convert::{self, Findings, WriteLimits};
 use crate::command::{Kind, Outcome, Policy, Publish, Retention, Verdict, Write};
 use crate::prepare::Nacos;
 use crate::prepare::moving::{AddVersion, Change, PutAccount};
 use crate::serve::config::retention_within;
 use crate::settings::Settings;
 use crate::tables::accounts::{self, role_key, user_key};
-use crate::tables::configs::{ConfigKey, Variant};
+use crate::tables::configs::{Config, ConfigKey, Variant};
 use crate::tables::{CONFIGS, HISTORY, NAMESPACES, SPECS, VARIANTS};
 
 pub(super) struct Rows {
@@ -23,6 +23,9 @@ pub(super) struct Rows {
     time_milliseconds: u64,
     /// The limits of the members.
     pub(super) settings: Settings,
+    pub(super) limits: WriteLimits,
+    /// The number of tagged variants.
+    tagged: usize,
     pub(super) findings: Findings,
     /// Whether the server refuses applications without a login.
     pub(super) demands_login: bool,
@@ -34,7 +37,16 @@ impl Rows {
         let mut state = State::new(&tables);
         // The first formats with large rows.
         state.write_as(Formats::Third);
-        Rows { state, tables, time_milliseconds, settings, findings: Findings::default(), demands_login: false }
+        Rows {
+            state,
+            tables,
+            time_milliseconds,
+            settings,
+            limits: WriteLimits::default(),
+            tagged: 0,
+            findings: Findings::default(),
+            demands_login: false,
+        }
     }
 
     pub(super) fn add_namespace(&mut self, source: answers::Namespace) {
@@ -44,11 +56,17 @@ impl Rows {
         }
     }
 
+    /// The row for a variant, or `None` after a refusal.
+    pub(super) fn checked(&mut self, key: &ConfigKey, variant: &Variant, source: answers::Config) -> Option<Config> {
+        let checked =
+            convert::config(key, variant, source, &self.settings.config).and_then(|config| self.limits.check(config));
+        self.findings.take(&convert::variant_subject(key, variant), checked)
+    }
+
     pub(super) fn add_config(&mut self, key: &ConfigKey, variant: &Variant, source: answers::Config) {
-        let (subject, settings) = (key.subject(), self.settings.config);
-        let Some(config) = self.findings.take(&subject, convert::config(key, variant, source, &settings)) else {
-            return;
-        };
+        let Some(config) = self.checked(key, variant, source) else { return };
+        let subject = convert::variant_subject(key, variant);
+        let settings = self.settings.config;
         let (bytes, limit) = (config.content.len(), settings.max_content_bytes);
         if bytes > limit {
             self.findings.notes.push(format!(
@@ -56,16 +74,19 @@ impl Rows {
             ));
         }
         let publish = Publish {
-            writes: vec![Write { key: key.encode(), config, ..Write::default() }],
+            writes: vec![Write { key: key.encode(), config, keeps_times: true, ..Write::default() }],
             policy: Policy::Overwrite.into(),
             retention: self.retention(),
-            max_variants: 1,
+            max_variants: settings.max_variants as u64,
         };
         self.decide(&subject, Kind::Publish(publish));
+        self.tagged += usize::from(matches!(variant, Variant::Tag(_)) && !self.findings.refused.contains_key(&subject));
     }
 
     pub(super) fn add_version(&mut self, key: &ConfigKey, source: answers::Config) {
-        match convert::version(key, source, &self.settings.config) {
+        match convert::version(key, source, &self.settings.config)
+            .filter(|version| version.encoded_len() <= self.limits.room_bytes())
+        {
             Some(version) => {
                 let add = AddVersion { key: key.encode(), version, retention: self.retention() };
                 self.decide(&key.subject(), Change::AddVersion(Box::new(add)).unguarded());
@@ -103,6 +124,7 @@ impl Rows {
     }
 
     fn decide(&mut self, subject: &str, kind: Kind) {
+        let is_publication = matches!(kind, Kind::Publish(_));
         let context = Context { random: 0, origin: NodeId(1), term: 1, expiry: None };
         let mut transaction = self.state.begin(self.time_milliseconds);
         let reply = Nacos.prepare(&context, &mut transaction, &kind.request());
@@ -110,6 +132,9 @@ impl Rows {
         let cause = match Outcome::decode(reply).expect("this program made the reply").verdict() {
             Verdict::Done => return,
             Verdict::TooLarge => format!("it exceeds the limit of a row, {} bytes", self.state.max_row_bytes()),
+            Verdict::TooMany if is_publication => {
+                format!("the limit is nacos.max_variants = {}", self.settings.config.max_variants)
+            }
             Verdict::TooMany => format!("the limit is nacos.max_namespaces = {}", self.settings.config.max_namespaces),
             _ => "the server lists it twice".to_owned(),
         };
@@ -119,8 +144,9 @@ impl Rows {
     /// The numbers of the copied items, all refusals, and all remarks.
     pub(super) fn report(&self) -> String {
         let (state, counts) = (&self.state, registry::counts(&self.state));
-        let [namespaces, configs, betas, versions] =
+        let [namespaces, configs, variants, versions] =
             [NAMESPACES, CONFIGS, VARIANTS, HISTORY].map(|table| state.len(table));
+        let betas = variants - self.tagged;
         let mut report = format!(
             "{namespaces} namespaces, {configs} configurations, {} services and {} persistent instances\n\
              {betas} beta variants, {versions} versions, {} users and {} roles with permissions\n",
@@ -129,10 +155,11 @@ impl Rows {
             accounts::users(state).count(),
             accounts::roles(state).count(),
         );
+        report.extend((self.tagged > 0).then(|| format!("{} tagged variants\n", self.tagged)));
         report.extend(self.findings.refusals().map(|line| format!("refused: {line}\n")));
         report.extend(self.findings.notes.iter().flat_map(|note| ["note: ", note, "\n"]));
         report
-            + "note: tagged variants and the history of deleted configurations are not copied: the server does not list them\n"
+            + "note: tagged variants that the history does not name, and the history of deleted configurations, are not copied\n"
     }
 
     /// The rows for a backup.

@@ -53,16 +53,19 @@ fn check(state: &State, write: &Write, max_variants: u64) -> Result<bool, Verdic
 }
 
 fn put(context: &Context, transaction: &mut Transaction<'_>, write: Write, retention: Retention) {
-    let Write { key, mut config, clears_details, .. } = write;
+    let Write { key, mut config, clears_details, keeps_times, .. } = write;
+    let kept = |milliseconds: u64| (keeps_times && milliseconds > 0).then_some(milliseconds);
+    let created = kept(config.created_milliseconds);
     let (table, row_key) = place(&key, &config.variant);
-    config.modified_milliseconds = transaction.time_milliseconds();
+    config.modified_milliseconds = kept(config.modified_milliseconds).unwrap_or(transaction.time_milliseconds());
     if let Some(old) = transaction.state().get(table, &row_key).map(decode::<Config>) {
         inherit(&mut config, &old, clears_details);
+        config.created_milliseconds = created.unwrap_or(old.created_milliseconds);
         history::add(transaction, &key, "U", &config.author, old, retention);
     } else {
         config.id = history::next_id(transaction);
         config.creator = config.author.clone();
-        config.created_milliseconds = config.modified_milliseconds;
+        config.created_milliseconds = created.unwrap_or(config.modified_milliseconds);
         if config.variant.is_empty() {
             transaction.put(IDS, &config.id.to_be_bytes(), &key, LeaseId::NONE);
         }
@@ -78,7 +81,6 @@ fn put(context: &Context, transaction: &mut Transaction<'_>, write: Write, reten
 fn inherit(config: &mut Config, old: &Config, clears_details: bool) {
     config.id = old.id;
     config.creator.clone_from(&old.creator);
-    config.created_milliseconds = old.created_milliseconds;
     if config.details.app_name.is_empty() && !clears_details {
         config.details.app_name.clone_from(&old.details.app_name);
     }

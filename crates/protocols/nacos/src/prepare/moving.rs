@@ -13,7 +13,9 @@ use super::accounts::{self, AccountCommand};
 use super::{configs, history};
 use crate::command::{Kind, Outcome, Policy, Publish, Remove, Retention, Verdict, Write};
 use crate::tables::accounts::{ACCOUNTS, role_key, user_key};
-use crate::tables::bridge::{self, BRIDGE, Bridge, END, OldServers, REPORT, Report, is_marked, mark_key};
+use crate::tables::bridge::{
+    self, BRIDGE, Bridge, COMPARED, Compared, END, OldServers, REPORT, Report, is_marked, mark_key,
+};
 use crate::tables::configs::{ConfigKey, Version, checksums};
 use crate::tables::{CONFIGS, COUNTERS, DECISIONS};
 
@@ -23,7 +25,7 @@ pub(crate) struct Move {
     /// The [`Bridge::session`] and [`Bridge::generation`] that must be in force, or nothing. So an ended bridge writes no more.
     #[prost(uint64, repeated, tag = "1")]
     pub(crate) guard: Vec<u64>,
-    #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub(crate) change: Option<Change>,
 }
 
@@ -54,6 +56,21 @@ pub(crate) enum Change {
     AddVersion(Box<AddVersion>),
     #[prost(message, tag = "11")]
     PutAccount(PutAccount),
+    #[prost(message, tag = "12")]
+    SetMark(SetMark),
+    #[prost(message, tag = "13")]
+    Compared(Compared),
+}
+
+/// Sets or clears the mark on a row that the old servers have.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SetMark {
+    #[prost(uint32, tag = "1")]
+    pub(crate) table: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) key: Vec<u8>,
+    #[prost(bool, tag = "3")]
+    pub(crate) is_set: bool,
 }
 
 /// Adds a version with its own time to the history of a configuration.
@@ -116,14 +133,7 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         (Change::Begin(_), _) if !bridge::excludes_older_members(transaction.state()) => {
             return Verdict::Unknown.into();
         }
-        (Change::Begin(old), present) => {
-            let (session, generation) = present.map_or((registry::SessionId::new(context.random).0, 0), |present| {
-                (present.session, present.generation + 1)
-            });
-            record(context, transaction, "began", &old.addresses);
-            put(transaction, BRIDGE, &Bridge { session, generation, old, ..Bridge::default() });
-            put(transaction, REPORT, &Report { time_milliseconds, ..Report::default() });
-        }
+        (Change::Begin(old), present) => begin(context, transaction, old, present.as_ref()),
         (Change::Finish(skips), Some(present)) => {
             put(transaction, BRIDGE, &Bridge { finishing: Some(skips), ..present });
         }
@@ -135,16 +145,16 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
             record(context, transaction, &cause, &present.old.addresses);
         }
         (Change::Report(report), Some(_)) => put(transaction, REPORT, &Report { time_milliseconds, ..report }),
+        (Change::Compared(compared), _) => put(transaction, COMPARED, &Compared { time_milliseconds, ..compared }),
+        (Change::SetMark(SetMark { table, key, is_set }), _) => {
+            let Ok(table) = u8::try_from(table) else { return Verdict::Unknown.into() };
+            set_mark(transaction, TableId(table), &key, is_set);
+        }
         (Change::Publish(mut publish), _) => {
             if request.guard.is_empty() {
                 drop_met_conditions(transaction.state(), &mut publish);
             }
-            let keys: Vec<_> = publish.writes.iter().map(|write| write.key.clone()).collect();
-            let outcome = configs::publish(context, transaction, publish);
-            if outcome.verdict() == Verdict::Done {
-                keys.iter().for_each(|key| set_mark(transaction, CONFIGS, key, true));
-            }
-            return outcome;
+            return publish_marked(context, transaction, publish);
         }
         (Change::Remove(mut remove), present) => {
             remove.cas_md5.take_if(|_| request.guard.is_empty() && present.is_some());
@@ -174,6 +184,25 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         }
     }
     Verdict::Done.into()
+}
+
+fn begin(context: &Context, transaction: &mut Transaction<'_>, old: OldServers, present: Option<&Bridge>) {
+    let session = present.map_or(registry::SessionId::new(context.random).0, |present| present.session);
+    let generation = present.map_or(0, |present| present.generation + 1);
+    let time_milliseconds = transaction.time_milliseconds();
+    record(context, transaction, "began", &old.addresses);
+    put(transaction, BRIDGE, &Bridge { session, generation, old, ..Bridge::default() });
+    put(transaction, REPORT, &Report { time_milliseconds, ..Report::default() });
+    transaction.delete(COUNTERS, COMPARED);
+}
+
+fn publish_marked(context: &Context, transaction: &mut Transaction<'_>, publish: Publish) -> Outcome {
+    let keys: Vec<_> = publish.writes.iter().map(|write| write.key.clone()).collect();
+    let outcome = configs::publish(context, transaction, publish);
+    if outcome.verdict() == Verdict::Done {
+        keys.iter().for_each(|key| set_mark(transaction, CONFIGS, key, true));
+    }
+    outcome
 }
 
 /// A forwarded publication has met its conditions at the old servers. If the bridge has ended meanwhile, the members own the

@@ -8,7 +8,7 @@ use state::{State, TableId};
 
 use super::accounts::{self, ACCOUNTS, role_key, user_key};
 use super::configs::ConfigKey;
-use super::{CHECKSUMS, CONFIGS, COUNTERS, decode};
+use super::{CHECKSUMS, CONFIGS, COUNTERS, NAMESPACES, decode, namespaces};
 
 /// The key of the [`Bridge`], and the prefix of all its rows.
 pub(crate) const BRIDGE: &[u8] = b"bridge";
@@ -16,6 +16,8 @@ pub(crate) const BRIDGE: &[u8] = b"bridge";
 pub(crate) const REPORT: &[u8] = b"bridge/report";
 /// The first key behind the rows of the bridge.
 pub(crate) const END: &[u8] = b"bridge0";
+/// The key of [`Compared`]. It outlasts the bridge, because the operator reads it after the end.
+pub(crate) const COMPARED: &[u8] = b"compared";
 
 /// The way to the old servers.
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
@@ -38,6 +40,10 @@ pub(crate) struct OldServers {
     #[prost(uint64, tag = "6")]
     #[serde(skip)]
     pub(crate) ensemble_id: u64,
+    /// Whether reads use API v3. By default, Nacos 3 serves only the clients' routes of v1.
+    #[prost(bool, tag = "7")]
+    #[serde(default)]
+    pub(crate) is_v3: bool,
 }
 
 impl std::fmt::Debug for OldServers {
@@ -87,6 +93,22 @@ pub(crate) struct Report {
     /// The first ones, each with its cause.
     #[prost(string, repeated, tag = "7")]
     pub(crate) refusals: Vec<String>,
+    /// The start of the last complete pass over all configurations, or 0.
+    #[prost(uint64, tag = "8")]
+    pub(crate) examined_milliseconds: u64,
+}
+
+/// The last comparison of both sides.
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
+pub(crate) struct Compared {
+    #[prost(uint64, tag = "1")]
+    pub(crate) time_milliseconds: u64,
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) lines: Vec<String>,
+}
+
+pub(crate) fn compared(state: &State) -> Option<Compared> {
+    state.get(COUNTERS, COMPARED).map(decode)
 }
 
 pub(crate) fn bridge(state: &State) -> Option<Bridge> {
@@ -97,7 +119,7 @@ pub(crate) fn report(state: &State) -> Option<Report> {
     state.get(COUNTERS, REPORT).map(decode)
 }
 
-/// The key of the mark on a configuration or an account that the old servers have. The bridge deletes only marked rows.
+/// The key of the mark on a row that the old servers have. The bridge deletes only marked rows.
 pub(crate) fn mark_key(table: TableId, key: &[u8]) -> Vec<u8> {
     [b"bridge/copied/", &[table.0][..], key].concat()
 }
@@ -113,14 +135,17 @@ pub(crate) fn marked(state: &State, table: TableId) -> Vec<Vec<u8>> {
     std::iter::from_fn(|| rows.next().map(|(key, _)| key[prefix.len()..].to_vec())).collect()
 }
 
-/// The subjects of the configurations, users and roles without a mark.
+/// The subjects of the namespaces, configurations, users and roles without a mark.
 pub(crate) fn own_subjects(state: &State) -> BTreeSet<String> {
     let mut rows = state.prefix(CHECKSUMS, &[]);
     let keys = std::iter::from_fn(|| rows.next().map(|(key, _)| ConfigKey::decode(key))).flatten();
     let configs = keys.map(|key| (CONFIGS, key.encode(), key.subject()));
     let users = accounts::users(state).map(|(name, _)| (ACCOUNTS, user_key(&name), format!("user/{name}")));
     let roles = accounts::roles(state).map(|(name, _)| (ACCOUNTS, role_key(&name), format!("role/{name}")));
-    let own = configs.chain(users).chain(roles).filter(|(table, key, _)| !is_marked(state, *table, key));
+    let created = namespaces::descriptions(state)
+        .into_keys()
+        .map(|id| (NAMESPACES, id.as_bytes().to_vec(), namespaces::subject(&id)));
+    let own = configs.chain(created).chain(users).chain(roles).filter(|(table, key, _)| !is_marked(state, *table, key));
     own.map(|(.., subject)| subject).collect()
 }
 

@@ -17,6 +17,28 @@ pub(crate) struct ListedConfig {
     /// The MD5 of the content, if the list has that. The servers leave their own field `md5` empty.
     #[serde(default, rename = "content", deserialize_with = "checksum")]
     pub(crate) md5: Option<String>,
+    #[serde(default, deserialize_with = "lenient::number")]
+    last_modified: i64,
+    #[serde(default, deserialize_with = "lenient::number")]
+    modify_time: i64,
+}
+
+impl ListedConfig {
+    /// The time of the last change, if the list has that.
+    pub(crate) fn modified_milliseconds(&self) -> Option<i64> {
+        Some(self.last_modified.max(self.modify_time)).filter(|time| *time > 0)
+    }
+}
+
+/// A configuration in a search over all namespaces.
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FoundConfig {
+    #[serde(default, alias = "namespaceId", deserialize_with = "lenient::text")]
+    pub(crate) tenant: String,
+    #[serde(alias = "groupName")]
+    pub(crate) group: String,
+    pub(crate) data_id: String,
 }
 
 fn checksum<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
@@ -25,13 +47,16 @@ fn checksum<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Er
 
 /// A version in a list.
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct ListedVersion {
     #[serde(deserialize_with = "lenient::text")]
     pub(crate) id: String,
+    pub(crate) publish_type: Option<String>,
+    pub(crate) gray_name: Option<String>,
 }
 
-/// A configuration, its beta variant, or one of its versions.
-#[derive(Default, Deserialize)]
+/// A configuration, one of its variants, or one of its versions.
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Config {
     pub(crate) content: String,
@@ -61,6 +86,8 @@ pub(crate) struct Config {
     last_modified_time: String,
     #[serde(default, deserialize_with = "lenient::text")]
     modify_time: String,
+    #[serde(default, deserialize_with = "lenient::text")]
+    pub(crate) create_time: String,
 }
 
 impl Config {

@@ -40,4 +40,6 @@ pub(crate) struct Namespace {
     pub(crate) name: String,
     #[serde(rename = "namespaceDesc", deserialize_with = "lenient::text")]
     pub(crate) description: String,
+    #[serde(rename = "configCount", deserialize_with = "lenient::number")]
+    pub(crate) config_count: usize,
 }

@@ -1,5 +1,8 @@
 //! Conversion of namespaces, configurations and their versions.
 
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+
 use crate::command::PutNamespace;
 use crate::error::Error;
 use crate::migration::answers;
@@ -8,8 +11,55 @@ use crate::serve::config::{Publication, check_namespace, check_publication};
 use crate::tables::configs::{Author, Config, ConfigKey, Details, Variant, Version, md5_of};
 use crate::tables::namespaces::Description;
 
+/// Room in a request for the key, and for the fields around a configuration.
+const FRAME_BYTES: usize = 4096;
+/// The year 10000, which no HTTP date can show.
+const TIME_END_MILLISECONDS: u64 = 253_402_300_800_000;
+
+/// The members' limits for one write.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct WriteLimits {
+    pub(crate) request_bytes: usize,
+    pub(crate) change_bytes: usize,
+}
+
+impl Default for WriteLimits {
+    fn default() -> WriteLimits {
+        WriteLimits::of(&node::Limits::default())
+    }
+}
+
+impl WriteLimits {
+    pub(crate) fn of(limits: &node::Limits) -> WriteLimits {
+        WriteLimits { request_bytes: limits.request_bytes, change_bytes: limits.change_bytes }
+    }
+
+    /// The size of the largest configuration. A publication writes it twice: as a row, and as a version.
+    pub(crate) fn room_bytes(self) -> usize {
+        self.request_bytes.min(self.change_bytes / 2).saturating_sub(FRAME_BYTES)
+    }
+
+    pub(crate) fn check(self, config: Config) -> Result<Config, Error> {
+        let WriteLimits { request_bytes, change_bytes } = self;
+        if config.encoded_len() <= self.room_bytes() {
+            return Ok(config);
+        }
+        let needed = config.encoded_len() + FRAME_BYTES;
+        Err(Error::TooLarge(format!(
+            "it has {} bytes, too many for limits.request_bytes = {request_bytes} or limits.change_bytes = {change_bytes}: \
+             the members need at least {needed} and {}",
+            config.content.len(),
+            2 * needed
+        )))
+    }
+}
+
+pub(crate) fn variant_subject(key: &ConfigKey, variant: &Variant) -> String {
+    if *variant == Variant::Formal { key.subject() } else { format!("{}/{}", key.subject(), variant.name()) }
+}
+
 pub(crate) fn namespace(source: answers::Namespace, settings: &ConfigSettings) -> Result<PutNamespace, Error> {
-    let answers::Namespace { id, name, description } = source;
+    let answers::Namespace { id, name, description, .. } = source;
     check_namespace(&id)?;
     Ok(PutNamespace {
         id,
@@ -18,7 +68,7 @@ pub(crate) fn namespace(source: answers::Namespace, settings: &ConfigSettings) -
     })
 }
 
-/// The formal or the beta variant of a configuration. Members serve a content of any size, so that is not checked.
+/// One variant of a configuration. [`WriteLimits`] checks its size: members serve more than clients may publish.
 pub(crate) fn config(
     key: &ConfigKey,
     variant: &Variant,
@@ -26,6 +76,10 @@ pub(crate) fn config(
     settings: &ConfigSettings,
 ) -> Result<Config, Error> {
     let (md5, beta_addresses) = (md5_of(&source.content), source.beta_addresses());
+    let valid = |time: Option<u64>| time.filter(|time| *time < TIME_END_MILLISECONDS).unwrap_or_default();
+    let created_milliseconds = valid(source.create_time.parse().ok());
+    let modified_milliseconds = valid(source.time_milliseconds());
+    let tag = if let Variant::Tag(tag) = variant { tag.clone() } else { String::new() };
     if key.data_id.starts_with("cipher-") && source.md5.is_some_and(|stored| stored != md5) {
         let cause = "the server's encryption plugin decrypts it: publish it again with a client that encrypts";
         return Err(Error::Invalid(cause.to_owned()));
@@ -44,11 +98,27 @@ pub(crate) fn config(
         user: source.src_user.or(source.create_user).unwrap_or_default(),
         address: source.src_ip.or(source.create_ip).unwrap_or_default(),
     };
-    let publication =
-        Publication { key: key.clone(), content: source.content, details, beta_addresses, ..Publication::default() };
+    let publication = Publication {
+        key: key.clone(),
+        content: source.content,
+        details,
+        tag,
+        beta_addresses,
+        ..Publication::default()
+    };
     check_publication(&ConfigSettings { max_content_bytes: usize::MAX, ..*settings }, &publication)?;
     let Publication { content, details, beta_addresses, .. } = publication;
-    Ok(Config { content, md5, details, author, variant: variant.name(), beta_addresses, ..Config::default() })
+    Ok(Config {
+        content,
+        md5,
+        details,
+        author,
+        variant: variant.name(),
+        beta_addresses,
+        created_milliseconds,
+        modified_milliseconds,
+        ..Config::default()
+    })
 }
 
 /// `None` for a version that [`config`] refuses.

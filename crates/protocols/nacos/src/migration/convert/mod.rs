@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 pub(crate) use self::accounts::*;
 pub(crate) use self::configs::*;
 pub(crate) use self::naming::*;
+use super::client::Failure;
 
 /// Items that are left out, and remarks about others.
 #[derive(Default)]
@@ -28,5 +29,29 @@ impl Findings {
     /// A line for each refusal.
     pub(crate) fn refusals(&self) -> impl Iterator<Item = String> {
         self.refused.iter().map(|(subject, cause)| format!("{subject:?}: {cause}"))
+    }
+}
+
+/// Notes the refusal of one item, and passes any other failure on.
+pub(crate) fn keep_refusal<T>(
+    findings: &mut Findings,
+    subject: &str,
+    outcome: Result<T, Failure>,
+) -> Result<Option<T>, Failure> {
+    match outcome {
+        Err(broken @ Failure::Broken(_)) => Err(broken),
+        outcome => Ok(findings.take(subject, outcome)),
+    }
+}
+
+/// Notes a namespace whose ID the server refuses. Any other failure of a list is passed on, since it hides unknown items.
+pub(crate) fn keep_illegal<T>(
+    findings: &mut Findings,
+    namespace: &str,
+    listed: Result<T, Failure>,
+) -> Result<Option<T>, Failure> {
+    match listed {
+        Err(failure) if !failure.is_illegal() => Err(failure),
+        listed => Ok(findings.take(&crate::tables::namespaces::subject(namespace), listed)),
     }
 }

@@ -2,17 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use hyper::{Method, header};
+use hyper::{Method, StatusCode, header};
 
 use super::{Api, CONFIGS, Source};
-use crate::migration::answers::{Config, Envelope, ListedConfig, ListedVersion, Page};
-use crate::migration::client::{Answer, Call, Failure};
-use crate::tables::configs::{self, ConfigKey};
-use crate::tables::namespaces::{shown_id, stored_id};
+use crate::migration::answers::{Config, Envelope, FoundConfig, ListedConfig, ListedVersion, Page};
+use crate::migration::client::{Answer, Call, FORM_BYTES, Failure, encode};
+use crate::tables::configs::{self, ConfigKey, Variant};
+use crate::tables::namespaces::{PUBLIC, shown_id, stored_id};
 
 /// A page of v1 has the contents of its configurations, with up to 10 MiB each. The database counts all rows for each page.
 const CONFIG_PAGE: &str = "200";
 const SMALL_CONFIG_PAGE: &str = "20";
+/// The largest page of the history.
+const HISTORY_PAGE: usize = 500;
+/// The versions of one configuration that are read only for the name of their variant.
+const GRAY_VERSIONS_MAX: usize = 50;
+/// The time for which the server holds a long poll. It is below [`crate::migration::READ_TIMEOUT`].
+const POLL_MILLISECONDS: &str = "20000";
 
 impl Source {
     /// Without `is_exact`, a list that changes meanwhile may lack some items.
@@ -26,6 +32,66 @@ impl Source {
             Err(_) => self.pages(path, &small, is_exact).await,
             listed => listed,
         }
+    }
+
+    /// The list without contents, if the server has one. Otherwise like [`Source::configs`].
+    pub(crate) async fn config_names(
+        &self,
+        namespace: &str,
+        is_exact: bool,
+    ) -> Result<BTreeSet<ListedConfig>, Failure> {
+        let key = ConfigKey::new(namespace, "", "");
+        let query = self.about(&key, &[]);
+        match self.read(self.choose("/v1/cs/history/configs", "/v3/admin/cs/history/configs"), &query[..1]).await {
+            Ok(listed) => Ok(listed),
+            Err(_) => self.configs(namespace, is_exact).await,
+        }
+    }
+
+    /// A remark for each configuration outside these namespaces. Nacos serves those of a deleted namespace too.
+    pub(crate) async fn strays(&self, namespaces: &BTreeSet<String>) -> Result<Vec<String>, Failure> {
+        let all = ConfigKey::new("*", "", "");
+        let query = self.about(&all, &[("search", "blur"), ("pageSize", CONFIG_PAGE)]);
+        let path = self.choose(CONFIGS, "/v3/admin/cs/config/list");
+        let Ok(found) = self.pages::<FoundConfig>(path, &query, false).await else {
+            return Ok(vec!["the server cannot search all namespaces: name deleted ones with --namespace".to_owned()]);
+        };
+        // Before Nacos 3, the ID `public` can name another namespace than the empty ID.
+        let is_public_apart = self.namespaces().await?.iter().any(|namespace| namespace.id.is_empty());
+        let remark = |FoundConfig { tenant, group, data_id }: FoundConfig| {
+            let cause = if tenant == PUBLIC && is_public_apart {
+                "its namespace has the ID \"public\". Publish it with the empty ID".to_owned()
+            } else if namespaces.contains(stored_id(&tenant)) {
+                return None;
+            } else {
+                format!("the server does not list its namespace. Add --namespace {}", tenant.escape_debug())
+            };
+            Some(format!("{:?} is not copied: {cause}", ConfigKey::new(&tenant, &group, &data_id).subject()))
+        };
+        Ok(found.into_iter().filter_map(remark).collect())
+    }
+
+    /// Waits until some of these configurations have another MD5, and returns those. After a timeout it returns none.
+    pub(crate) async fn listen(&self, checksums: &[(ConfigKey, String)]) -> Result<Vec<ConfigKey>, Failure> {
+        let mut list = String::new();
+        for (ConfigKey { namespace, group, data_id }, md5) in checksums {
+            let separator = if namespace.is_empty() { "" } else { "\u{2}" };
+            list.extend([
+                data_id.as_str(),
+                "\u{2}",
+                group.as_str(),
+                "\u{2}",
+                md5.as_str(),
+                separator,
+                namespace.as_str(),
+                "\u{1}",
+            ]);
+        }
+        let form = [("Listening-Configs", list.as_str())];
+        let header = Some(("Long-Pulling-Timeout", POLL_MILLISECONDS));
+        let answer =
+            self.client.call(Call { header, ..Call::new(&Method::POST, "/v1/cs/configs/listener", &form) }).await?;
+        changed_keys(answer.body()?).ok_or_else(|| Failure::Refused("unexpected answer to a long poll".to_owned()))
     }
 
     /// `None` if the server does not have it.
@@ -44,7 +110,47 @@ impl Source {
         self.optional(&answer)
     }
 
-    pub(crate) async fn beta(&self, key: &ConfigKey) -> Result<Option<Config>, Failure> {
+    /// The beta and tagged variants that may exist. Only the history names tags, and only since Nacos 2.5.
+    pub(crate) async fn variants(&self, key: &ConfigKey) -> Result<Vec<Variant>, Failure> {
+        let mut names = BTreeSet::from([Variant::Beta.name()]);
+        let versions = self.versions(key, HISTORY_PAGE).await?;
+        names.extend(versions.iter().filter_map(|version| version.gray_name.clone()));
+        // The list of v3 lacks the names.
+        let mut unnamed = versions;
+        unnamed.retain(|version| version.gray_name.is_none() && version.publish_type.as_deref() == Some("gray"));
+        unnamed.truncate(GRAY_VERSIONS_MAX);
+        for version in unnamed {
+            names.extend(self.version(key, &version.id).await?.and_then(|version| version.gray_name));
+        }
+        Ok(names.iter().map(String::as_str).filter_map(Variant::named).collect())
+    }
+
+    pub(crate) async fn variant(&self, key: &ConfigKey, variant: &Variant) -> Result<Option<Config>, Failure> {
+        match variant {
+            Variant::Formal => self.config(key).await,
+            Variant::Beta => self.beta(key).await,
+            Variant::Tag(tag) => self.tagged(key, tag).await,
+        }
+    }
+
+    /// Only the route of clients shows a tagged variant.
+    async fn tagged(&self, key: &ConfigKey, tag: &str) -> Result<Option<Config>, Failure> {
+        let answer = self.client.get(CONFIGS, &about(Api::V1, key, &[("tag", tag)])).await?;
+        if answer.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let text = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        if text("isbeta").is_some() {
+            return Err(Failure::Refused("the beta variant hides it from this host: stop the beta".to_owned()));
+        }
+        let content = String::from_utf8_lossy(answer.body()?).into_owned();
+        let mut config = Config::bare(content, &text("config-type").unwrap_or_default());
+        config.md5 = text("content-md5");
+        config.encrypted_data_key = text("encrypted-data-key");
+        Ok(Some(config))
+    }
+
+    async fn beta(&self, key: &ConfigKey) -> Result<Option<Config>, Failure> {
         let query = self.about(key, &[("beta", "true")]);
         let answer = self.client.get(self.choose(CONFIGS, "/v3/admin/cs/config/beta"), &query).await?;
         if answer.is_absent() || is_bare(&answer) {
@@ -57,16 +163,15 @@ impl Source {
         answer.json().map(|Envelope { data }| data)
     }
 
-    /// The IDs of the newest versions, the oldest first. `None` if the server shows no history.
-    pub(crate) async fn history(&self, key: &ConfigKey, most: usize) -> Result<Option<Vec<String>>, Failure> {
+    /// The newest versions, the newest first. None if the server shows no history.
+    pub(crate) async fn versions(&self, key: &ConfigKey, most: usize) -> Result<Vec<ListedVersion>, Failure> {
         let most = most.to_string();
         let query = self.about(key, &[("search", "accurate"), ("pageNo", "1"), ("pageSize", &most)]);
         let answer = self.client.get(self.choose("/v1/cs/history", "/v3/admin/cs/history/list"), &query).await?;
         if answer.is_absent() {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        let versions = self.optional::<Page<ListedVersion>>(&answer)?.map(|page| page.items).unwrap_or_default();
-        Ok(Some(versions.into_iter().rev().map(|version| version.id).collect()))
+        Ok(self.optional::<Page<ListedVersion>>(&answer)?.map(|page| page.items).unwrap_or_default())
     }
 
     pub(crate) async fn version(&self, key: &ConfigKey, id: &str) -> Result<Option<Config>, Failure> {
@@ -94,22 +199,49 @@ impl Source {
             ("src_user", &config.author.user),
         ];
         texts.retain(|(_, text)| !text.is_empty());
-        let (form, header) = (self.about(key, &texts), (!cas_md5.is_empty()).then_some(("casMd5", cas_md5)));
-        confirmed(&self.client.call(Call { header, ..Call::new(&Method::POST, CONFIGS, &form) }).await?)
+        let form = about(Api::V1, key, &texts);
+        let header = (!cas_md5.is_empty()).then_some(("casMd5", cas_md5));
+        let answer = self.client.call(Call { header, ..Call::new(&Method::POST, CONFIGS, &form) }).await;
+        answer.and_then(|answer| confirmed(&answer)).map_err(|failure| with_form_limit(failure, encode(&form).len()))
     }
 
     pub(crate) async fn remove(&self, key: &ConfigKey) -> Result<(), Failure> {
-        confirmed(&self.client.call(Call::new(&Method::DELETE, CONFIGS, &self.about(key, &[]))).await?)
+        confirmed(&self.client.call(Call::new(&Method::DELETE, CONFIGS, &about(Api::V1, key, &[]))).await?)
     }
 
-    /// The parameters that name a configuration, and further ones.
     fn about<'a>(&self, key: &'a ConfigKey, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
-        let (namespace, group) = match self.api {
-            Api::V1 => (("tenant", stored_id(&key.namespace)), "group"),
-            Api::V3 => (("namespaceId", shown_id(&key.namespace)), "groupName"),
-        };
-        [&[namespace, (group, &key.group), ("dataId", &key.data_id)], more].concat()
+        about(self.api, key, more)
     }
+}
+
+/// The parameters that name a configuration, the namespace first, and further ones.
+fn about<'a>(api: Api, key: &'a ConfigKey, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+    let (namespace, group) = match api {
+        Api::V1 => (("tenant", stored_id(&key.namespace)), "group"),
+        Api::V3 => (("namespaceId", shown_id(&key.namespace)), "groupName"),
+    };
+    [&[namespace, (group, &key.group), ("dataId", &key.data_id)], more].concat()
+}
+
+fn changed_keys(body: &[u8]) -> Option<Vec<ConfigKey>> {
+    let text = percent_encoding::percent_decode(body).decode_utf8_lossy();
+    let key = |line: &str| {
+        let mut fields = line.split('\u{2}');
+        let data_id = fields.next()?;
+        let group = fields.next()?;
+        Some(ConfigKey::new(fields.next().unwrap_or_default(), group, data_id))
+    };
+    text.trim().split_terminator('\u{1}').map(key).collect()
+}
+
+/// Nacos reports a dropped form as a missing parameter, or closes the connection.
+fn with_form_limit(mut failure: Failure, bytes: usize) -> Failure {
+    if bytes > FORM_BYTES {
+        let (Failure::Broken(cause) | Failure::Refused(cause)) = &mut failure;
+        let advice = "raise its server.tomcat.max-http-form-post-size";
+        *cause = format!("the form has {bytes} bytes, and Nacos takes {FORM_BYTES} by default: {advice}. {cause}");
+    }
+    failure
 }
 
 /// `rnacos` ignores `show` and `beta`, and answers with the formal content.
@@ -119,4 +251,24 @@ fn is_bare(answer: &Answer) -> bool {
 
 fn confirmed(answer: &Answer) -> Result<(), Failure> {
     if answer.json()? { Ok(()) } else { Err(Failure::Refused("the server answered false".to_owned())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_list_of_keys_counts_as_the_answer_to_a_long_poll() {
+        let keys = vec![ConfigKey::new("dev", "G", "a:1"), ConfigKey::new("", "G", "b")];
+        assert_eq!(changed_keys(b"a%3A1%02G%02dev%01b%02G%01\n"), Some(keys));
+        assert_eq!(changed_keys(b""), Some(Vec::new()));
+        assert_eq!(changed_keys(b"<html>"), None);
+    }
+
+    #[test]
+    fn the_refusal_of_a_large_form_names_the_setting() {
+        let names_it =
+            |bytes| with_form_limit(Failure::Refused(String::new()), bytes).to_string().contains("post-size");
+        assert_eq!([FORM_BYTES, FORM_BYTES + 1].map(names_it), [false, true]);
+    }
 }

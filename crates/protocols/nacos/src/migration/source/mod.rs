@@ -42,6 +42,12 @@ impl Source {
         Ok(Source::new(client, if is_v3 { Api::V3 } else { Api::V1 }))
     }
 
+    /// Whether the server lacks the operators' routes of v1, and has those of v3.
+    pub(super) async fn needs_v3(client: &Client) -> Result<bool, Failure> {
+        Ok(client.get("/v1/console/namespaces", &[]).await?.is_absent()
+            && !client.get("/v3/admin/core/namespace/list", &[]).await?.is_absent())
+    }
+
     pub(crate) async fn namespaces(&self) -> Result<Vec<Namespace>, Failure> {
         let path = self.choose("/v1/console/namespaces", "/v3/admin/core/namespace/list");
         self.client.get(path, &[]).await?.json().map(|Envelope { data }| data)
