@@ -57,15 +57,12 @@ async fn list(
     namespaces: &BTreeSet<String>,
     findings: &mut Findings,
 ) -> Result<(BTreeSet<String>, BTreeSet<ServiceName>), Failure> {
-    let mut accepted = namespaces.clone();
+    let mut accepted = BTreeSet::new();
     let mut listed = BTreeSet::new();
     for namespace in namespaces {
-        match run.patient.services(namespace).await {
-            Err(failure) if failure.is_illegal() => {
-                findings.refused.insert(format!("namespace/{namespace}"), failure.to_string());
-                accepted.remove(namespace);
-            }
-            names => listed.extend(names?),
+        if let Some(names) = convert::keep_illegal(findings, namespace, run.patient.services(namespace).await)? {
+            accepted.insert(namespace.clone());
+            listed.extend(names);
         }
     }
     Ok((accepted, listed))
