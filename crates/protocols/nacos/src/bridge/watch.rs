@@ -176,9 +176,10 @@ impl Watch {
             if let Some(time) = listed.modified_milliseconds() {
                 item.is_changed |= item.listed_milliseconds.replace(time).is_some_and(|earlier| earlier != time);
             }
-            if listed.md5.is_some() {
-                item.is_changed |= listed.md5 != item.md5 && (item.refusal.is_none() || listed.md5 != item.listed_md5);
-                item.listed_md5 = listed.md5;
+            let md5 = listed.md5();
+            if md5.is_some() {
+                item.is_changed |= md5 != item.md5 && (item.refusal.is_none() || md5 != item.listed_md5);
+                item.listed_md5 = md5;
             }
             item.is_changed |= item.is_absent;
         }

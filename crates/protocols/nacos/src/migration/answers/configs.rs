@@ -14,9 +14,11 @@ pub(crate) struct ListedConfig {
     #[serde(alias = "groupName")]
     pub(crate) group: String,
     pub(crate) data_id: String,
-    /// The MD5 of the content, if the list has that. The servers leave their own field `md5` empty.
+    /// The MD5 of the content, if the list has that.
     #[serde(default, rename = "content", deserialize_with = "checksum")]
-    pub(crate) md5: Option<String>,
+    content_md5: Option<String>,
+    /// Only v3 fills it.
+    md5: Option<String>,
     #[serde(default, deserialize_with = "lenient::number")]
     last_modified: i64,
     #[serde(default, deserialize_with = "lenient::number")]
@@ -24,6 +26,10 @@ pub(crate) struct ListedConfig {
 }
 
 impl ListedConfig {
+    pub(crate) fn md5(&self) -> Option<String> {
+        self.content_md5.as_ref().or(self.md5.as_ref()).filter(|md5| !md5.is_empty()).cloned()
+    }
+
     /// The time of the last change, if the list has that.
     pub(crate) fn modified_milliseconds(&self) -> Option<i64> {
         Some(self.last_modified.max(self.modify_time)).filter(|time| *time > 0)
