@@ -29,6 +29,8 @@ fn replacements() -> Vec<Replacement> {
         ),
         // The recorded body is JSON without a type.
         one("v2 config: get absent", "/type", json!("application/json")),
+        // The end of a beta variant has no author either, and all other versions show that as `null`.
+        one("v1 history: list", "/body/pageItems/0/srcUser", Value::Null),
         // Consoles offer the listed checks, and this one is not supported.
         ("v1 health: checkers", vec![("/body/MYSQL", None)]),
         // The other APIs send this ID, so the type of an instance has the field in all clients.

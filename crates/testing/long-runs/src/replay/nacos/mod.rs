@@ -2,12 +2,13 @@
 //!
 //! The folder has `http.jsonl` and `grpc.jsonl`, with one exchange a line. `$RUN` stands for a name that is new in each file.
 //! Status, type, headers and body must be equal, also in refusals. The module `deliberate` lists the exceptions.
+//! With `CONCLAVE_TEST_NACOS`, the requests go to the real server at that address, and there is no exception.
 
 mod compare;
 mod deliberate;
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
+use std::net::{TcpListener, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -25,6 +26,9 @@ use compare::differences;
 /// The longest wait for a push. The one to a silent connection comes after 20 seconds.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(40);
 
+/// A real server shows a change after about half a second, and has no event for that.
+const SETTLING: Duration = Duration::from_secs(1);
+
 /// The recordings have these headers wherever the server has sent them.
 const RECORDED_HEADERS: [&str; 3] = ["config-type", "content-md5", "isbeta"];
 
@@ -33,32 +37,50 @@ type Outcome = anyhow::Result<Vec<String>>;
 
 pub(crate) fn main() -> anyhow::Result<ExitCode> {
     let folder = PathBuf::from(crate::arguments().next().context("name the folder with the recordings")?);
-    let ensemble = Ensemble::start_with(1, &["nacos.trusted_proxies=127.0.0.1"])?;
-    let address = ensemble.nacos();
-    // The member connects to persistent instances. They all get this port, so that it reaches no foreign program.
+    let failures = if let Ok(real) = std::env::var("CONCLAVE_TEST_NACOS") {
+        let address = real.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
+        replay_all(&folder, address.context("CONCLAVE_TEST_NACOS is invalid: use HOST:PORT")?.to_string(), true)?
+    } else {
+        let ensemble = Ensemble::start_with(1, &["nacos.trusted_proxies=127.0.0.1"])?;
+        let failures = replay_all(&folder, ensemble.nacos(), false)?;
+        ensemble.stop()?;
+        failures
+    };
+    Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns the number of exchanges that differ in both files.
+fn replay_all(folder: &Path, address: String, is_real: bool) -> anyhow::Result<usize> {
+    // The server connects to persistent instances. They all get this port, so that it reaches no foreign program.
     let instance = TcpListener::bind("127.0.0.1:0")?;
     let port = instance.local_addr()?.port();
 
     let server = http::Client::when_up(&address)?;
     let mut by_http = HttpReplay { server, port, recorded_port: String::new(), history_id: String::new() };
-    let mut failures = replay(&folder, "http", |case| by_http.exchange(case))?;
-    let (runtime, mut by_grpc) = (Runtime::new()?, GrpcReplay { address, port, connections: BTreeMap::new() });
-    failures += replay(&folder, "grpc", |case| runtime.block_on(by_grpc.exchange(case)))?;
-    drop(by_grpc);
-    ensemble.stop()?;
-    Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let failures = replay(folder, "http", is_real, |case| by_http.exchange(case))?;
+    let runtime = Runtime::new()?;
+    let mut by_grpc = GrpcReplay { address, port, connections: BTreeMap::new() };
+    Ok(failures + replay(folder, "grpc", is_real, |case| runtime.block_on(by_grpc.exchange(case)))?)
 }
 
 /// Prints the exchanges of a file that differ, and returns their number.
-fn replay(folder: &Path, name: &str, mut exchange: impl FnMut(&Value) -> Outcome) -> anyhow::Result<usize> {
+fn replay(
+    folder: &Path,
+    name: &str,
+    is_real: bool,
+    mut exchange: impl FnMut(&Value) -> Outcome,
+) -> anyhow::Result<usize> {
     let file = folder.join(format!("{name}.jsonl"));
     let lines = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     let (count, mut failures, mut intended) = (lines.lines().count(), 0, 0);
     ensure!(count > 0, "{} has no exchange", file.display());
     for (number, line) in (1..).zip(lines.replace("$RUN", name).lines()) {
         let mut case: Value = serde_json::from_str(line).with_context(|| format!("{}:{number}", file.display()))?;
-        intended += usize::from(deliberate::apply(&mut case)?);
+        intended += usize::from(!is_real && deliberate::apply(&mut case)?);
         let found = exchange(&case).unwrap_or_else(|error| vec![format!("{error:#}")]);
+        if is_real && !text(&case["request"]).starts_with("GET") {
+            std::thread::sleep(SETTLING);
+        }
         if !found.is_empty() {
             failures += 1;
             say(&format!("{}: {}", text(&case["name"]), found.join("; ")))?;

@@ -20,7 +20,6 @@ struct Shown<'a> {
     #[serde(flatten)]
     config: ShownConfig<'a>,
     src_ip: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
     src_user: Option<&'a str>,
     op_type: &'a str,
     publish_type: &'static str,

@@ -17,7 +17,6 @@ use crate::serve::http::{Call, Version};
 struct Attributes<'a> {
     create_time: u64,
     modify_time: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     create_user: Option<&'a str>,
     create_ip: &'a str,
     desc: Option<&'a str>,
