@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use frontend::{BoxFuture, Listen, OpenContext, ProtocolView, bind};
+use frontend::{BoxFuture, Listen, OpenContext, Pages, ProtocolView, bind};
 use node::{Handle, MemberRole, Running, Status};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -31,6 +31,8 @@ pub async fn wait_for_status(handle: &Handle, event: &str, mut wanted: impl FnMu
 pub struct Member {
     /// The view of each front end of its plan.
     pub views: Vec<Arc<dyn ProtocolView>>,
+    /// The pages of each front end for the admin address. A test that needs them serves them.
+    pub pages: Vec<Pages>,
     /// Its front ends stop when this becomes true.
     pub shutdown: watch::Sender<bool>,
     servers: Vec<JoinHandle<()>>,
@@ -56,10 +58,18 @@ impl Plan {
             }
             let running = node::start(self.options.clone(), self.protocols.clone()).await.expect("the member starts");
             let shutdown = watch::Sender::new(false);
-            let mut member = Member { views: Vec::new(), shutdown, servers: Vec::new(), running, plan: self.clone() };
+            let mut member = Member {
+                views: Vec::new(),
+                pages: Vec::new(),
+                shutdown,
+                servers: Vec::new(),
+                running,
+                plan: self.clone(),
+            };
             for front_end in opened {
                 let serving = front_end.serve(member.handle(), member.shutdown.subscribe()).expect("the ports listen");
                 member.views.push(serving.view);
+                member.pages.push(serving.pages);
                 member.spawn(serving.work);
             }
             member

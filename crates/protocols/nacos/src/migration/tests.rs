@@ -61,7 +61,7 @@ async fn import(router: axum::Router) -> Rows {
         ..OldServers::default()
     };
     tokio::spawn(async move { axum::serve(listener, router).await });
-    copy(&old, None, Settings::default(), true).await.unwrap()
+    copy(&old, None, Rows::new(crate::serve::now_milliseconds(), Settings::default()), true).await.unwrap()
 }
 
 #[tokio::test]

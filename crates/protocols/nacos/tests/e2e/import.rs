@@ -7,8 +7,8 @@ use crate::Member;
 use crate::auth::FAST_HASHES;
 
 /// Runs the command, and returns the number of instance rows with the report.
-async fn import(member: &Member, options: &[&str]) -> Result<(u64, String), String> {
-    let line: Vec<String> = ["nacos", &member.address].iter().chain(options).map(|word| (*word).to_owned()).collect();
+pub(crate) async fn import(address: &str, options: &[&str]) -> Result<(u64, String), String> {
+    let line: Vec<String> = ["nacos", address].iter().chain(options).map(|word| (*word).to_owned()).collect();
     let run = move || {
         let command =
             (FRONT_END.commands)().into_iter().find(|command| command.description.get_name() == "nacos").unwrap();
@@ -44,7 +44,7 @@ async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_ap
     }
     let beta = "/nacos/v1/cs/configs?group=G&dataId=in-public&content=two&username=nacos&password=secret";
     assert_eq!(member.http_with("POST", beta, &[("betaIps", "127.0.0.9")], Vec::new()).await.status, 200);
-    let refusal = import(&member, &[]).await.unwrap_err();
+    let refusal = import(&member.address, &[]).await.unwrap_err();
     assert!(refusal.contains("403") && refusal.contains("--password-file"), "{refusal}");
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("password");
@@ -52,7 +52,7 @@ async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_ap
     for api in ["v1", "v3"] {
         let options =
             ["--username", "nacos", "--password-file", file.to_str().unwrap(), "--namespace", "unlisted", "--api", api];
-        let (instances, report) = import(&member, &options).await.unwrap();
+        let (instances, report) = import(&member.address, &options).await.unwrap();
         assert!(
             report.starts_with("1 namespaces, 47 configurations, 1 services and 1 persistent instances\n"),
             "{report}"

@@ -13,11 +13,13 @@ mod http_naming;
 mod http_zip;
 mod import;
 mod member;
+mod moving;
 mod naming;
 mod old_installations;
 mod operations;
 mod ports;
 mod pushes;
+mod rights;
 
 use test_kit::{HttpAnswer, eventually, within};
 

@@ -16,7 +16,7 @@ const PATIENT: &[(&str, &str)] = &[
 
 test_kit::protocol_member!(cluster, grpc_address: String = |running| running.address(1));
 
-fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
+pub(crate) fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
     Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat())
 }
 
