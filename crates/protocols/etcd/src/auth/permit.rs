@@ -153,13 +153,16 @@ pub(crate) fn readable(state: &State, caller: &Caller, prefix: &[u8]) -> Result<
     Ok(intervals)
 }
 
-/// Whether a permission is of a type that allows this access.
+/// Whether a permission allows this access to its keys. As in etcd, it allows nothing with an unknown type or an empty key.
+/// An import can bring an empty key from etcd before 3.4.25 and 3.5.8.
 pub(crate) fn allows(permission: &Permission, access: Access) -> bool {
-    match permission.perm_type() {
-        Type::Readwrite => true,
-        Type::Read => access == Access::Read,
-        Type::Write => access == Access::Write,
-    }
+    let is_of_type = match Type::try_from(permission.perm_type) {
+        Ok(Type::Readwrite) => true,
+        Ok(Type::Read) => access == Access::Read,
+        Ok(Type::Write) => access == Access::Write,
+        Err(_) => false,
+    };
+    is_of_type && !permission.key.is_empty()
 }
 
 /// The user behind a caller; `None` if there is none of that name.
@@ -201,8 +204,6 @@ fn interval(key: &Bytes, range_end: &Bytes) -> Interval {
 fn granted(state: &State, user: &StoredUser, access: Access) -> Vec<Interval> {
     let roles = user.roles.iter().filter_map(|name| accounts::role(state, name));
     let permissions = roles.flat_map(|role| role.key_permission).filter(|permission| allows(permission, access));
-    // etcd before 3.4.25 and 3.5.8 stores a permission with an empty key, and an import brings it. In etcd it grants nothing.
-    let permissions = permissions.filter(|permission| !permission.key.is_empty());
     let mut intervals: Vec<Interval> =
         permissions.map(|permission| interval(&permission.key, &permission.range_end)).collect();
     intervals.sort();
@@ -295,6 +296,14 @@ mod tests {
         transaction.finish();
         let user = StoredUser { roles: vec!["old".to_owned()], ..StoredUser::default() };
         assert_eq!(granted(&state, &user, Access::Write), [(Bytes::from("a"), Some(Bytes::from("b")))]);
+    }
+
+    #[test]
+    fn a_permission_with_an_unknown_type_or_an_empty_key_allows_no_access() {
+        let unknown = Permission { perm_type: 3, key: "a".into(), ..everything() };
+        for permission in [unknown, everything()] {
+            assert!(!allows(&permission, Access::Read) && !allows(&permission, Access::Write), "{permission:?}");
+        }
     }
 
     #[test]
