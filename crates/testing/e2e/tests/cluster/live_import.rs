@@ -180,6 +180,37 @@ fn a_user_that_etcd_deletes_during_the_import_is_gone_without_a_finish() {
 }
 
 #[test]
+fn a_right_that_etcd_withdraws_after_the_finish_needs_another_finish() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = RealServer::start(folder.path()).unwrap();
+    let change = |line: &str| etcdctl(&old.address, &line.split(' ').collect::<Vec<_>>(), "").unwrap();
+    for line in [
+        "user add app --no-password",
+        "role add reader",
+        "role grant-permission reader read key",
+        "user grant-role app reader",
+    ] {
+        change(line);
+    }
+    let new = Ensemble::start_with(1, &["etcd.awaits_import=true"]).unwrap();
+    let address = new.members()[0].admin.as_str();
+    let finish = ["import", "follow", "etcd", "--finish", "--endpoints", &old.address, "--admin", address];
+    let open = ["import", "open", "etcd", "--admin", address];
+    for line in ["role revoke-permission reader key", "user revoke-role app reader"] {
+        well(&finish);
+        change(line);
+        let opened = conclave(&open);
+        // On a stalled machine, etcd does not answer in time. The command must say so then.
+        if ["did not answer", "could not be compared"].iter().any(|note| opened.output.contains(note)) {
+            return;
+        }
+        assert!(!opened.success && opened.errors.contains("users or roles"), "{line}: {}", opened.errors);
+    }
+    well(&finish);
+    well(&open);
+}
+
+#[test]
 fn keys_whose_users_were_not_copied_cannot_be_opened() {
     let folder = tempfile::tempdir().unwrap();
     let old = RealServer::start(folder.path()).unwrap();

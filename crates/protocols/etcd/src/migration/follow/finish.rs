@@ -74,6 +74,8 @@ impl Follower {
             ensure!(found.changed == 0, "the copy differs from etcd: {}", found.first);
         }
         let leases = self.take_leases(source).await?;
+        // The alarm does not stop changes of users. The digest comes before their copy, so each later change differs from it.
+        self.position.accounts_digest = Some(source.accounts_digest().await?);
         let accounts = source.accounts().await?;
         if !self.accounts.as_ref().is_some_and(|known| accounts.are_surely(known)) {
             self.take_accounts(source).await?;

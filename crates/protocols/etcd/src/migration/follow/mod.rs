@@ -81,6 +81,9 @@ struct Position {
     /// The URLs at which the last follower asked etcd.
     #[prost(string, repeated, tag = "4")]
     endpoints: Vec<String>,
+    /// [`Source::accounts_digest`] at the last `--finish`. An older release notes none.
+    #[prost(bytes = "vec", optional, tag = "5")]
+    accounts_digest: Option<Vec<u8>>,
 }
 
 /// Whether the copy has reached the last key at this position.

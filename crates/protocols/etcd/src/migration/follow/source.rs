@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use prost::Message as _;
+use ring::digest::{self, SHA256};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,9 +24,9 @@ use crate::wire::etcdserverpb::maintenance_client::MaintenanceClient;
 use crate::wire::etcdserverpb::watch_client::WatchClient;
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 use crate::wire::etcdserverpb::{
-    AlarmRequest, AlarmType, AuthRoleListRequest, AuthStatusRequest, AuthUserListRequest, LeaseLeasesRequest,
-    LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest,
-    WatchCreateRequest, WatchRequest, WatchResponse,
+    AlarmRequest, AlarmType, AuthRoleGetRequest, AuthRoleListRequest, AuthStatusRequest, AuthUserGetRequest,
+    AuthUserListRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, MemberListRequest, RangeRequest, RangeResponse,
+    SnapshotRequest, StatusRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use crate::wire::mvccpb::{Event, KeyValue};
 
@@ -48,6 +49,10 @@ impl SourceError {
 
     /// Whether a new connection may help.
     pub(super) fn is_transient(&self) -> bool {
+        // Each change of a user or role ends all signed tokens, and a new connection logs in again.
+        if self.message.ends_with("revision of auth store is old") {
+            return true;
+        }
         !matches!(
             self.code,
             Code::PermissionDenied | Code::InvalidArgument | Code::FailedPrecondition | Code::Unimplemented
@@ -215,6 +220,33 @@ impl Source {
         Ok(Accounts { revision, is_enabled, users, roles })
     }
 
+    /// A digest that changes with the users and roles. With etcd 3.4, it costs a request for each, and misses a new password.
+    pub(super) async fn accounts_digest(&self) -> Asked<Vec<u8>> {
+        let Accounts { revision, is_enabled, users, roles } = self.accounts().await?;
+        let mut sum = digest::Context::new(&SHA256);
+        if let Some(revision) = revision {
+            sum.update(&revision.to_be_bytes());
+            sum.update(&[u8::from(is_enabled == Some(true))]);
+            return Ok(sum.finish().as_ref().to_vec());
+        }
+        let mut client = client!(AuthClient, self);
+        for name in users {
+            let request = AuthUserGetRequest { name };
+            sum.update(&request.encode_length_delimited_to_vec());
+            let mut answer = client.user_get(self.0.request(request)).await?.into_inner();
+            answer.header = None;
+            sum.update(&answer.encode_length_delimited_to_vec());
+        }
+        for role in roles {
+            let request = AuthRoleGetRequest { role };
+            sum.update(&request.encode_length_delimited_to_vec());
+            let mut answer = client.role_get(self.0.request(request)).await?.into_inner();
+            answer.header = None;
+            sum.update(&answer.encode_length_delimited_to_vec());
+        }
+        Ok(sum.finish().as_ref().to_vec())
+    }
+
     /// Copies the whole database into a file: only there are the hashes of passwords.
     pub(super) async fn save(&self, path: &Path) -> anyhow::Result<()> {
         let request = self.0.request(SnapshotRequest {});
@@ -284,5 +316,17 @@ impl Watch {
             self.events.append(&mut self.part);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{SourceError, Status};
+
+    #[test]
+    fn a_token_from_before_a_change_of_users_does_not_end_the_import() {
+        let is_transient = |message: &str| SourceError::from(Status::invalid_argument(message)).is_transient();
+        assert!(is_transient("etcdserver: revision of auth store is old"));
+        assert!(!is_transient("etcdserver: user name is empty"));
     }
 }
