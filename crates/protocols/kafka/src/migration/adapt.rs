@@ -64,10 +64,13 @@ fn tiered_storage(tables: Tables<'_>) -> Option<String> {
 }
 
 fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {
-    if let Some(range) = tables.access_entries().into_iter().find(|entry| entry.host.contains('/')) {
+    let ranges = tables.access_entries().into_iter().filter(|entry| entry.host.contains('/'));
+    let ranges: BTreeSet<String> =
+        ranges.map(|entry| format!("{} from {} on {:?}", entry.principal, entry.host, entry.resource_name)).collect();
+    if !ranges.is_empty() {
         return Err(format!(
-            "the ACL of {} for {:?} is for the address range {}, which is not supported: replace it before the move",
-            range.principal, range.resource_name, range.host
+            "ACLs for address ranges are not supported. Replace these before the move: {}",
+            listed(ranges)
         ));
     }
     let owners: BTreeSet<String> = tables.delegation_tokens().into_iter().map(|token| token.owner).collect();

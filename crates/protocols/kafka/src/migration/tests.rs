@@ -353,6 +353,17 @@ fn features_and_guards_that_members_lack_are_refused() {
     }
 }
 
+#[test]
+fn the_refusal_names_each_acl_for_an_address_range() {
+    let range = |id, host: &str| AccessControlEntryRecord {
+        id: Uuid::from_u128(id),
+        host: host.into(),
+        ..AccessControlEntryRecord::default()
+    };
+    let log = Log::new(&[1]).with(range(1, "10.0.0.0/8")).with(range(2, "192.0.2.0/24"));
+    assert_refused(&[&log.at(1)], r#"10.0.0.0/8 on "",  from 192.0.2.0/24"#);
+}
+
 /// Whether a change of a topic's setting succeeds.
 fn alter(leader: &mut Leader, topic: &str, name: &str, value: &str) -> bool {
     let (key, version) = (ApiKey::IncrementalAlterConfigs as i16, IncrementalAlterConfigsRequest::VERSIONS.max);
