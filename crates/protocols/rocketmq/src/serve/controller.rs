@@ -174,9 +174,9 @@ fn next_id(shared: &Arc<Shared>, view: &View, frame: &Frame) -> Result<Reply, Re
     }
     let shared = Arc::clone(shared);
     Ok(Reply::later(async move {
-        match previous_controllers::import(&shared, std::slice::from_ref(&set)).await {
-            Ok(()) => replicas::next_id(&shared.member.view(), &cluster, &set),
-            Err(problem) => logged(&shared, &format!("of set {set}"), Response::refused(code::SYSTEM_ERROR, problem)),
+        match previous_controllers::import(&shared, std::slice::from_ref(&set)).await.into_values().next() {
+            None => replicas::next_id(&shared.member.view(), &cluster, &set),
+            Some(problem) => logged(&shared, &format!("of set {set}"), Response::refused(code::SYSTEM_ERROR, problem)),
         }
     }))
 }

@@ -30,6 +30,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long a controller may take. A broker waits three seconds for its ID.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The failures of an import, by the name of the refused set. The key is `None` if no controller answers.
+type Problems = BTreeMap<Option<String>, String>;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Sets {
@@ -55,18 +58,21 @@ struct Replica {
 
 /// Keeps the sets that have a route or wait up to date with the previous controllers. Runs on the leader.
 pub(super) async fn follow(shared: Arc<Shared>) {
-    let mut told = Ok(());
+    let mut told = Problems::new();
     loop {
         let names = unfinished(&shared.member.view());
-        let outcome = if names.is_empty() { Ok(()) } else { import(&shared, &names).await };
-        if let Err(problem) = &outcome
-            && told.is_ok()
-        {
+        let problems = if names.is_empty() { Problems::new() } else { import(&shared, &names).await };
+        for problem in untold(&problems, &told) {
             warn!("{problem}");
         }
-        told = outcome;
+        told = problems;
         sleep(PAUSE).await;
     }
+}
+
+/// The problems that begin in this round. One that lasts is not logged again, even if its text changes.
+fn untold<'a>(problems: &'a Problems, told: &Problems) -> Vec<&'a str> {
+    problems.iter().filter(|(set, _)| !told.contains_key(*set)).map(|(_, problem)| problem.as_str()).collect()
 }
 
 /// The known sets that have no master from the ensemble yet.
@@ -83,12 +89,13 @@ fn unfinished(state: &State) -> Vec<String> {
 }
 
 /// Imports those of these sets that the previous controllers know. Without such controllers, there is nothing to do.
-///
-/// # Errors
-/// No controller answers, or the leader does not take a set.
-pub(super) async fn import(shared: &Shared, names: &[String]) -> Result<(), String> {
-    let Some(sets) = ask_all(shared, names).await? else { return Ok(()) };
-    let mut outcome = Ok(());
+pub(super) async fn import(shared: &Shared, names: &[String]) -> Problems {
+    let sets = match ask_all(shared, names).await {
+        Ok(Some(sets)) => sets,
+        Ok(None) => return Problems::new(),
+        Err(problem) => return Problems::from([(None, problem)]),
+    };
+    let mut problems = Problems::new();
     for (name, set) in sets.replicas_info_table.into_iter().filter(|(name, _)| names.contains(name)) {
         let in_sync: BTreeSet<u64> = set.in_sync_replicas.iter().map(|replica| replica.broker_id).collect();
         let replicas = set.in_sync_replicas.into_iter().chain(set.not_in_sync_replicas);
@@ -106,10 +113,11 @@ pub(super) async fn import(shared: &Shared, names: &[String]) -> Result<(), Stri
             Some("the address of a replica is empty or too long".to_owned())
         };
         if let Some(refusal) = refusal {
-            outcome = Err(format!("cannot import RocketMQ broker set {name}: {refusal}"));
+            let problem = format!("cannot import RocketMQ broker set {name}: {refusal}");
+            problems.insert(Some(name), problem);
         }
     }
-    outcome
+    problems
 }
 
 /// The answer of the controller that leads. The others refuse.
@@ -166,5 +174,21 @@ pub(super) async fn log_blocked_sets(shared: &Shared) {
             warn!("RocketMQ broker set {name} gets no master yet: {cause}");
         }
         told = causes;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Problems, untold};
+
+    #[test]
+    fn each_refused_set_is_logged_once_although_another_problem_lasts() {
+        let refused = |names: &[&str]| -> Problems {
+            names.iter().map(|&name| (Some(name.to_owned()), format!("set {name}"))).collect()
+        };
+        let silent = Problems::from([(None, "no answer".to_owned())]);
+        assert_eq!(untold(&refused(&["a", "b"]), &silent), ["set a", "set b"]);
+        assert_eq!(untold(&refused(&["a", "b"]), &refused(&["b"])), ["set a"]);
+        assert_eq!(untold(&silent, &refused(&["a"])), ["no answer"]);
     }
 }
