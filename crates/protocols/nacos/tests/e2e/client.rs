@@ -49,6 +49,11 @@ impl Payload {
         Payload { metadata, body: Any { value: body.to_string() } }
     }
 
+    pub(crate) fn with_token(mut self, token: &str) -> Payload {
+        self.metadata.headers.insert("accessToken".to_owned(), token.to_owned());
+        self
+    }
+
     pub(crate) fn read(self) -> Message {
         Message { type_name: self.metadata.type_name, body: serde_json::from_str(&self.body.value).unwrap() }
     }
@@ -85,6 +90,25 @@ impl Transport {
         let (mut grpc, path) = (self.ready().await, PathAndQuery::from_static("/Request/request"));
         let response = grpc.unary(Request::new(payload), path, ProstCodec::<Payload, Payload>::default());
         Ok(within(response).await?.into_inner().read())
+    }
+
+    /// Opens the stream with a set-up, and acknowledges each push. Nacos sends the head of its response only with the first push.
+    pub(crate) async fn acknowledge_all(&self, setup: Payload) {
+        let mut grpc = self.ready().await;
+        let (sender, requests) = mpsc::unbounded_channel();
+        sender.send(setup).unwrap();
+        tokio::spawn(async move {
+            let path = PathAndQuery::from_static("/BiRequestStream/requestBiStream");
+            let request = Request::new(UnboundedReceiverStream::new(requests));
+            let Ok(response) = grpc.streaming(request, path, ProstCodec::<Payload, Payload>::default()).await else {
+                return;
+            };
+            let mut pushes = response.into_inner();
+            while let Ok(Some(push)) = pushes.message().await {
+                // It fails only once the stream has ended.
+                let _ = sender.send(push.read().acknowledgement());
+            }
+        });
     }
 
     /// Opens the stream, and sends nothing.
