@@ -1,7 +1,8 @@
 //! Moves of configurations and namespaces.
 
+use super::member::REQUEST_BYTES;
 use super::stand_in::StandIn;
-use super::{Move, REQUEST_BYTES, assert_line};
+use super::{Move, assert_line};
 
 const CONFIG: &str = "/v1/cs/configs?tenant=$NS&group=G&dataId=";
 

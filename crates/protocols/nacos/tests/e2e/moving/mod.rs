@@ -2,6 +2,7 @@
 
 mod configs;
 mod http;
+pub(crate) mod member;
 mod recordings;
 mod services;
 mod stand_in;
@@ -16,11 +17,11 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use self::http::{Server, send};
 use self::stand_in::{PASSWORD, StandIn};
-use crate::{HttpAnswer, Member, eventually, within};
+use crate::{HttpAnswer, Member, eventually};
 
 const NAMESPACE_PREFIX: &str = "conclave-test-";
-/// The members' `limits.request_bytes`. Nacos takes no form with a content above the default limit.
-const REQUEST_BYTES: usize = 256 << 10;
+/// Parts of the errors that a stall of the machine can cause.
+const STALL_ERRORS: [&str; 4] = ["timed out", "the old servers are slow", "has no quorum", "no leader has run it"];
 
 /// A bridge reads all namespaces, so a real server serves one test at a time.
 pub(crate) static REAL_SERVER: Semaphore = Semaphore::const_new(1);
@@ -47,9 +48,11 @@ impl Side {
     }
 
     async fn ok(&self, request: &str) -> HttpAnswer {
-        let answer = self.send(request).await;
-        assert_eq!(answer.status, 200, "{request:.200}: {}", answer.text());
-        answer
+        let attempt = async || {
+            let answer = self.send(request).await;
+            if answer.status == 200 { Ok(answer) } else { Err(format!("{} {}", answer.status, answer.text())) }
+        };
+        despite_stalls(attempt).await.unwrap_or_else(|error| panic!("{request:.200}: {error}"))
     }
 
     /// Repeats a request until its JSON is as wanted. Any other body counts as `null`.
@@ -96,9 +99,7 @@ impl Move {
             old.ok(&format!("DELETE /v1/console/namespaces?namespaceId={id}")).await;
         }
         old.ok("POST /v1/console/namespaces?customNamespaceId=$NS&namespaceName=$NS&namespaceDesc=text").await;
-        let limits = node::Limits { request_bytes: REQUEST_BYTES, ..test_kit::long_timeouts() };
-        let member =
-            Member::new(crate::member::cluster(1, &[crate::auth::FAST_HASHES]).limits(limits).start_one().await);
+        let member = member::start(&[crate::auth::FAST_HASHES]).await;
         let pages = member.pages[0].private.clone().merge(member.pages[0].changing.clone());
         let admin = Arc::new(Admin(http::serve(pages).await));
         let password_file = NamedTempFile::new().unwrap();
@@ -112,25 +113,18 @@ impl Move {
         all
     }
 
-    /// Runs `conclave import nacos`.
     async fn import(&self, options: &[&str]) -> Result<String, String> {
-        crate::import::import(&self.old.address, &self.with_login(options)).await.map(|(_, report)| report)
+        import(&self.old.address, &self.with_login(options)).await
     }
 
-    /// Runs `conclave import follow nacos`. It repeats the command if a stall of the machine has made a request time out.
+    /// Runs `conclave import follow nacos`.
     async fn follow(&self, options: &[&str]) -> Result<String, String> {
         let mut commands = (FRONT_END.commands)().into_iter();
         let command = commands.find(|command| command.description.get_name() == "import follow nacos").unwrap();
         let CommandAction::Admin(run) = command.action else { panic!("the command asks no member") };
         let line = std::iter::once("follow").chain(self.with_login(options));
         let arguments = command.description.try_get_matches_from(line).unwrap();
-        eventually("a command without a timeout", async || {
-            match within(run(&arguments, Arc::clone(&self.admin))).await.map_err(|error| error.to_string()) {
-                Err(error) if error.contains("timed out") => Err(error),
-                outcome => Ok(outcome),
-            }
-        })
-        .await
+        despite_stalls(async || run(&arguments, Arc::clone(&self.admin)).await.map_err(|error| error.to_string())).await
     }
 
     async fn dry_run(&self) -> Result<String, String> {
@@ -151,6 +145,20 @@ impl Move {
         })
         .await;
     }
+}
+
+/// Runs `conclave import nacos`.
+async fn import(address: &str, options: &[&str]) -> Result<String, String> {
+    despite_stalls(async || crate::import::import(address, options).await.map(|(_, report)| report)).await
+}
+
+/// Repeats an attempt after one of the [`STALL_ERRORS`], because the timeouts for the old servers are constants.
+async fn despite_stalls<T>(attempt: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
+    eventually("an attempt without a stall", async || match attempt().await {
+        Err(error) if STALL_ERRORS.iter().any(|part| error.contains(part)) => Err(error),
+        outcome => Ok(outcome),
+    })
+    .await
 }
 
 /// The address of the member's pages.

@@ -3,10 +3,9 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::assert_line;
 use super::http::{Call, Headers, Server, send};
 use super::stand_in::{PASSWORD, StandIn};
-use crate::import::import;
+use super::{assert_line, import};
 
 const VERSION_2_2: &str = include_str!("../../recorded/move/2.2.3.jsonl");
 pub(super) const VERSION_2_5: &str = include_str!("../../recorded/move/2.5.1.jsonl");
@@ -113,7 +112,7 @@ async fn an_import_understands_the_recorded_answers_of_each_version() {
     // Nacos 2.2 keeps no history of variants.
     for (recording, shows_tags) in [(VERSION_2_2, false), (VERSION_2_5, true), (VERSION_3_0, true)] {
         let server = play(recording).await;
-        let (_, report) = import(&server.address, &[]).await.unwrap();
+        let report = import(&server.address, &[]).await.unwrap();
         assert_line(&report, &["1 namespaces, 2 configurations, 2 services and 1 persistent instances"]);
         assert_line(&report, &["1 beta variants", "2 users and 1 roles"]);
         assert_eq!(report.contains("1 tagged variants"), shows_tags, "{report}");

@@ -45,7 +45,7 @@ async fn a_service_without_instances_moves_and_its_settings_can_be_set_back() {
     let service = format!("GET {SERVICE}");
     new.until(&service, |service| service["protectThreshold"] == 0.5 && service["metadata"]["a"] == "b").await;
     moving.old.ok(&format!("PUT {SERVICE}&protectThreshold=0&metadata={{}}")).await;
-    new.until(&service, |service| service["protectThreshold"] != 0.5 && service["metadata"]["a"].is_null()).await;
+    new.until(&service, |service| service["protectThreshold"] == 0.0 && service["metadata"]["a"].is_null()).await;
     moving.follow(&["--finish"]).await.unwrap();
 }
 
@@ -103,9 +103,11 @@ async fn a_moved_persistent_instance_ends_on_both_sides_and_its_service_can_retu
     until_count(&new, 1).await;
     new.ok(&format!("POST {persistent}")).await;
     new.ok(&format!("DELETE {persistent}")).await;
-    let deletion = format!("DELETE {SERVICE}");
-    crate::eventually("the end of the old instance", async || moving.old.send(&deletion).await.status == 200).await;
-
-    moving.old.ok(&format!("POST {INSTANCE}1&metadata={}", metadata(1))).await;
+    // A round that overlaps the deregistration can send a short-lived copy, which creates the service again.
+    crate::eventually("the end of the persistent service", async || {
+        moving.old.send(&format!("DELETE {SERVICE}")).await.status == 200
+            && moving.old.send(&format!("POST {INSTANCE}1&metadata={}", metadata(1))).await.status == 200
+    })
+    .await;
     new.until(LIST, |list| list["hosts"][0]["ephemeral"] == true).await;
 }

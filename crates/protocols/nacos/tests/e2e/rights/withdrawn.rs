@@ -54,7 +54,7 @@ async fn a_deletion_crosses_the_bridge_while_all_other_reads_hang() {
     let users = [User { letter: 'a', name: "app".to_owned(), permission: Some(("r", "dev:*:*")) }];
     let is_stalled = Arc::new(AtomicBool::new(false));
     let address = old::serve(old::router("2.5.1", users.to_vec(), Arc::clone(&is_stalled))).await;
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = crate::moving::member::start(&[FAST_HASHES, LOGINS]).await;
     let admin = old::serve(member.pages[0].changing.clone()).await;
     let servers = json!({"addresses": address, "username": "nacos", "password": "secret", "namespaces": []});
     let headers = [("content-type", "application/json")];

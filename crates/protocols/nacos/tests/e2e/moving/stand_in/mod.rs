@@ -73,7 +73,7 @@ impl StandIn {
                 self.namespaces.insert(call.get("customNamespaceId").to_owned(), texts("namespaceName"));
             }
             ("PUT", "/v1/console/namespaces") => {
-                *self.namespaces.get_mut(call.get("namespace"))? = texts("namespaceShowName")
+                *self.namespaces.get_mut(call.get("namespace"))? = texts("namespaceShowName");
             }
             ("DELETE", "/v1/console/namespaces") => {
                 self.namespaces.remove(call.get("namespaceId"));

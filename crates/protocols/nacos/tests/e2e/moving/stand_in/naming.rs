@@ -87,7 +87,7 @@ impl Naming {
                     ));
                 }
                 self.0.remove(&key);
-                usual
+                (200, "ok".to_owned())
             }
             ("DELETE /v1/ns/instance/metadata/batch", Some(service)) => service.remove_edited_metadata(call)?,
             (route, Some(service)) if route.starts_with("GET") => service.read(call)?,
