@@ -290,10 +290,10 @@ fn compare_service(run: &Run, name: &ServiceName, found: Found, comparison: &mut
                 }
             }
             Action::Deregister(gone) => {
-                comparison.differs(&of_instance(&gone.address), "the old servers have deregistered it")
+                comparison.differs(&of_instance(&gone.address), "the old servers have deregistered it");
             }
             Action::SetCluster(set) => {
-                comparison.differs(&subject, &format!("its cluster {:?} has other settings", set.name))
+                comparison.differs(&subject, &format!("its cluster {:?} has other settings", set.name));
             }
             _ => comparison.differs(&subject, "the members have another threshold, other metadata or another kind"),
         }
