@@ -9,6 +9,7 @@ import socket
 import sys
 import time
 import urllib.parse
+from collections.abc import Sequence
 
 ADDRESS = os.environ["CONCLAVE_TEST_NACOS"]
 PASSWORD = os.environ.get("CONCLAVE_TEST_NACOS_PASSWORD", "nacos")
@@ -33,7 +34,7 @@ V3 = {
 token = ""
 
 
-def send(request, headers):
+def send(request: str, headers: dict[str, str]) -> tuple[int, str, dict[str, str]]:
     method, target = request.replace("$NS", NAME).replace("$PORT", PORT).split(" ", 1)
     path, _, query = target.partition("?")
     pairs = [pair.partition("=") for pair in query.split("&") if pair]
@@ -47,9 +48,9 @@ def send(request, headers):
     return response.status, response.read().decode(), marks
 
 
-def without_foreign_items(body):
+def without_foreign_items(body: str) -> str:
     """Removes the items of a list that this run has not made, but keeps the public namespace and the administrator."""
-    def is_own(item):
+    def is_own(item: dict[str, object]) -> bool:
         return NAME in json.dumps(item) or item.get("username") == "nacos" or item.get("namespaceShowName") == "public"
 
     answer = json.loads(body)
@@ -64,7 +65,7 @@ def without_foreign_items(body):
     return json.dumps(answer, separators=(",", ":"), ensure_ascii=False)
 
 
-def record(request, is_shared=False, ids=(), **headers):
+def record(request: str, is_shared: bool = False, ids: Sequence[int] = (), /, **headers: str) -> None:
     status, body, marks = send(request, headers)
     if is_shared and status == 200:
         body = without_foreign_items(body)
@@ -79,20 +80,20 @@ def record(request, is_shared=False, ids=(), **headers):
         record(re.sub("|".join(V3), lambda found: V3[found[0]], request), **headers)
 
 
-def settle():
+def settle() -> None:
     """The server's lists follow a change after about half a second."""
     time.sleep(2.5)
 
 
-def history(versions, version):
+def history(versions: str, version: str) -> None:
     page = json.loads(send(versions, {})[1])
     ids = sorted(int(item["id"]) for item in page.get("data", page).get("pageItems", []))
-    record(versions, ids=ids)
+    record(versions, False, ids)
     for one in ids:
-        record(f"{version}&nid={one}", ids=ids)
+        record(f"{version}&nid={one}", False, ids)
 
 
-def seed():
+def seed() -> None:
     record("POST /v1/console/namespaces?customNamespaceId=$NS&namespaceName=first&namespaceDesc=text")
     record("POST /v1/auth/users?username=$NS&password=secret")
     record("POST /v1/auth/roles?role=$NS&username=$NS")
@@ -111,7 +112,7 @@ def seed():
     settle()
 
 
-def read_service(name):
+def read_service(name: str) -> None:
     record(f"GET /v1/ns/catalog/service?{SERVICE}G@@{name}")
     record(f"GET /v1/ns/catalog/instances?{SERVICE}G@@{name}&clusterName=C&{PAGE}")
     record(f"GET /v1/ns/service?{SERVICE}G@@{name}")
@@ -119,7 +120,7 @@ def read_service(name):
     record(f"GET /v1/ns/instance/list?namespaceId=$NS&serviceName=G@@{name}&healthyOnly=false")
 
 
-def read_v1():
+def read_v1() -> None:
     record("GET /v1/console/server/state")
     record("GET /v1/console/namespaces", True)
     for namespace in ("", "$NS"):
@@ -145,7 +146,7 @@ def read_v1():
         record(f"GET /v1/auth/{kind}?search=accurate&username=&role=&{PAGE}", True)
 
 
-def read_v3():
+def read_v3() -> None:
     record("GET /v3/admin/core/state")
     record(f"GET /v3/admin/cs/config/list?namespaceId=*&groupName=&dataId=&search=blur&{PAGE}", True)
     record("GET /v3/admin/cs/history/configs?namespaceId=$NS")
@@ -166,7 +167,7 @@ def read_v3():
         record(f"GET /v3/auth/{kind}/list?search=accurate&username=&role=&{PAGE}", True)
 
 
-def refusals():
+def refusals() -> None:
     record("POST /v1/auth/users/login?username=nacos&password=wrong", authorization="")
     record("GET /v1/cs/configs?dataId=conclave&group=DEFAULT_GROUP", authorization="")
     record(f"GET {CONFIG}app&show=all", authorization="Bearer wrong")
@@ -183,7 +184,7 @@ def refusals():
     record(f"DELETE /v1/ns/service?{SERVICE}G@@store")
 
 
-def changes():
+def changes() -> None:
     # An operator's values outlast the instance, and a beat registers an unknown one.
     record(f'PUT /v1/ns/instance?{INSTANCE}web&port=1&enabled=false&metadata={{"kept":"1","removed":"2"}}')
     batch = 'instances=[{"ip":"127.0.0.1","port":1,"clusterName":"C"}]&metadata={"removed":"","preserved.ip.delete.timeout":""}'
