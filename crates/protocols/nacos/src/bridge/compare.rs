@@ -119,7 +119,12 @@ async fn find_obstacle(run: &Run, watch: &mut Watch, skips_refused: bool) -> Res
     services::compare(run, &ids, &mut comparison).await?;
     accounts::compare(run, &mut comparison).await?;
     // The comparison takes its time, and a configuration may have changed behind it.
-    for key in watch.changed() {
+    let ids = namespaces::ids(run, &run.patient.namespaces().await?);
+    let mut late = configs::unequal(run, &ids).await?;
+    late.extend(watch.changed());
+    // After a mass loss, the members keep their copies.
+    late.retain(|key| !comparison.own.contains(&key.subject()));
+    for key in late {
         let mut again = Comparison::default();
         let outcome = configs::compare_config(run, &key, &mut again).await;
         keep_refusal(&mut comparison.findings, &key.subject(), outcome)?;

@@ -27,6 +27,10 @@ pub(super) fn present(run: &Run, key: &ConfigKey, variant: &Variant) -> Option<C
     configs::config(&run.shared.member.view(), key, variant)
 }
 
+pub(super) fn present_md5(run: &Run, key: &ConfigKey) -> Option<String> {
+    configs::checksums(&run.shared.member.view(), key).named("").map(|checksum| checksum.md5.clone())
+}
+
 /// The beta and tagged variants at the members.
 pub(super) fn present_variants(run: &Run, key: &ConfigKey) -> Vec<Variant> {
     let checksums = configs::checksums(&run.shared.member.view(), key);
@@ -43,7 +47,8 @@ pub(super) async fn all_variants(run: &Run, key: &ConfigKey, findings: &mut Find
 
 fn checked(run: &Run, key: &ConfigKey, variant: &Variant, found: answers::Config) -> Result<Config, Failure> {
     let config = convert::config(key, variant, found, &run.shared.settings.config)?;
-    Ok(WriteLimits::of(run.shared.member.limits()).check(config)?)
+    WriteLimits::of(run.shared.member.limits()).check(&config)?;
+    Ok(config)
 }
 
 pub(super) async fn copy_formal(
@@ -165,6 +170,23 @@ pub(super) async fn compare(
         }
     }
     Ok(())
+}
+
+/// The configurations whose MD5 in the lists differs from that of the members. It takes one request for many configurations.
+pub(super) async fn unequal(run: &Run, namespaces: &BTreeSet<String>) -> Result<BTreeSet<ConfigKey>, Failure> {
+    let mut keys = copied(&run.shared.member.view());
+    for namespace in with_used(namespaces, &keys) {
+        let listed = run.patient.configs(&namespace, true).await;
+        for listed in keep_illegal(&mut Findings::default(), &namespace, listed)?.unwrap_or_default() {
+            let key = ConfigKey::new(&namespace, &listed.group, &listed.data_id);
+            if listed.md5().is_some_and(|md5| Some(md5) == present_md5(run, &key)) {
+                keys.remove(&key);
+            } else {
+                keys.insert(key);
+            }
+        }
+    }
+    Ok(keys)
 }
 
 /// Configurations outlast their namespace, and a forwarded change may use one that nobody created.

@@ -12,6 +12,7 @@ mod instances;
 mod namespaces;
 pub(crate) mod pages;
 mod plan;
+mod probes;
 mod services;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! The choice of the configurations that a round reads. Knows no route.
 //!
-//! Long polls tell of changed contents, and the counts of the namespaces tell of new configurations. A slow pass over all
-//! configurations finds the other changes. If a long poll fails, the round compares the lists with all contents instead.
+//! Long polls tell of changed contents, and the counts of the namespaces tell of new configurations. Probes and a slow pass over all
+//! configurations find the other changes. If a long poll fails, the round compares the lists with all contents instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,14 +9,16 @@ use std::sync::atomic::Ordering;
 
 use tokio::task::JoinSet;
 
+use super::configs::present_md5;
 use super::data::{Round, is_mass_loss};
-use super::{Run, configs, keep_refusal};
+use super::probes::{BetaProbe, other_details};
+use super::{PAUSE, Run, configs, keep_refusal};
 use crate::migration::answers::ListedConfig;
 use crate::migration::client::Failure;
 use crate::migration::convert::{Findings, keep_illegal, variant_subject};
 use crate::serve::config::check_key;
 use crate::serve::now_milliseconds;
-use crate::tables::configs::{ConfigKey, Variant, checksums, md5_of};
+use crate::tables::configs::{ConfigKey, Variant, md5_of};
 
 /// The configurations of one long poll. With the longest names, they still fit into a form.
 const POLLED: usize = 3000;
@@ -34,6 +36,7 @@ const ROUND_BYTES: usize = 16 << 10;
 pub(super) struct Watch {
     items: BTreeMap<ConfigKey, Item>,
     polls: Vec<Poll>,
+    beta_probe: BetaProbe,
     /// The configurations that the pass has yet to examine.
     pass: Vec<ConfigKey>,
     pass_start_milliseconds: u64,
@@ -76,7 +79,7 @@ impl Watch {
                 let run = Arc::clone(run);
                 let batch = batch.to_vec();
                 *poll = Poll { checksums: batch.clone(), task: JoinSet::new() };
-                poll.task.spawn(async move { run.patient.listen(&batch).await });
+                poll.task.spawn(async move { until_changed(&run, &batch).await });
             }
         }
     }
@@ -135,6 +138,9 @@ impl Watch {
                 None => missing.retain(|key| key.namespace != *namespace),
             }
         }
+        if let Some(turn) = round.turn {
+            self.probe(run, turn, &namespaces).await;
+        }
         self.examine(round).await?;
         missing.retain(|key| !self.items.contains_key(key));
         if is_mass_loss(missing.len(), copied) {
@@ -147,6 +153,31 @@ impl Watch {
             keep_refusal(&mut round.findings, &key.subject(), configs::remove_unlisted(run, key).await)?;
         }
         Ok(())
+    }
+
+    async fn probe(&mut self, run: &Run, turn: usize, namespaces: &BTreeSet<String>) {
+        // A server that shows only contents has neither variants nor descriptions.
+        if self.items.values().any(|item| item.is_bare) {
+            return;
+        }
+        let batches: Vec<_> = self.polls.iter().map(|poll| poll.checksums.as_slice()).collect();
+        let mut keys = self.beta_probe.differing(run, &batches).await;
+        keys.retain(|key| !configs::present_variants(run, key).contains(&Variant::Beta));
+        for (place, namespace) in namespaces.iter().enumerate() {
+            if (turn + place).is_multiple_of(LIST_ROUNDS) && self.needs_export(namespace) {
+                let all = self.within(namespace).map(|(key, _)| key.clone()).collect();
+                keys.extend(other_details(run, namespace, all).await);
+            }
+        }
+        for key in keys {
+            self.items.entry(key).and_modify(|item| item.is_changed |= item.refusal.is_none());
+        }
+    }
+
+    /// Times in the list tell of each change. A large refused content would be part of each export.
+    fn needs_export(&self, namespace: &str) -> bool {
+        self.within(namespace)
+            .all(|(_, item)| item.listed_milliseconds.is_none() && (item.refusal.is_none() || item.rest == 0))
     }
 
     fn within(&self, namespace: &str) -> impl Iterator<Item = (&ConfigKey, &Item)> {
@@ -301,8 +332,16 @@ impl Item {
     }
 }
 
-fn present_md5(run: &Run, key: &ConfigKey) -> Option<String> {
-    checksums(&run.shared.member.view(), key).named("").map(|checksum| checksum.md5.clone())
+/// Repeats a long poll at once after its timeout: Nacos announces a variant only to the polls that wait at that moment.
+async fn until_changed(run: &Run, checksums: &[(ConfigKey, String)]) -> Result<Vec<ConfigKey>, Failure> {
+    loop {
+        let earliest = tokio::time::Instant::now() + PAUSE * 2;
+        let changed = run.patient.listen(checksums).await?;
+        if !changed.is_empty() {
+            return Ok(changed);
+        }
+        tokio::time::sleep_until(earliest).await;
+    }
 }
 
 #[cfg(test)]
@@ -331,6 +370,7 @@ mod tests {
         assert_eq!(changed(&mut watch, json!([item("a", 2), item("b", 1)])), "a");
         assert_eq!(changed(&mut watch, json!([item("a", 2)])), "");
         assert_eq!([None, Some(1), Some(2)].map(|count| watch.has_all("dev", count)), [false, true, false]);
+        assert!(!watch.needs_export("dev"));
         watch.items.values_mut().for_each(|item| item.is_absent = true);
         assert!(!watch.has_all("dev", Some(1)));
     }
@@ -342,6 +382,7 @@ mod tests {
         assert_eq!((item.rest, item.has_variants()), (usize::MAX, false));
         let mut watch = Watch::default();
         watch.items.insert(ConfigKey::new("dev", "G", "b"), item);
+        assert!(!watch.needs_export("dev"));
         for (content, expected) in [("large", ""), ("small", "b")] {
             assert_eq!(changed(&mut watch, json!([{"group": "G", "dataId": "b", "content": content}])), expected);
         }

@@ -96,12 +96,12 @@ pub(super) struct Call<'a> {
     pub(super) method: &'a Method,
     pub(super) path: &'a str,
     pub(super) parameters: &'a [(&'a str, &'a str)],
-    pub(super) header: Option<(&'static str, &'a str)>,
+    pub(super) headers: &'a [(&'static str, &'a str)],
 }
 
 impl<'a> Call<'a> {
     pub(super) fn new(method: &'a Method, path: &'a str, parameters: &'a [(&'a str, &'a str)]) -> Call<'a> {
-        Call { method, path, parameters, header: None }
+        Call { method, path, parameters, headers: &[] }
     }
 }
 
@@ -297,7 +297,7 @@ impl Server {
         if let Some(token) = token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        if let Some((name, value)) = call.header {
+        for &(name, value) in call.headers {
             request = request.header(name, value);
         }
         request.uri(target).body(Full::from(body))

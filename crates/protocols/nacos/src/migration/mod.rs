@@ -107,6 +107,7 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CommandError::Data(format!("cannot start a runtime: {error}")))?;
     let mut rows = Rows::new(crate::serve::now_milliseconds(), Settings::default());
+    rows.keeps_large = !arguments.options.dry_run && !arguments.options.skip_refused;
     if let Some(request_bytes) = arguments.request_bytes {
         rows.limits = WriteLimits { request_bytes, change_bytes: request_bytes.saturating_mul(2) };
     }

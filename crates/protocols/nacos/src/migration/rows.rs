@@ -24,6 +24,8 @@ pub(super) struct Rows {
     /// The limits of the members.
     pub(super) settings: Settings,
     pub(super) limits: WriteLimits,
+    /// Whether a content above the limits is written with a remark. The members may have higher limits.
+    pub(super) keeps_large: bool,
     /// The number of tagged variants.
     tagged: usize,
     pub(super) findings: Findings,
@@ -43,6 +45,7 @@ impl Rows {
             time_milliseconds,
             settings,
             limits: WriteLimits::default(),
+            keeps_large: false,
             tagged: 0,
             findings: Findings::default(),
             demands_login: false,
@@ -58,9 +61,13 @@ impl Rows {
 
     /// The row for a variant, or `None` after a refusal.
     pub(super) fn checked(&mut self, key: &ConfigKey, variant: &Variant, source: answers::Config) -> Option<Config> {
-        let checked =
-            convert::config(key, variant, source, &self.settings.config).and_then(|config| self.limits.check(config));
-        self.findings.take(&convert::variant_subject(key, variant), checked)
+        let subject = convert::variant_subject(key, variant);
+        let config = self.findings.take(&subject, convert::config(key, variant, source, &self.settings.config))?;
+        match self.limits.check(&config) {
+            Err(cause) if self.keeps_large => self.note(format!("{subject:?} is copied, but {cause}")),
+            checked => self.findings.take(&subject, checked)?,
+        }
+        Some(config)
     }
 
     pub(super) fn add_config(&mut self, key: &ConfigKey, variant: &Variant, source: answers::Config) {

@@ -183,3 +183,18 @@ fn a_content_above_the_limit_is_copied_and_the_report_names_the_setting() {
     assert!(report.contains("\"config/public/G/large\" has 5 bytes: raise nacos.max_content_bytes = 4"), "{report}");
     assert!(!report.contains("fits"), "{report}");
 }
+
+#[test]
+fn a_content_above_the_limit_of_a_write_is_named_whether_it_is_kept_or_refused() {
+    for (keeps_large, start) in [(true, "note: "), (false, "refused: ")] {
+        let mut rows = Rows::new(0, Settings::default());
+        rows.limits.request_bytes = 5000;
+        rows.keeps_large = keeps_large;
+        let source = serde_json::from_value(json!({"content": "x".repeat(5000)})).unwrap();
+        rows.add_config(&ConfigKey::new("", "G", "large"), &Variant::Formal, source);
+        assert_eq!(rows.state.len(CONFIGS), usize::from(keeps_large));
+        let report = rows.report();
+        let parts = [start, "G/large", "limits.request_bytes = 5000", "limits.change_bytes"];
+        assert!(report.lines().any(|line| parts.iter().all(|part| line.contains(part))), "{report}");
+    }
+}

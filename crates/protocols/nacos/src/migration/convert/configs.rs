@@ -39,10 +39,10 @@ impl WriteLimits {
         self.request_bytes.min(self.change_bytes / 2).saturating_sub(FRAME_BYTES)
     }
 
-    pub(crate) fn check(self, config: Config) -> Result<Config, Error> {
+    pub(crate) fn check(self, config: &Config) -> Result<(), Error> {
         let WriteLimits { request_bytes, change_bytes } = self;
         if config.encoded_len() <= self.room_bytes() {
-            return Ok(config);
+            return Ok(());
         }
         let needed = config.encoded_len() + FRAME_BYTES;
         Err(Error::TooLarge(format!(

@@ -1,13 +1,16 @@
 //! Calls about the configurations of the old servers.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use hyper::{Method, StatusCode, header};
 
 use super::{Api, CONFIGS, Source};
 use crate::migration::answers::{Config, Envelope, FoundConfig, ListedConfig, ListedVersion, Page};
 use crate::migration::client::{Answer, Call, FORM_BYTES, Failure, encode};
-use crate::tables::configs::{self, ConfigKey, Variant};
+use crate::serve::http::transfer;
+use crate::settings::Settings;
+use crate::tables::configs::{self, ConfigKey, Details, Variant};
 use crate::tables::namespaces::{PUBLIC, shown_id, stored_id};
 
 /// A page of v1 has the contents of its configurations, with up to 10 MiB each. The database counts all rows for each page.
@@ -17,8 +20,8 @@ const SMALL_CONFIG_PAGE: &str = "20";
 const HISTORY_PAGE: usize = 500;
 /// The versions of one configuration that are read only for the name of their variant.
 const GRAY_VERSIONS_MAX: usize = 50;
-/// The time for which the server holds a long poll. It is below [`crate::migration::READ_TIMEOUT`].
-const POLL_MILLISECONDS: &str = "20000";
+/// The milliseconds for which the server holds a long poll. They are below [`crate::migration::READ_TIMEOUT`].
+const POLL_TIMEOUT: (&str, &str) = ("Long-Pulling-Timeout", "20000");
 
 impl Source {
     /// Without `is_exact`, a list that changes meanwhile may lack some items.
@@ -73,6 +76,28 @@ impl Source {
 
     /// Waits until some of these configurations have another MD5, and returns those. After a timeout it returns none.
     pub(crate) async fn listen(&self, checksums: &[(ConfigKey, String)]) -> Result<Vec<ConfigKey>, Failure> {
+        self.poll(checksums, &[POLL_TIMEOUT]).await
+    }
+
+    /// The configurations that have another MD5 for a client on this host. It does not wait.
+    pub(crate) async fn differing_for(
+        &self,
+        host: IpAddr,
+        checksums: &[(ConfigKey, String)],
+    ) -> Result<Vec<ConfigKey>, Failure> {
+        let host = host.to_string();
+        self.poll(
+            checksums,
+            &[POLL_TIMEOUT, ("Long-Pulling-Timeout-No-Hangup", "true"), ("X-Forwarded-For", host.as_str())],
+        )
+        .await
+    }
+
+    async fn poll(
+        &self,
+        checksums: &[(ConfigKey, String)],
+        headers: &[(&'static str, &str)],
+    ) -> Result<Vec<ConfigKey>, Failure> {
         let mut list = String::new();
         for (ConfigKey { namespace, group, data_id }, md5) in checksums {
             let separator = if namespace.is_empty() { "" } else { "\u{2}" };
@@ -88,10 +113,23 @@ impl Source {
             ]);
         }
         let form = [("Listening-Configs", list.as_str())];
-        let header = Some(("Long-Pulling-Timeout", POLL_MILLISECONDS));
         let answer =
-            self.client.call(Call { header, ..Call::new(&Method::POST, "/v1/cs/configs/listener", &form) }).await?;
+            self.client.call(Call { headers, ..Call::new(&Method::POST, "/v1/cs/configs/listener", &form) }).await?;
         changed_keys(answer.body()?).ok_or_else(|| Failure::Refused("unexpected answer to a long poll".to_owned()))
+    }
+
+    /// The descriptions and types in a namespace, which no list has. `None` after a failure, or if the export exceeds `most_bytes`.
+    pub(crate) async fn exported_details(
+        &self,
+        namespace: &str,
+        most_bytes: usize,
+    ) -> Option<Vec<(ConfigKey, Details)>> {
+        let key = ConfigKey::new(namespace, "", "");
+        let query = self.about(&key, &[("exportV2", "true"), ("ids", "")]);
+        let answer = self.client.get(self.choose(CONFIGS, "/v3/admin/cs/config/export"), &query).await.ok()?;
+        tokio::task::spawn_blocking(move || unpack_details(answer.body().ok()?, &key.namespace, most_bytes))
+            .await
+            .ok()?
     }
 
     /// `None` if the server does not have it.
@@ -201,7 +239,8 @@ impl Source {
         texts.retain(|(_, text)| !text.is_empty());
         let form = about(Api::V1, key, &texts);
         let header = (!cas_md5.is_empty()).then_some(("casMd5", cas_md5));
-        let answer = self.client.call(Call { header, ..Call::new(&Method::POST, CONFIGS, &form) }).await;
+        let answer =
+            self.client.call(Call { headers: header.as_slice(), ..Call::new(&Method::POST, CONFIGS, &form) }).await;
         answer.and_then(|answer| confirmed(&answer)).map_err(|failure| with_form_limit(failure, encode(&form).len()))
     }
 
@@ -221,6 +260,17 @@ fn about<'a>(api: Api, key: &'a ConfigKey, more: &[(&'a str, &'a str)]) -> Vec<(
         Api::V3 => (("namespaceId", shown_id(&key.namespace)), "groupName"),
     };
     [&[namespace, (group, &key.group), ("dataId", &key.data_id)], more].concat()
+}
+
+fn unpack_details(packed: &[u8], namespace: &str, most_bytes: usize) -> Option<Vec<(ConfigKey, Details)>> {
+    if packed.len() > most_bytes {
+        return None;
+    }
+    let mut settings = Settings::default();
+    settings.http.max_zip_bytes = most_bytes;
+    settings.config.max_content_bytes = most_bytes;
+    let (publications, _) = transfer::unpack(&settings, packed, namespace, "").ok()?;
+    Some(publications.into_iter().map(|publication| (publication.key, publication.details)).collect())
 }
 
 fn changed_keys(body: &[u8]) -> Option<Vec<ConfigKey>> {
@@ -256,6 +306,17 @@ fn confirmed(answer: &Answer) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_export_tells_the_descriptions_unless_it_unpacks_to_too_many_bytes() {
+        let key = ConfigKey::new("dev", "G", "a");
+        let details = Details { kind: "yaml".to_owned(), description: "new".to_owned(), ..Details::default() };
+        let config =
+            configs::Config { content: "x".repeat(2000), details: details.clone(), ..configs::Config::default() };
+        let packed = transfer::pack(vec![(key.clone(), config)], false).unwrap();
+        assert_eq!(unpack_details(&packed, "dev", 3000), Some(vec![(key, details)]));
+        assert_eq!(unpack_details(&packed, "dev", 1000), None);
+    }
 
     #[test]
     fn only_a_list_of_keys_counts_as_the_answer_to_a_long_poll() {
