@@ -27,7 +27,7 @@ use self::tokens::{Claims, Token};
 use crate::error::Error;
 use crate::serve::config::newest_view;
 use crate::serve::{Caller, Refusals, Shared, now_milliseconds};
-use crate::tables::accounts::{self as rows, ADMINISTRATOR, User};
+use crate::tables::accounts::{self as rows, ACCOUNTS, ADMINISTRATOR, User};
 
 /// The answer to an unknown user while authentication is off. It is short-lived, so that clients have real tokens soon after their
 /// users are created.
@@ -40,6 +40,9 @@ const EXPIRED: &str = "token expired!";
 
 /// The time after which a watch that has lost its right is checked again.
 pub(crate) const RECHECK: Duration = Duration::from_secs(2);
+
+/// The key of an empty row among the accounts. It says that `nacos` is no administrator of the old servers, so their tokens for it are refused.
+pub(crate) const OTHER_ADMINISTRATOR: &[u8] = b"anacos";
 
 /// A member's state for logins.
 pub(crate) struct Auth {
@@ -179,9 +182,14 @@ pub(crate) fn may_still_read(view: &View, user: Option<&str>, resource: Resource
     user.is_none_or(|user| permissions::allows(view, user, Action::Read, resource))
 }
 
-/// Waits until [`may_still_read`]. The watch must not end, because its client would never start it again.
-pub(crate) async fn until_readable(member: &Handle, user: Option<&str>, resource: Resource<'_>) {
-    while !may_still_read(&member.view(), user, resource) {
+/// Waits for a view in which [`may_still_read`] holds. The watch must not end, because its client would never start it again.
+pub(crate) async fn until_readable(member: &Handle, user: Option<&str>, resource: Resource<'_>) -> Arc<View> {
+    loop {
+        let view = member.view();
+        if may_still_read(&view, user, resource) {
+            return view;
+        }
+        drop(view);
         tokio::time::sleep(RECHECK).await;
     }
 }
@@ -272,7 +280,8 @@ async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<S
         return Err(denied(INVALID));
     };
     // The old servers accept each token with their signature, whatever has issued it. So do the members.
-    let is_shared = shared.auth.previous_key(now_milliseconds()).is_some_and(|key| key.has_signed(&token));
+    let is_shared = shared.auth.previous_key(now_milliseconds()).is_some_and(|key| key.has_signed(&token))
+        && !is_namesake(shared, &token);
     let (refusals, cause) = match token.claims.revision.filter(|_| !is_shared) {
         Some(revision) => (&shared.auth.other_tokens, own_flaw(shared, &token, revision).await),
         // Boxed, so that the future of each request stays small.
@@ -284,6 +293,11 @@ async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<S
         return Err(denied(INVALID));
     }
     user_unless_expired(token).inspect_err(|_| note(&shared.auth.other_tokens, &user, "it has expired"))
+}
+
+/// Whether the token names the members' administrator, while that name is another user at the old servers.
+fn is_namesake(shared: &Shared, token: &Token<'_>) -> bool {
+    token.claims.user == ADMINISTRATOR && shared.member.view().get(ACCOUNTS, OTHER_ADMINISTRATOR).is_some()
 }
 
 /// The cause for which a token of a member is invalid.
@@ -305,6 +319,9 @@ async fn foreign_flaw(shared: &Shared, caller: &Caller, token: &Token<'_>) -> Re
     };
     if !key.has_signed(token) {
         return Ok(Some("a Nacos server has signed it with another key than that in nacos.previous_token_key_file"));
+    }
+    if is_namesake(shared, token) {
+        return Ok(Some("a Nacos server has issued it to the user nacos, which is no administrator there"));
     }
     let name = token.claims.user.as_str();
     if rows::user(&shared.member.view(), name).is_some() {

@@ -10,17 +10,22 @@ use state::State;
 use super::compare::Comparison;
 use super::data::is_mass_loss;
 use super::{Run, Side, keep_refusal, pause};
+use crate::auth::OTHER_ADMINISTRATOR;
+use crate::migration::answers;
 use crate::migration::client::Failure;
 use crate::migration::convert::{self, Findings};
 use crate::prepare::moving::{Change, PutAccount};
 use crate::tables::accounts::{self, ACCOUNTS, ADMINISTRATOR, User, role_key, user_key};
 use crate::tables::bridge::{self, is_marked, marked};
+use crate::tables::namespaces::stored_id;
 
 /// The time from one round to the next. A round has three or four requests, and one more for each further page.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A hash of bcrypt whose bits are all zero, so no known password has it.
 const NO_PASSWORD: &str = "$2a$10$.....................................................";
+
+const EMPTY_DATABASE: &str = "the old servers seem to have an empty database, so the members keep their users: restore it, or create any user there";
 
 pub(super) async fn run(run: &Run) {
     loop {
@@ -58,20 +63,23 @@ async fn round(run: &Run) -> Result<Findings, Failure> {
 /// Reads both sides afresh, and names each user and role that differs.
 pub(super) async fn compare(run: &Run, comparison: &mut Comparison) -> Result<(), Failure> {
     let found = read(run, &mut comparison.findings).await?;
-    let view = run.newest_view().await?;
-    let users = accounts::users(&view).map(|(name, _)| user_key(&name));
-    let keys = users.chain(accounts::roles(&view).map(|(name, _)| role_key(&name)));
-    for key in keys.filter(|key| !is_marked(&view, ACCOUNTS, key)) {
+    compare_with(&*run.newest_view().await?, found, comparison);
+    Ok(())
+}
+
+fn compare_with(state: &State, found: Option<convert::Accounts>, comparison: &mut Comparison) {
+    let users = accounts::users(state).map(|(name, _)| user_key(&name));
+    let keys = users.chain(accounts::roles(state).map(|(name, _)| role_key(&name)));
+    for key in keys.filter(|key| !is_marked(state, ACCOUNTS, key)) {
         comparison.only_here(&subject(&key));
     }
-    let Some(found) = found else { return Ok(()) };
+    let Some(found) = found else { return };
     comparison.count("users", found.users.len());
     comparison.count("roles", found.roles.len());
     comparison.count("permissions", found.roles.values().map(|role| role.permissions.len()).sum());
-    for put in account_changes(&view, found, &mut comparison.findings) {
-        comparison.differs(&subject(&put.key), difference(&view, &put));
+    for put in account_changes(state, found, &mut comparison.findings) {
+        comparison.differs(&subject(&put.key), difference(state, &put));
     }
-    Ok(())
 }
 
 fn difference(state: &State, put: &PutAccount) -> &'static str {
@@ -94,11 +102,35 @@ async fn read(run: &Run, findings: &mut Findings) -> Result<Option<convert::Acco
         let cause = "the old servers demand no login or list no users any more, so the copies keep their rights";
         findings.refused.insert("accounts".to_owned(), cause.to_owned());
     }
-    Ok(source.map(|source| convert::accounts(source, &run.shared.settings, findings)))
+    let Some(source) = source else { return Ok(None) };
+    if has_empty_database(run, &source).await? {
+        return Err(Failure::Broken(EMPTY_DATABASE.to_owned()));
+    }
+    Ok(Some(convert::accounts(source, &run.shared.settings, findings)))
+}
+
+/// Whether the old servers have lost their database. A copy would lock all moved clients out, and could bring Nacos's default password.
+///
+/// An operator can also delete all accounts at once, but that leaves the administrator's hash and the data.
+async fn has_empty_database(run: &Run, source: &answers::Accounts) -> Result<bool, Failure> {
+    let has_others = source.users.iter().chain(&source.bindings).any(|account| account.username != ADMINISTRATOR);
+    if has_others || !source.permissions.is_empty() {
+        return Ok(false);
+    }
+    let copied = marked(&run.shared.member.view(), ACCOUNTS);
+    if copied.iter().filter(|key| is_user(key)).count() < 2 || copied.iter().all(|key| is_user(key)) {
+        return Ok(false);
+    }
+    let hash = accounts::user(&run.shared.member.view(), ADMINISTRATOR).map(|user| user.secrets.password_hash);
+    if source.users.first().map(|user| &user.hash) != hash.as_ref() {
+        return Ok(true);
+    }
+    let namespaces = run.quick.namespaces().await?;
+    Ok(namespaces.iter().all(|namespace| stored_id(&namespace.id).is_empty() && namespace.config_count == 0))
 }
 
 fn is_user(key: &[u8]) -> bool {
-    key.starts_with(&user_key(""))
+    !key.starts_with(&role_key(""))
 }
 
 fn subject(key: &[u8]) -> String {
@@ -107,40 +139,55 @@ fn subject(key: &[u8]) -> String {
 }
 
 /// The changes that make the copied accounts equal to those of the old servers. Removals come first.
-fn account_changes(state: &State, found: convert::Accounts, findings: &mut Findings) -> Vec<PutAccount> {
-    let convert::Accounts { mut users, roles } = found;
+fn account_changes(state: &State, mut found: convert::Accounts, findings: &mut Findings) -> Vec<PutAccount> {
     let mut missing: BTreeSet<Vec<u8>> = marked(state, ACCOUNTS).into_iter().collect();
+    // Without the administrator, authentication would end.
+    let lacks_administrator = !found.users.contains_key(ADMINISTRATOR) && missing.remove(&user_key(ADMINISTRATOR));
+    let successor = if lacks_administrator { successor(state, &found, findings) } else { None };
     if !is_finishing(state) {
-        let locked = lock_after_mass_loss(state, |name| users.contains_key(name), findings);
-        users.extend(locked);
+        let locked = lock_after_mass_loss(state, |name| found.users.contains_key(name), findings);
+        found.users.extend(locked);
     }
-    let mut rows: Vec<_> = roles.iter().map(|(name, role)| (role_key(name), role.encode_to_vec())).collect();
-    for (name, mut user) in users {
+    for (name, user) in &mut found.users {
         // As in Nacos, tokens outlast a new password.
-        if let Some(present) = accounts::user(state, &name) {
+        if let Some(present) = accounts::user(state, name) {
             user.secrets.token_key = present.secrets.token_key;
         }
         user.roles.retain(|role| {
             let key = role_key(role);
-            let is_own = !roles.contains_key(role) && !missing.contains(&key) && state.get(ACCOUNTS, &key).is_some();
+            let is_own =
+                !found.roles.contains_key(role) && !missing.contains(&key) && state.get(ACCOUNTS, &key).is_some();
             if is_own {
                 let cause = "only the members give it permissions, so copied users do not get it: use another name";
                 findings.refused.insert(subject(&key), cause.to_owned());
             }
             !is_own
         });
-        rows.push((user_key(&name), user.encode_to_vec()));
     }
-    rows.retain(|(key, row)| {
+    // An earlier import leaves this row without a mark.
+    missing.extend(state.get(ACCOUNTS, OTHER_ADMINISTRATOR).map(|_| OTHER_ADMINISTRATOR.to_vec()));
+    let mut rows = found.rows();
+    rows.retain(|key, row| {
         !missing.remove(key) || state.get(ACCOUNTS, key).is_none_or(|present| present.value() != row.as_slice())
     });
-    // Without the administrator, authentication would end.
-    if missing.remove(&user_key(ADMINISTRATOR)) {
-        let cause = "the old servers lack it, but the members need it: change its password after the move";
-        findings.refused.entry(format!("user/{ADMINISTRATOR}")).or_insert_with(|| cause.to_owned());
-    }
+    rows.extend(successor.map(|user| (user_key(ADMINISTRATOR), user.encode_to_vec())));
     let removals = missing.into_iter().map(|key| PutAccount { key, row: None });
     removals.chain(rows.into_iter().map(|(key, row)| PutAccount { key, row: Some(row) })).collect()
+}
+
+/// The new row of the copied user `nacos`, after the old servers have deleted or demoted it. `None` if the row stays.
+///
+/// Its password and its tokens must end, so it gets a new key and the password of the bridge's administrator.
+fn successor(state: &State, found: &convert::Accounts, findings: &mut Findings) -> Option<User> {
+    let present = accounts::user(state, ADMINISTRATOR)?;
+    let name = bridge::bridge(state)?.old.username.unwrap_or_default();
+    let user = found.users.get(&name);
+    let password = if user.is_some() { format!("the password of {name:?}") } else { "its last password".to_owned() };
+    let cause =
+        format!("it is no administrator of the old servers any more. The members need it, and it has {password}");
+    findings.refused.insert(format!("user/{ADMINISTRATOR}"), cause);
+    let secrets = user?.secrets.clone();
+    (secrets.password_hash != present.secrets.password_hash).then(|| User { secrets, roles: present.roles.clone() })
 }
 
 /// The rows that stay after a mass loss of users. They have no password and no role.
@@ -176,14 +223,18 @@ mod tests {
     use crate::prepare::accounts::{AccountCommand, AccountReply, Change as AccountChange};
     use crate::tables::accounts::Secrets;
 
-    /// Copies users whose hash and token key are `secret`, and returns the number of changes.
-    fn copy(state: &mut State, names: &[&str], secret: &str) -> usize {
+    /// Users whose hash and token key are `secret`.
+    fn listed(names: &[&str], secret: &str) -> convert::Accounts {
         let secrets = Secrets { password_hash: secret.to_owned(), token_key: secret.into() };
         let users = names
             .iter()
             .map(|name| ((*name).to_owned(), User { secrets: secrets.clone(), roles: vec!["team".to_owned()] }));
-        let found = convert::Accounts { users: users.collect(), ..Default::default() };
-        let changes = account_changes(state, found, &mut Findings::default());
+        convert::Accounts { users: users.collect(), ..Default::default() }
+    }
+
+    /// Returns the number of changes.
+    fn copy(state: &mut State, names: &[&str], secret: &str) -> usize {
+        let changes = account_changes(state, listed(names, secret), &mut Findings::default());
         changes
             .into_iter()
             .map(|put| verdict(state, Change::PutAccount(put).unguarded()))
@@ -201,7 +252,7 @@ mod tests {
         };
         assert!(is_done(&mut state, "own", AccountChange::CreateUser(Secrets::default())));
         assert_eq!(
-            [copy(&mut state, &all, "one"), copy(&mut state, &all, "one"), copy(&mut state, &[], "one")],
+            [copy(&mut state, &all, "one"), copy(&mut state, &all, "one"), copy(&mut state, &["nacos"], "one")],
             [5, 0, 4]
         );
         assert!(!is_done(&mut state, "a", AccountChange::SetPassword(Secrets::default())));
@@ -209,6 +260,55 @@ mod tests {
         assert_eq!(accounts::users(&state).map(|(name, _)| name).collect::<Vec<_>>(), ["a", "b", "c", "nacos", "own"]);
         let Secrets { password_hash, token_key } = accounts::user(&state, "a").unwrap().secrets;
         assert_eq!((password_hash.as_str(), &token_key[..]), ("two", &b"one"[..]));
+    }
+
+    #[test]
+    fn the_comparison_names_each_account_that_differs() {
+        let mut state = bridged();
+        let all = ["nacos", "gone", "password", "roles"];
+        copy(&mut state, &all, "one");
+        let mut transaction = state.begin(0);
+        transaction.put(ACCOUNTS, &role_key("own"), &[], state::LeaseId::NONE);
+        transaction.finish();
+        let mut comparison = Comparison::default();
+        compare_with(&state, Some(listed(&all, "one")), &mut comparison);
+        assert!(comparison.differences.is_empty() && comparison.own.iter().eq(["role/own"]));
+
+        verdict(
+            &mut state,
+            Change::PutAccount(PutAccount { key: role_key("team"), row: Some(Vec::new()) }).unguarded(),
+        );
+        let mut found = listed(&["nacos", "new", "roles"], "one");
+        found.users.extend(listed(&["password"], "two").users);
+        found.users.get_mut("roles").unwrap().roles.clear();
+        found.roles.entry("team".to_owned()).or_default().permissions.push(accounts::Permission::default());
+        compare_with(&state, Some(found), &mut comparison);
+        let lines: Vec<_> = comparison.differences.iter().map(|(subject, how)| format!("{subject}: {how}")).collect();
+        assert_eq!(
+            lines,
+            [
+                "role/team: its permissions differ",
+                "user/gone: the old servers lack it",
+                "user/new: the members lack it",
+                "user/password: its password or its roles differ",
+                "user/roles: its password or its roles differ"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_demoted_administrator_loses_its_password_and_its_tokens() {
+        let mut state = bridged();
+        let old = bridge::OldServers { username: Some("boss".to_owned()), ..Default::default() };
+        assert_eq!(verdict(&mut state, Change::Begin(old).unguarded()), Verdict::Done);
+        copy(&mut state, &["nacos", "boss"], "one");
+        copy(&mut state, &["boss"], "two");
+        let Secrets { password_hash, token_key } = accounts::user(&state, "nacos").unwrap().secrets;
+        assert_eq!((password_hash.as_str(), &token_key[..]), ("two", &b"two"[..]));
+        assert!(state.get(ACCOUNTS, OTHER_ADMINISTRATOR).is_some());
+        assert_eq!(copy(&mut state, &["boss"], "two"), 0);
+        copy(&mut state, &["nacos", "boss"], "two");
+        assert!(state.get(ACCOUNTS, OTHER_ADMINISTRATOR).is_none());
     }
 
     #[test]

@@ -2,25 +2,42 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use prost::Message as _;
+
 use super::Findings;
 use crate::auth::accounts::{check_name, check_permission, user_of_hash};
-use crate::auth::names_public;
+use crate::auth::{OTHER_ADMINISTRATOR, names_public};
 use crate::error::Error;
 use crate::migration::answers;
 use crate::settings::Settings;
-use crate::tables::accounts::{ADMINISTRATOR, ADMINISTRATOR_ROLE, Permission, Role, User};
+use crate::tables::accounts::{ADMINISTRATOR, ADMINISTRATOR_ROLE, Permission, Role, User, role_key, user_key};
 
 /// The role of the old servers' further administrators. It may read and write all data.
 const ALL_DATA_ROLE: &str = "ROLE_ALL_DATA";
 
 const NO_ADMINISTRATOR: &str =
-    "it is no administrator, but nacos.previous_token_key_file would make it one at the members: use another user";
+    "it is no administrator, and the members keep this name for theirs: give its applications another user";
 
 /// The rows of users and roles, by their names. Each user has a new key for its tokens.
 #[derive(Default)]
 pub(crate) struct Accounts {
     pub(crate) users: BTreeMap<String, User>,
     pub(crate) roles: BTreeMap<String, Role>,
+}
+
+impl Accounts {
+    /// The row of [`OTHER_ADMINISTRATOR`], if users are copied and `nacos` is not among them.
+    fn other_administrator(&self) -> Option<(Vec<u8>, Vec<u8>)> {
+        let is_other = !self.users.is_empty() && !self.users.contains_key(ADMINISTRATOR);
+        is_other.then(|| (OTHER_ADMINISTRATOR.to_vec(), Vec::new()))
+    }
+
+    /// The keys and values of all rows.
+    pub(crate) fn rows(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let roles = self.roles.iter().map(|(name, role)| (role_key(name), role.encode_to_vec()));
+        let users = self.users.iter().map(|(name, user)| (user_key(name), user.encode_to_vec()));
+        roles.chain(users).chain(self.other_administrator()).collect()
+    }
 }
 
 /// No user gets a right that it lacked.
@@ -31,7 +48,8 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
         count if count > limit => Err(Error::OverLimit(format!("the limit is nacos.{key} = {limit}"))),
         _ => Ok(()),
     };
-    let (max_accounts, max_grants) = (settings.auth.max_accounts, settings.auth.max_grants);
+    let max_accounts = settings.auth.max_accounts;
+    let max_grants = settings.auth.max_grants;
     for answers::Account { username, hash, .. } in source.users {
         let mut roles = bound.remove(&username).unwrap_or_default();
         let administrator = roles.iter_mut().find(|role| *role == ADMINISTRATOR_ROLE);

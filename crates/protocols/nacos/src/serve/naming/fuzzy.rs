@@ -249,8 +249,8 @@ impl Reporter {
         loop {
             self.changed.notified().await;
             tokio::time::sleep(self.delay).await;
-            auth::until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
-            let (view, pattern) = (self.session.member.view(), Arc::clone(&self.pattern));
+            let view = auth::until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
+            let pattern = Arc::clone(&self.pattern);
             difference = Difference::find(view, pattern, difference.known, self.limit).await?;
             self.memory.resize(WATCH_BYTES + 3 * self.text.len() + difference.bytes());
             self.notify(&difference.deleted, DELETED).await?;
