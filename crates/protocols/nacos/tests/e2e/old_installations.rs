@@ -14,22 +14,22 @@ use crate::http_config::{get, publish};
 use crate::http_naming::{ask, ok, without_checks};
 use crate::{Client, Member, encode_form, within};
 
-const OLD_KEY: &[u8] = b"the key of the servers of this company";
+pub(crate) const OLD_KEY: &[u8] = b"the key of the servers of this company";
 const READ: &str = "/nacos/v1/cs/configs?dataId=a&group=G&tenant=dev";
-const FAR_FUTURE: u64 = 200_000_000_000;
+pub(crate) const FAR_FUTURE: u64 = 200_000_000_000;
 
 fn signature(key: &[u8], signed: &str) -> String {
     URL_SAFE_NO_PAD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), signed.as_bytes()))
 }
 
 /// A token as a Nacos server issues it.
-fn old_token(key: &[u8], user: &str, expiry: u64) -> String {
+pub(crate) fn old_token(key: &[u8], user: &str, expiry: u64) -> String {
     let claims = URL_SAFE_NO_PAD.encode(json!({"sub": user, "exp": expiry}).to_string());
     let signed = format!("eyJhbGciOiJIUzI1NiJ9.{claims}");
     format!("{signed}.{}", signature(key, &signed))
 }
 
-fn file_with(text: &str) -> NamedTempFile {
+pub(crate) fn file_with(text: &str) -> NamedTempFile {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
     file

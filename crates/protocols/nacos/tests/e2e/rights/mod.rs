@@ -1,5 +1,6 @@
 //! Rights after a move from Nacos: none grows, none shrinks without a word, and a withdrawn one ends on open connections.
 
+mod bridge;
 mod old;
 mod server;
 mod table;
@@ -8,15 +9,22 @@ mod withdrawn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use axum::http::{HeaderMap, Uri};
+use axum::{Json, Router};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use conclave_nacos::FRONT_END;
 use frontend::live::{self, LiveImport, NoAnswer, Target, load};
 use frontend::{BoxFuture, CommandAction, Scratch};
 use node::{Handle, StreamId};
+use serde_json::json;
 use state::State;
 
 use self::server::Server;
-use self::table::{Table, VERSIONS};
+use self::table::{Table, User, VERSIONS};
+use crate::auth::{status, token};
+use crate::old_installations::{FAR_FUTURE, OLD_KEY, file_with, old_token};
 use crate::{Member, within};
 
 /// Runs `conclave import nacos`, and returns the rows with the report.
@@ -52,9 +60,9 @@ impl Target for Leader {
 }
 
 /// A member that has loaded the accounts of a backup.
-async fn member_with(state: &State) -> Member {
+async fn member_with(state: &State, keys: &[(&str, &str)]) -> Member {
     let protocol = FRONT_END.default_protocol();
-    let mut cluster = crate::member::cluster(1, &[crate::auth::FAST_HASHES]);
+    let mut cluster = crate::member::cluster(1, &[keys, &[crate::auth::FAST_HASHES]].concat());
     cluster.plans[0].set_protocol(Arc::new(LiveImport::new(std::slice::from_ref(&protocol))));
     let member = Member::new(cluster.start_one().await);
     let leader = Leader(member.handle());
@@ -70,9 +78,9 @@ async fn member_with(state: &State) -> Member {
     member
 }
 
-async fn imported(address: String, password: String) -> (Member, String) {
+async fn imported(address: String, password: String, keys: &[(&str, &str)]) -> (Member, String) {
     let (state, report) = tokio::task::spawn_blocking(move || import(&address, &password)).await.unwrap();
-    (Box::pin(member_with(&state)).await, report)
+    (Box::pin(member_with(&state, keys)).await, report)
 }
 
 async fn compare(table: &Table, member: &Member, report: &str) {
@@ -88,7 +96,9 @@ async fn compare(table: &Table, member: &Member, report: &str) {
         for call in calls {
             let request = call.request;
             let allowed = server.allowed(request).await;
-            flaws.extend(allowed.difference(&holders).map(|letter| format!("{letter} gains {request}")));
+            assert!(call.gains.is_subset(&holders), "no other call gives this access: {request}");
+            let most = call.allowed.as_ref().map_or_else(|| holders.clone(), |old| old | &call.gains);
+            flaws.extend(allowed.difference(&most).map(|letter| format!("{letter} gains {request}")));
             let lost =
                 call.allowed.iter().flatten().filter(|letter| !allowed.contains(*letter) && !announces_loss(**letter));
             flaws.extend(lost.map(|letter| format!("{letter} loses {request}")));
@@ -100,7 +110,7 @@ async fn compare(table: &Table, member: &Member, report: &str) {
 async fn compare_with_recording(column: usize) {
     let table = Table::read(column);
     let address = old::serve(old::router(VERSIONS[column], table.users.clone(), Arc::default())).await;
-    let (member, report) = imported(address, "secret".to_owned()).await;
+    let (member, report) = imported(address, "secret".to_owned(), &[]).await;
     compare(&table, &member, &report).await;
 }
 
@@ -114,23 +124,54 @@ async fn no_right_grows_in_an_import_from_nacos_3() {
     compare_with_recording(2).await;
 }
 
-/// With `CONCLAVE_TEST_NACOS`, that server gives the verdicts. Otherwise they are those of 2.5.1.
+/// With `CONCLAVE_TEST_NACOS`, that server is imported, and must give the recorded verdicts. Otherwise those of 2.5.1 count.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_right_grows_in_an_import() {
     let Ok(address) = std::env::var("CONCLAVE_TEST_NACOS") else { return compare_with_recording(1).await };
     let password = std::env::var("CONCLAVE_TEST_NACOS_PASSWORD").unwrap_or_else(|_| "nacos".to_owned());
     let _turn = crate::moving::REAL_SERVER.acquire().await.unwrap();
     let real = old::Real::log_in(&address, &password).await;
-    let mut table = Table::read(if real.has_v3 { 2 } else { 1 });
+    let table = Table::read(real.column().await);
     real.change_accounts("POST", &table.users).await;
     let (host, port) = address.rsplit_once(':').unwrap();
     let server =
         Server::log_in(&address, &format!("{host}:{}", port.parse::<u16>().unwrap() + 1000), &table.users).await;
+    let mut deviations = Vec::new();
     // A call without a recorded verdict has no route in this version.
-    for call in table.rights.iter_mut().flatten().filter(|call| call.allowed.is_some()) {
-        call.allowed = Some(server.allowed(call.request).await);
+    for call in table.rights.iter().flatten().filter(|call| call.allowed.is_some()) {
+        let allowed = server.allowed(call.request).await;
+        if call.allowed.as_ref() != Some(&allowed) {
+            deviations.push(format!("{} | {}", allowed.iter().collect::<String>(), call.request));
+        }
     }
-    let (member, report) = imported(address, password).await;
+    let (member, report) = imported(address, password, &[]).await;
     real.change_accounts("DELETE", &table.users).await;
+    assert!(deviations.is_empty(), "the server differs from the recording:\n{}", deviations.join("\n"));
     compare(&table, &member, &report).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_token_of_a_user_nacos_that_is_no_administrator_is_refused() {
+    let serve = |uri: Uri, headers: HeaderMap| {
+        let users = [User { letter: 'a', name: "boss".to_owned(), permission: None }];
+        let mut answer = old::answer("2.5.1", &users, uri.path(), &headers);
+        if uri.path().ends_with("/roles") {
+            answer = Ok(json!({"totalCount": 1, "pageItems": [{"username": "boss", "role": "ROLE_ADMIN"}]}));
+        }
+        std::future::ready(answer.map(Json))
+    };
+    let address = old::serve(Router::new().fallback(serve)).await;
+    let key = file_with(&STANDARD.encode(OLD_KEY));
+    let password = file_with("own");
+    let keys = [
+        ("nacos.previous_token_key_file", key.path().to_str().unwrap()),
+        ("nacos.previous_token_key_until", "9000-01-01"),
+        ("nacos.admin_password_file", password.path().to_str().unwrap()),
+    ];
+    let (member, _) = imported(address, "secret".to_owned(), &keys).await;
+    let read = async |token: String| status(&member, &token, "GET", "/nacos/v1/cs/configs?dataId=a&group=G").await;
+    assert_eq!(read(old_token(OLD_KEY, "boss", FAR_FUTURE)).await, 404);
+    assert_eq!(read(old_token(OLD_KEY, "nacos", FAR_FUTURE)).await, 403);
+    assert_eq!(read(token(&member, "nacos", "own").await).await, 404);
+    assert_eq!(read(old_token(OLD_KEY, "nacos", FAR_FUTURE)).await, 403, "also once the administrator exists");
 }

@@ -14,11 +14,13 @@ use crate::encode_form;
 /// The hash of `secret`.
 const HASH: &str = "$2a$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";
 
-/// A server without configurations and services. Once `is_stalled`, it lacks its last user, and answers only about accounts.
+/// A server without configurations and services. Once `is_stalled`, it has deleted all users but `nacos`, and answers only about accounts.
 pub(super) fn router(version: &'static str, users: Vec<User>, is_stalled: Arc<AtomicBool>) -> Router {
     Router::new().fallback(move |uri: Uri, headers: HeaderMap| {
         let is_stalled = is_stalled.load(Ordering::Relaxed);
-        let answer = answer(version, &users[..users.len() - usize::from(is_stalled)], uri.path(), &headers);
+        // Nacos keeps the roles of a deleted user.
+        let count = if is_stalled && uri.path().ends_with("/users") { 0 } else { users.len() };
+        let answer = answer(version, &users[..count], uri.path(), &headers);
         async move {
             if is_stalled && !uri.path().contains("/auth/") {
                 std::future::pending::<()>().await;
@@ -36,7 +38,7 @@ pub(super) async fn serve(router: Router) -> String {
     address
 }
 
-fn answer(version: &str, users: &[User], path: &str, headers: &HeaderMap) -> Result<Value, StatusCode> {
+pub(super) fn answer(version: &str, users: &[User], path: &str, headers: &HeaderMap) -> Result<Value, StatusCode> {
     let page = |items: Vec<Value>| json!({"totalCount": items.len(), "pageItems": items});
     let bindings = users.iter().map(|user| (user.name.as_str(), user.name.as_str())).chain([("nacos", "ROLE_ADMIN")]);
     let permission = |user: &User| {
@@ -59,7 +61,7 @@ fn answer(version: &str, users: &[User], path: &str, headers: &HeaderMap) -> Res
 pub(super) struct Real {
     address: String,
     token: String,
-    pub(super) has_v3: bool,
+    has_v3: bool,
 }
 
 impl Real {
@@ -67,6 +69,15 @@ impl Real {
         let token = token(address, "nacos", password).await;
         let has_v3 = http(address, &token, "GET", "/v3/admin/core/namespace/list?").await.status == 200;
         Real { address: address.to_owned(), token, has_v3 }
+    }
+
+    /// The column of the recorded version whose rules the server should follow.
+    pub(super) async fn column(&self) -> usize {
+        if self.has_v3 {
+            return 2;
+        }
+        let state = http(&self.address, &self.token, "GET", "/v1/console/server/state?").await.json();
+        usize::from(state["version"].as_str().unwrap() >= "2.3")
     }
 
     /// Creates or deletes the users with their roles and permissions. Those of an aborted run may exist already.

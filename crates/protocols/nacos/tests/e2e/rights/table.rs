@@ -18,6 +18,8 @@ pub(super) struct Call {
     pub(super) request: &'static str,
     /// The letters of the users that the old server admits. `None` if it lacks the route.
     pub(super) allowed: Option<BTreeSet<char>>,
+    /// The further users that a member may admit.
+    pub(super) gains: BTreeSet<char>,
 }
 
 pub(super) struct Table {
@@ -44,9 +46,8 @@ fn user(line: &'static str) -> User {
 
 fn call(line: &'static str, column: usize) -> Call {
     let (verdicts, request) = line.split_once(" | ").unwrap();
-    let allowed = match verdicts.split_whitespace().nth(column).unwrap() {
-        "?" => None,
-        letters => Some(letters.chars().filter(char::is_ascii_lowercase).collect()),
-    };
-    Call { request, allowed }
+    let verdict = verdicts.split_whitespace().nth(column).unwrap();
+    let (allowed, gains) = verdict.split_once('+').unwrap_or((verdict, ""));
+    let letters = |text: &str| text.chars().filter(char::is_ascii_lowercase).collect::<BTreeSet<char>>();
+    Call { request, allowed: (allowed != "?").then(|| letters(allowed)), gains: letters(gains) }
 }
