@@ -29,7 +29,7 @@ const CONCURRENT: usize = 16;
 const SESSION_MILLISECONDS: u64 = 600_000;
 /// A longer round counts as a failure: `rnacos` drops a copy that has no beat for about this time.
 const ROUND_MAX: Duration = Duration::from_secs(30);
-/// The pause between two rounds. A registration or deregistration at the members ends it after [`SHORT_PAUSE`].
+/// The time from the start of a round to the next one. After a registration or deregistration at the members, [`SHORT_PAUSE`] is enough.
 const PAUSE: Duration = Duration::from_millis(500);
 const SHORT_PAUSE: Duration = Duration::from_millis(100);
 /// The sweep examines one service in this time.
@@ -87,9 +87,8 @@ pub(super) async fn run(run: &Arc<Run>) {
         let limit = if rounds.services.is_empty() { ROUND_MAX * 4 } else { ROUND_MAX };
         let outcome = within(limit, rounds.attempt(run), |slow| run.note(Side::Instances, Err(slow))).await;
         run.note(Side::Instances, outcome);
-        let ended = Instant::now();
-        tokio::time::sleep(started.elapsed().clamp(SHORT_PAUSE, PAUSE)).await;
-        while ended.elapsed() < PAUSE && counts() == before {
+        tokio::time::sleep((started.elapsed() / 4).clamp(SHORT_PAUSE, PAUSE)).await;
+        while started.elapsed() < PAUSE && counts() == before {
             tokio::time::sleep(SHORT_PAUSE).await;
         }
     }
