@@ -25,7 +25,7 @@ pub(super) const SERVICES: usize = 300;
 pub(super) const NAMESPACES: [&str; 2] = ["public", "move-1"];
 const FIRST_PORT: u64 = 10_000;
 /// An instance stops this long after its successor has registered, as the manual advises.
-const OVERLAP_MILLISECONDS: u64 = 4000;
+const OVERLAP_MILLISECONDS: u64 = 2000;
 /// The pause between two deployments.
 const PAUSE: Duration = Duration::from_millis(50);
 

@@ -44,15 +44,14 @@ impl Meter {
         Ok(Meter { address, counts })
     }
 
-    /// Counts for this time, and describes the rates.
-    pub(super) fn measure(&self, time: Duration) -> String {
+    /// Counts for this time, and returns the requests and the bytes of a second.
+    pub(super) fn measure(&self, time: Duration) -> [f64; 2] {
         let counters = [&self.counts.requests, &self.counts.bytes];
         for counter in counters {
             counter.store(0, Ordering::Relaxed);
         }
         sleep(time);
-        let [requests, bytes] = counters.map(|counter| counter.load(Ordering::Relaxed) as f64 / time.as_secs_f64());
-        format!("{requests:.1} requests and {:.0} KiB a second, over {time:?}", bytes / 1024.0)
+        counters.map(|counter| counter.load(Ordering::Relaxed) as f64 / time.as_secs_f64())
     }
 }
 

@@ -43,6 +43,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const CALM: Duration = Duration::from_secs(4);
 /// The time in which the requests of the idle bridge are counted.
 const IDLE: Duration = Duration::from_secs(15);
+/// The requests that an idle Nacos may get in a second.
+const IDLE_REQUESTS_MAX: f64 = 26.0;
 /// Nacos may need minutes to start on a busy machine.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -145,7 +147,14 @@ impl Move {
 
     fn measure_idle(&self, moment: &str) -> anyhow::Result<()> {
         sleep(CALM);
-        self.note(&format!("idle bridge {moment}: {}", self.meter.measure(IDLE)))
+        let [requests, bytes] = self.meter.measure(IDLE);
+        self.note(&format!("idle bridge {moment}: {requests:.1} requests and {:.0} KiB a second", bytes / 1024.0))?;
+        // `rnacos` needs a request for each service.
+        ensure!(
+            self.origin.stand_in.is_some() || requests <= IDLE_REQUESTS_MAX,
+            "the idle bridge sends more than {IDLE_REQUESTS_MAX} requests a second"
+        );
+        Ok(())
     }
 
     fn deploy_under_faults(&mut self, old: &Server) -> anyhow::Result<()> {

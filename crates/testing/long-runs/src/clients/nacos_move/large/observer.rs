@@ -106,11 +106,11 @@ impl<'a> Observer<'a> {
         let blind = spans.iter().filter(|span| **span > LIMIT_MILLISECONDS).count();
         say(&format!("    {} samples, {} failed readings", self.samples.len(), self.failures.len()))?;
         say(&format!("    resolution: median {median} ms, worst {longest} ms, {blind} times above the limit"))?;
-        ensure!(median <= LIMIT_MILLISECONDS / 2, "the samples of {side} are too rare for a verdict");
+        ensure!(blind == 0, "the samples of {side} are too rare for a verdict: use an idle machine");
         Ok(())
     }
 
-    /// Prints the longest gaps of this side, and fails if one is certainly above the limit. `begin` is the start of the run.
+    /// Prints the longest gaps of this side, and fails unless all are certainly within the limit. `begin` is the start of the run.
     pub(super) fn judge(
         &self,
         side: Side,
@@ -134,6 +134,9 @@ impl<'a> Observer<'a> {
                 down.clone()
             };
             for gap in gaps(&self.samples, port, &life) {
+                // The members must keep a copy through the restart, once they have it.
+                let is_lost_copy = side == Side::Members && gap.certain.start > life.start;
+                let excuse = if is_lost_copy { Range::default() } else { excuse.clone() };
                 charged.push((
                     outside(&gap.certain, &excuse),
                     outside(&gap.possible, &excuse),
@@ -143,7 +146,7 @@ impl<'a> Observer<'a> {
                 excused.push(within(&gap.certain, &excuse));
             }
         }
-        charged.sort_unstable();
+        charged.sort_unstable_by_key(|gap| gap.1);
         excused.retain(|length| *length > 0);
         let above = charged.iter().filter(|gap| gap.0 > LIMIT_MILLISECONDS).count();
         let undecided = charged.iter().filter(|gap| gap.1 > LIMIT_MILLISECONDS).count().saturating_sub(above);
@@ -166,8 +169,9 @@ impl<'a> Observer<'a> {
             "    not charged, since the old server was down or had lost its own client: {} gaps, up to {longest} ms",
             excused.len()
         ))?;
-        self.check_resolution(side, &down)?;
+        let resolution = self.check_resolution(side, &down);
         ensure!(above == 0, "{above} gaps at {side} are longer than {LIMIT_MILLISECONDS} ms");
-        Ok(())
+        ensure!(undecided == 0, "{undecided} gaps at {side} may be longer than {LIMIT_MILLISECONDS} ms");
+        resolution
     }
 }
