@@ -275,6 +275,14 @@ pub struct CommandOutput {
 /// # Errors
 /// Fails if it cannot be started or does not end within [`WAIT_TIMEOUT`]; it is killed then.
 pub fn run(command: &mut Command, input: &str) -> anyhow::Result<CommandOutput> {
+    run_within(command, input, WAIT_TIMEOUT)
+}
+
+/// The same, with another timeout.
+///
+/// # Errors
+/// Fails like [`run`].
+pub fn run_within(command: &mut Command, input: &str, timeout: Duration) -> anyhow::Result<CommandOutput> {
     let shown = format!("{command:?}");
     let mut child = command
         .stdin(Stdio::piped())
@@ -288,13 +296,13 @@ pub fn run(command: &mut Command, input: &str) -> anyhow::Result<CommandOutput> 
         // A program that ends without reading its input is judged by its end.
         let _ = stdin.write_all(input.as_bytes());
     }
-    let in_time = is_gone_within(child.id(), WAIT_TIMEOUT)?;
+    let in_time = is_gone_within(child.id(), timeout)?;
     if !in_time {
         child.kill()?;
     }
     let status = child.wait()?;
     let [output, errors] = [output, errors].map(|reader| reader.join().unwrap_or_default());
-    anyhow::ensure!(in_time, "{shown} did not end within {WAIT_TIMEOUT:?}\n{output}\n{errors}");
+    anyhow::ensure!(in_time, "{shown} did not end within {timeout:?}\n{output}\n{errors}");
     anyhow::ensure!(status.signal().is_none(), "{shown} was ended by a signal: {status}\n{output}\n{errors}");
     Ok(CommandOutput { success: status.success(), code: status.code(), output, errors })
 }

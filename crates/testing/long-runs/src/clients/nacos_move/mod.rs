@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::rnacos::Rnacos;
 use conclave_e2e::nacos::{free_addresses_of_a_server, grpc_address};
-use conclave_e2e::process::{output_of, run};
+use conclave_e2e::process::{output_of, run, run_within};
 use conclave_e2e::relay::Relay;
 use conclave_e2e::{binary, free_addresses};
 use serde_json::Value;
@@ -24,6 +24,8 @@ const APPLICATIONS: usize = 20;
 const OUTAGE: Duration = Duration::from_secs(12);
 /// The pause between two calls of `conclave status`.
 const STATUS_PAUSE: Duration = Duration::from_secs(1);
+/// Thousands of configurations take minutes on a busy machine.
+const COPY_TIMEOUT: Duration = Duration::from_secs(900);
 /// `token.secret.key` of the old servers.
 const TOKEN_KEY: &str = "VGhlIGtleSBvZiB0aGUgb2xkIHNlcnZlcnMgaW4gdGhpcyB0ZXN0IG9ubHku";
 
@@ -52,6 +54,13 @@ impl Proxy {
         let [nobody] = free_addresses();
         self.0.iter().for_each(|relay| relay.switch_to(&nobody));
     }
+}
+
+/// Runs a command that reads all data of the old servers, and returns its standard output. It must succeed.
+fn copy_all(command: &mut Command) -> anyhow::Result<String> {
+    let ended = run_within(command, "", COPY_TIMEOUT)?;
+    ensure!(ended.success, "{command:?} failed:\n{}{}", ended.output, ended.errors);
+    Ok(ended.output)
 }
 
 /// An ensemble whose clients must log in.
@@ -103,7 +112,7 @@ impl Cluster {
     fn follow(&self, old: &str) -> anyhow::Result<()> {
         for options in [&["--dry-run"][..], &[]] {
             let mut command = self.import(&[old, "--username", "nacos"]);
-            output_of(command.arg("--password-file").arg(self.secrets.path().join("password")).args(options), "")?;
+            copy_all(command.arg("--password-file").arg(self.secrets.path().join("password")).args(options))?;
         }
         Ok(())
     }

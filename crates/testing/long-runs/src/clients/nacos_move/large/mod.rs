@@ -24,7 +24,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::rnacos::Rnacos;
-use conclave_e2e::process::{output_of, run};
+use conclave_e2e::process::run;
 use test_kit::{Random, Wait};
 
 use self::fleet::{Fleet, SERVICES};
@@ -33,7 +33,7 @@ use self::model::Model;
 use self::observer::{Observer, catalog_ports, queried_ports};
 use self::server::Server;
 use super::ring::PASSWORD;
-use super::{Cluster, STATUS_PAUSE};
+use super::{Cluster, STATUS_PAUSE, copy_all};
 use crate::command_line::say;
 
 const EDIT_PAUSE: Duration = Duration::from_millis(100);
@@ -227,7 +227,7 @@ impl Move {
     fn finish(&self, members: &[Server]) -> anyhow::Result<()> {
         let status = run(&mut self.cluster.import(&["--status"]), "")?;
         self.note(&format!("--status: {}{}", status.output.trim(), status.errors.trim()))?;
-        let report = output_of(&mut self.cluster.import(&["--finish"]), "")?;
+        let report = copy_all(&mut self.cluster.import(&["--finish"]))?;
         self.note(&format!("--finish: {}", report.trim()))?;
         ensure!(report.contains("differences: 0, left out: 0"), "--finish does not report an empty comparison");
         sleep(CALM);
