@@ -52,6 +52,11 @@ impl Comparison {
         }
     }
 
+    /// Whether an item is left out for an error that may pass, such as one of the old servers' database.
+    fn has_failed_reads(&self) -> bool {
+        self.findings.refused.values().any(|cause| cause.contains(": status ") && !cause.contains(": status 400"))
+    }
+
     fn obstacle(&self, skips_refused: bool) -> Option<&'static str> {
         if !self.differences.is_empty() {
             return Some(DIFFERENT);
@@ -93,7 +98,7 @@ impl Comparison {
 
 /// Ends the bridge after a round that has examined all data, or tells the operator why not. Returns false for another attempt.
 pub(super) async fn finish(run: &Run, watch: &mut Watch, skips_refused: bool, is_last_attempt: bool) -> bool {
-    let change = match find_obstacle(run, watch, skips_refused).await {
+    let change = match find_obstacle(run, watch, skips_refused, is_last_attempt).await {
         Ok(Some(DIFFERENT)) if !is_last_attempt => return false,
         Ok(Some(obstacle)) => Change::Resume(obstacle.to_owned()),
         Ok(None) => Change::End("was finished".to_owned()),
@@ -106,7 +111,12 @@ pub(super) async fn finish(run: &Run, watch: &mut Watch, skips_refused: bool, is
     run.change(change).await.is_ok()
 }
 
-async fn find_obstacle(run: &Run, watch: &mut Watch, skips_refused: bool) -> Result<Option<&'static str>, Failure> {
+async fn find_obstacle(
+    run: &Run,
+    watch: &mut Watch,
+    skips_refused: bool,
+    is_last_attempt: bool,
+) -> Result<Option<&'static str>, Failure> {
     wait_for_rounds(run).await?;
     run.newest_view().await?;
     let has_moved = || old_services(&run.shared.member.view(), &run.bridge).is_empty();
@@ -132,6 +142,9 @@ async fn find_obstacle(run: &Run, watch: &mut Watch, skips_refused: bool) -> Res
     }
     for findings in run.lock_health().iter().filter_map(|health| health.refusals.as_ref()) {
         comparison.add_refusals(findings);
+    }
+    if comparison.has_failed_reads() && !is_last_attempt {
+        return Ok(Some(DIFFERENT));
     }
     let lines = comparison.lines(LINES_BYTES.min(WriteLimits::of(run.shared.member.limits()).room_bytes() / 2));
     run.change(Change::Compared(Compared { time_milliseconds: 0, lines })).await?;

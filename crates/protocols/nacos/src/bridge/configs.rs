@@ -70,7 +70,15 @@ pub(super) async fn copy_formal(
 
 pub(super) async fn copy_variant(run: &Run, key: &ConfigKey, variant: &Variant) -> Result<(), Failure> {
     let present = present(run, key, variant);
-    let found = run.patient.variant(key, variant).await?.map(|found| checked(run, key, variant, found)).transpose()?;
+    let mut found = run.patient.variant(key, variant).await?;
+    // A proxy without a server answers 404 too. So a removal needs a second answer, after one that shows the formal variant.
+    if found.is_none() && present.is_some() {
+        if run.patient.config(key).await?.is_none() {
+            return Ok(());
+        }
+        found = run.patient.variant(key, variant).await?;
+    }
+    let found = found.map(|found| checked(run, key, variant, found)).transpose()?;
     replace(run, key, present, found).await
 }
 

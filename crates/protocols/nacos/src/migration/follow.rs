@@ -67,6 +67,11 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     if !arguments.finish {
         return Ok(describe(&standing));
     }
+    // The members would keep the order, and end the bridge after this command has failed.
+    if let Some(failure) = &standing.failure {
+        let advice = "If the old servers are lost, use --abandon";
+        return Err(CommandError::Remote(format!("cannot finish: the bridge is broken: {failure}. {advice}")));
+    }
     let earlier = standing.compared;
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
     let standing = wait(members, PATIENCE, |standing| !standing.is_finishing).await?;
@@ -152,6 +157,12 @@ async fn wait(
     loop {
         match ask(members, STATUS, None).await {
             Ok(standing) if is_reached(&standing) => return Ok(standing),
+            Ok(Standing { failure: Some(failure), is_finishing: true, .. }) => {
+                let advice = "It may still end: see `conclave import follow nacos --status`";
+                return Err(CommandError::Remote(format!(
+                    "outcome unknown: the bridge is broken: {failure}. {advice}"
+                )));
+            }
             Ok(Standing { failure: Some(failure), .. }) => {
                 return Err(CommandError::Remote(format!(
                     "the bridge is broken, and the members keep trying: {failure}"
@@ -239,12 +250,15 @@ mod tests {
         fn request<'a>(
             &'a self,
             member: &'a str,
-            _: &'a str,
+            path: &'a str,
             _: Option<String>,
         ) -> Pin<Box<dyn Future<Output = Result<String, AdminError>> + Send + 'a>> {
             let absent = AdminError { status: Some(404), message: String::new() };
             Box::pin(std::future::ready(if member == "older" {
                 Err(absent)
+            } else if member == "broken" {
+                assert_eq!(path, STATUS);
+                Ok(json!({"addresses": "old", "failure": "cut"}).to_string())
             } else {
                 Ok(json!({"awaits_upgrade": true}).to_string())
             }))
@@ -261,6 +275,13 @@ mod tests {
         let error = wait(&members, Duration::ZERO, |_| true).await.err().unwrap();
         assert!(error.to_string().contains("go on when they have a quorum"), "{error}");
         assert!(members.1.lock().unwrap().concat().contains("no member answers"));
+    }
+
+    #[tokio::test]
+    async fn a_broken_bridge_gets_no_order_to_finish() {
+        let members = Arc::new(Members(&["broken"], Mutex::default()));
+        let error = run(Arguments::parse_from(["follow", "--finish"]), members).await.unwrap_err();
+        assert!(error.to_string().contains("cannot finish: the bridge is broken"), "{error}");
     }
 
     #[tokio::test]

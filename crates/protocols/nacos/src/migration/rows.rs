@@ -13,7 +13,7 @@ use crate::prepare::Nacos;
 use crate::prepare::moving::{AddVersion, Change, PutAccount};
 use crate::serve::config::retention_within;
 use crate::settings::Settings;
-use crate::tables::accounts::{self, role_key, user_key};
+use crate::tables::accounts;
 use crate::tables::configs::{Config, ConfigKey, Variant};
 use crate::tables::{CONFIGS, HISTORY, NAMESPACES, SPECS, VARIANTS};
 
@@ -103,9 +103,7 @@ impl Rows {
     }
 
     pub(super) fn add_accounts(&mut self, source: answers::Accounts) {
-        let convert::Accounts { users, roles } = convert::accounts(source, &self.settings, &mut self.findings);
-        let users = users.into_iter().map(|(name, user)| (user_key(&name), user.encode_to_vec()));
-        for (key, row) in users.chain(roles.into_iter().map(|(name, role)| (role_key(&name), role.encode_to_vec()))) {
+        for (key, row) in convert::accounts(source, &self.settings, &mut self.findings).rows() {
             self.decide("accounts", Change::PutAccount(PutAccount { key, row: Some(row) }).unguarded());
         }
     }

@@ -2,6 +2,7 @@
 
 mod configs;
 mod http;
+mod late_changes;
 pub(crate) mod member;
 mod recordings;
 mod services;
