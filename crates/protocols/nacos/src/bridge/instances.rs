@@ -87,7 +87,7 @@ pub(super) async fn run(run: &Arc<Run>) {
         let limit = if rounds.services.is_empty() { ROUND_MAX * 4 } else { ROUND_MAX };
         let outcome = within(limit, rounds.attempt(run), |slow| run.note(Side::Instances, Err(slow))).await;
         run.note(Side::Instances, outcome);
-        tokio::time::sleep((started.elapsed() / 4).clamp(SHORT_PAUSE, PAUSE)).await;
+        tokio::time::sleep((started.elapsed() / 10).clamp(SHORT_PAUSE, PAUSE)).await;
         while started.elapsed() < PAUSE && counts() == before {
             tokio::time::sleep(SHORT_PAUSE).await;
         }
