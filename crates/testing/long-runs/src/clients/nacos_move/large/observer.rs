@@ -76,24 +76,23 @@ impl<'a> Observer<'a> {
         }
     }
 
-    /// The outage of a restart at this time. It ends with the first listed instance, since Nacos answers before it takes registrations.
+    /// The outage of a restart at this time. It ends with the first request that finds an instance, since Nacos answers before it takes registrations.
     pub(super) fn outage(&self, restart: u64) -> anyhow::Result<Range<u64>> {
         let failure = self
             .failures
             .iter()
             .find(|time| **time >= restart)
             .context("the restart has not interrupted the old server")?;
-        Ok(restart
-            ..self
-                .first_after(*failure, |ports| !ports.is_empty())
-                .context("the old server lists nothing after its restart")?)
+        let first = self.first_after(*failure, |ports| !ports.is_empty());
+        Ok(restart..first.context("the old server lists nothing after its restart")?.start)
     }
 
-    fn first_after(&self, time: u64, is_wanted: impl Fn(&BTreeSet<u64>) -> bool) -> Option<u64> {
+    /// The times of the request and the response of the first such sample.
+    fn first_after(&self, time: u64, is_wanted: impl Fn(&BTreeSet<u64>) -> bool) -> Option<&Range<u64>> {
         self.samples
             .iter()
             .find(|sample| sample.time.end >= time && is_wanted(&sample.ports))
-            .map(|sample| sample.time.end)
+            .map(|sample| &sample.time)
     }
 
     /// Prints how long a gap can hide between two samples, and fails if the samples are too rare for a verdict.
@@ -129,7 +128,8 @@ impl<'a> Observer<'a> {
             let life = registered.max(first)..instance.stopped.unwrap_or(last).min(last);
             // Only the restart excuses the loss of the old server's own client. At any other time, the bridge may have deregistered it.
             let excuse = if instance.side == Side::Old && registered < outage.end {
-                outage.start..old.first_after(outage.end, |ports| ports.contains(&port)).unwrap_or(life.end)
+                outage.start
+                    ..old.first_after(outage.end, |ports| ports.contains(&port)).map_or(life.end, |time| time.start)
             } else {
                 down.clone()
             };
