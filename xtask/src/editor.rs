@@ -80,8 +80,8 @@ fn name(package: &str) -> &str {
 
 /// Each package with its copyright, and then the terms that all share.
 fn licences(folder: &Path) -> anyhow::Result<String> {
-    let (mut lines, mut all_terms) =
-        (vec!["Built by `cargo xtask editor` from these packages:\n".to_owned()], BTreeSet::new());
+    let mut lines = vec!["Built by `cargo xtask editor` from these packages:\n".to_owned()];
+    let mut all_terms = BTreeSet::new();
     for package in PACKAGES {
         let licence = fs::read_to_string(folder.join("node_modules").join(name(package)).join("LICENSE"))?;
         let parts = licence.find("Copyright").zip(licence.find("Permission is hereby granted"));

@@ -104,7 +104,9 @@ fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
             member[key].as_str().map(str::to_owned).with_context(|| format!("conclave dev printed no {key}"))
         };
         fs::remove_dir_all(text("data")?)?;
-        let (counter, watch, admin) = (text("counter")?, text("counter_watch")?, text("admin")?);
+        let counter = text("counter")?;
+        let watch = text("counter_watch")?;
+        let admin = text("admin")?;
         Ok(Configured { configuration: text("config")?.into(), counter, watch, admin })
     });
     configured.collect()
@@ -121,7 +123,8 @@ fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> any
     fs::write(&unaware, text.lines().filter(|line| !line.starts_with("counter")).collect::<Vec<_>>().join("\n"))?;
     let old = serve(without, &unaware)?;
 
-    let (mut adder, mut watcher) = (Client::of(&first.counter)?, Client::of(&second.watch)?);
+    let mut adder = Client::of(&first.counter)?;
+    let mut watcher = Client::of(&second.watch)?;
     ensure!(watcher.ask("watch visits")? == "watching visits", "the watch was refused");
     let refusal = ask_while(&mut adder, "add visits 3", "no leader")?;
     ensure!(refusal.contains("does not support"), "beside a member without the counter, add gave {refusal}");

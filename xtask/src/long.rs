@@ -272,7 +272,8 @@ pub(crate) fn soak(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCo
     let Some(name) = arguments.first().and_then(|name| name.to_str()).filter(|name| !name.starts_with('-')) else {
         return run(root, with_brokers(root, "soak")?.args(arguments));
     };
-    let (package, arguments) = (soak_package(root, name)?, arguments[1..].iter().filter(|word| *word != "--"));
+    let package = soak_package(root, name)?;
+    let arguments = arguments[1..].iter().filter(|word| *word != "--");
     run(root, cargo::command().args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
 }
 

@@ -49,7 +49,8 @@ pub(crate) struct Entry<'a> {
 
 /// The items `- [Title](page.md): words` of `docs/README.md`.
 pub(crate) fn contents(entrance: &str) -> Vec<Entry<'_>> {
-    let (mut entries, mut part) = (Vec::new(), "");
+    let mut entries = Vec::new();
+    let mut part = "";
     for line in entrance.lines() {
         part = line.strip_prefix("## ").unwrap_or(part);
         let link = line.strip_prefix("- [").and_then(|item| item.split_once("]("));
@@ -60,7 +61,8 @@ pub(crate) fn contents(entrance: &str) -> Vec<Entry<'_>> {
 
 /// Builds the site, and fails if one of its links leads nowhere.
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
-    let (book, site) = (root.join("target/manual-source"), root.join("target/manual"));
+    let book = root.join("target/manual-source");
+    let site = root.join("target/manual");
     if book.exists() {
         fs::remove_dir_all(&book)?;
     }
@@ -119,7 +121,9 @@ fn text_of(root: &Path, path: &str) -> anyhow::Result<Vec<u8>> {
 
 /// A page as mdBook gets it. Code stays as it is. The paths of the repository that it links to go to `linked`.
 fn for_site(page: &str, linked: &mut BTreeSet<String>) -> String {
-    let (mut text, mut is_fenced, mut is_code) = (String::new(), false, false);
+    let mut text = String::new();
+    let mut is_fenced = false;
+    let mut is_code = false;
     for line in page.split_inclusive('\n') {
         let is_fence = line.trim_start().starts_with("```");
         is_fenced ^= is_fence;

@@ -65,7 +65,8 @@ async fn led() -> (Handle, Vec<Handle>) {
     let network = Network::default();
     let mut handles = Vec::new();
     for id in 1..=3 {
-        let (log, machine) = (Log::default(), Machine::default());
+        let log = Log::default();
+        let machine = Machine::default();
         let handle = Handle::new(id, config.clone(), network.clone(), log, machine).await.expect("it starts");
         locked(&network.0).insert(id, handle.clone());
         handles.push(handle);
@@ -80,7 +81,8 @@ async fn led() -> (Handle, Vec<Handle>) {
 async fn propose(leader: &Handle, load: Load, count: u64) {
     let writers = load.in_flight as u64;
     let write = |position: u64| {
-        let (leader, share) = (leader.clone(), count / writers + u64::from(position < count % writers));
+        let leader = leader.clone();
+        let share = count / writers + u64::from(position < count % writers);
         async move {
             for _ in 0..share {
                 let payload = Command(Bytes::from(vec![7; load.payload]));

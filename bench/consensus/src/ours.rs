@@ -59,7 +59,8 @@ impl Ensemble {
 
     /// Proposes so many payloads, never more under way than the load says, until all are applied.
     fn propose(&mut self, load: Load, count: u64) {
-        let (mut proposed, begin) = (0, self.done);
+        let mut proposed = 0;
+        let begin = self.done;
         while self.done - begin < count {
             while proposed < count && proposed - (self.done - begin) < load.in_flight as u64 {
                 proposed += 1;

@@ -65,7 +65,8 @@ impl Ensemble {
     }
 
     fn propose(&mut self, load: Load, count: u64) {
-        let (mut proposed, begin) = (0, self.done);
+        let mut proposed = 0;
+        let begin = self.done;
         while self.done - begin < count {
             while proposed < count && proposed - (self.done - begin) < load.in_flight as u64 {
                 proposed += 1;

@@ -98,7 +98,8 @@ fn run() -> Outcome<bool> {
 }
 
 fn beside_peers(misses: &mut Vec<String>) -> Outcome<()> {
-    let (mut elasticsearch, mut helix) = (Peer::start("Elasticsearch")?, Peer::start("Helix")?);
+    let mut elasticsearch = Peer::start("Elasticsearch")?;
+    let mut helix = Peer::start("Helix")?;
     say("| scenario | lower bound | allocator | copies | difference: replicas | of a set | primaries | CPU time |")?;
     say("|---|---|---|---|---|---|---|---|")?;
     for (shape, event) in BESIDE_PEERS {
@@ -135,7 +136,8 @@ fn at_scale(misses: &mut Vec<String>) -> Outcome<()> {
         for (event, most_time) in SCALE_TARGETS {
             let after = before.after(event);
             let ours = measure("Conclave", &after, SCALE_ROW_TIME, || Ok(ours::plan(&before, event)))?;
-            let (label, bound) = (if event == Event::FirstPlan { name } else { "" }, after.lower_bound());
+            let label = if event == Event::FirstPlan { name } else { "" };
+            let bound = after.lower_bound();
             say(&format!("| {label} | {} | {bound} | {} |", event.name(), cells(&ours, true)).replace("|  |", "| |"))?;
             let Spread { replicas, set, primaries } = ours.spread;
             let targets = [
@@ -170,7 +172,8 @@ fn measure(
         let (next_plan, next_time) = round()?;
         spent += next_time;
         if next_time < time {
-            (plan, time) = (next_plan, next_time);
+            plan = next_plan;
+            time = next_time;
         }
     }
     cluster.check(&plan).map_err(|error| format!("{allocator}: {error}"))?;

@@ -78,7 +78,8 @@ fn result(cluster: Cluster, steps: &[Step], dry_run: &DryRun) -> Placement {
     };
     steps.iter().for_each(|step| apply(step.shard, step.action));
     for planned in &dry_run.moves {
-        let (node, replaces) = (planned.to, planned.from);
+        let node = planned.to;
+        let replaces = planned.from;
         let is_first = planned.cause == Cause::NewShard;
         apply(planned.shard, if is_first { Action::Start { node } } else { Action::Add { node, replaces } });
     }

@@ -15,7 +15,8 @@ use crate::terminal;
 /// Finds the members, and runs the command.
 pub(crate) async fn run(command: &RunAdminCommand, arguments: &ArgMatches) -> anyhow::Result<String> {
     let cluster = Cluster::from_arg_matches(arguments)?;
-    let (mut sources, credentials) = (cluster.find().await?, cluster.credentials()?);
+    let mut sources = cluster.find().await?;
+    let credentials = cluster.credentials()?;
     sources.sort_by_key(|source| (!source.is_named, source.data.is_none()));
     Ok(command(arguments, Arc::new(Members { sources, credentials })).await?)
 }

@@ -28,7 +28,8 @@ pub(crate) struct Keys {
 
 /// The continuous backup of this member, if it keeps one. It touches neither disk nor network.
 pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<BackupOptions>> {
-    let (keys, member) = (&configuration.backup_keys, configuration.member.as_str());
+    let keys = &configuration.backup_keys;
+    let member = configuration.member.as_str();
     let check_name = |key: &str| {
         let is_plain = !member.starts_with('.') && !member.contains('/');
         ensure!(is_plain, "invalid member {member:?} for {key}: the name of a folder has no / and no leading dot");

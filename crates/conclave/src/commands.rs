@@ -146,7 +146,8 @@ impl<P: CommandGroup> FromArgMatches for OfProtocol<P> {
         let missing = || clap::Error::new(clap::error::ErrorKind::MissingSubcommand);
         let (name, arguments) = matches.subcommand().ok_or_else(missing)?;
         let command = Self::all().find(|command| command.description.get_name() == name).ok_or_else(missing)?;
-        let (name, arguments) = (name.to_owned(), arguments.clone());
+        let name = name.to_owned();
+        let arguments = arguments.clone();
         Ok(OfProtocol { name, action: command.action, arguments, place: PhantomData })
     }
 

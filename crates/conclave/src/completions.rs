@@ -21,7 +21,8 @@ The Debian package installs the scripts. Without it, add one line to the shell's
 impl Arguments {
     /// The script for this command line.
     pub(crate) fn script(&self, mut command: clap::Command) -> String {
-        let (name, mut script) = (command.get_name().to_owned(), Vec::new());
+        let name = command.get_name().to_owned();
+        let mut script = Vec::new();
         // The library panics if a write fails, as on a closed pipe.
         clap_complete::generate(self.shell, &mut command, name, &mut script);
         String::from_utf8_lossy(&script).into_owned()

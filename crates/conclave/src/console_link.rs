@@ -40,7 +40,8 @@ fn base_url(text: &str) -> Result<String, &'static str> {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let Arguments { cluster, member, url, seconds, json } = arguments;
-    let (mut sources, credentials) = (cluster.find().await?, cluster.credentials()?);
+    let mut sources = cluster.find().await?;
+    let credentials = cluster.credentials()?;
     if let Some(member) = &member {
         let names: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
         sources.retain(|source| source.name == *member);

@@ -28,7 +28,8 @@ pub(crate) fn protocol_id(front_end: &FrontEnd) -> ProtocolId {
 
 /// Waits until the import of this protocol is over.
 pub(crate) async fn until_imported(front_end: &FrontEnd, member: &Handle) {
-    let (protocol, name) = (protocol_id(front_end), front_end.name);
+    let protocol = protocol_id(front_end);
+    let name = front_end.name;
     let is_over = || is_open(&member.view(), protocol) == Some(true);
     if !is_over() {
         info!("the port for {name} stays closed until `conclave import open {name}`");

@@ -27,7 +27,9 @@ pub(crate) fn write_as_owner<T>(data: &Path, write: impl FnOnce() -> anyhow::Res
     // A volume may belong to root, and only the log in it to the member.
     let reference = existing(&data.join(LOG_FOLDER));
     let found = reference.metadata().with_context(|| format!("cannot read {}", reference.display()))?;
-    let (user, group, own) = (found.uid(), found.gid(), geteuid());
+    let user = found.uid();
+    let group = found.gid();
+    let own = geteuid();
     let absolute = std::path::absolute(data).with_context(|| format!("invalid folder {}", data.display()))?;
     let created = absolute.ancestors().take_while(|folder| !folder.exists()).last().map(Path::to_owned);
     if user == 0 || user == own.as_raw() || (!own.is_root() && created.is_some()) {

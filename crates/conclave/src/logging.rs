@@ -65,7 +65,8 @@ pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
     let serve = move || writer.serve(io::stderr(), |lost| warn!("{lost} log lines dropped: {BLOCKED}"));
     std::thread::Builder::new().name("stderr".into()).spawn(serve).context("cannot start the log thread")?;
     // What led to a panic is worth more than anything else, and the process may end with it.
-    let (last_words, say) = (queue.clone(), std::panic::take_hook());
+    let last_words = queue.clone();
+    let say = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         last_words.settle(FLUSH_TIMEOUT);
         say(panic);
@@ -235,7 +236,9 @@ mod tests {
     #[test]
     fn nobody_waits_for_a_reader_that_hangs_and_what_was_lost_is_told_when_it_goes_on() {
         let queue = Arc::new(Queue::default());
-        let ((allow, allowed), (taken, written), (tell, told)) = (channel(), channel(), channel());
+        let (allow, allowed) = channel();
+        let (taken, written) = channel();
+        let (tell, told) = channel();
         let writer = queue.clone();
         std::thread::spawn(move || {
             writer.serve(BlockingWriter { allowed, taken }, |lost| tell.send(lost).expect("the test listens"));

@@ -65,7 +65,8 @@ pub(crate) fn import(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Resul
         };
         let written = write().map_err(|problem| scratch.explain(&problem))?;
         check_backup(unfinished).with_context(|| format!("cannot read {} again", unfinished.display()))?;
-        let (output, revision) = (output.display(), rows.revision());
+        let output = output.display();
+        let revision = rows.revision();
         Ok(format!(
             "{report}{output}: OK, revision {revision}, {} bytes of data, hash {:032x}\n",
             written.bytes, written.hash

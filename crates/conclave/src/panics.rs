@@ -55,8 +55,8 @@ fn report(scope: &Scope, panic: &PanicHookInfo<'_>) {
     }
     if scope.panic_lines.allows(Instant::now()) {
         let backtrace = Some(Backtrace::capture()).filter(|trace| trace.status() == BacktraceStatus::Captured);
-        let (location, backtrace) =
-            (panic.location().map(ToString::to_string), backtrace.map(|trace| trace.to_string()));
+        let location = panic.location().map(ToString::to_string);
+        let backtrace = backtrace.map(|trace| trace.to_string());
         error!(location, panics, backtrace, "panic in {}, the member continues: {message:.1000}", scope.name);
     }
 }

@@ -121,7 +121,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         backup::restore_archive(&place, &protocols::all(), arguments.ensemble, until)
             .map_err(explain)
             .with_context(|| format!("cannot restore this moment from {place}"))?;
-    let (revision, time) = (state.revision(), state.time_milliseconds());
+    let revision = state.revision();
+    let time = state.time_milliseconds();
     let backup = Backup { taken_at: (index, term), state };
     let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup);
     let origin = format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_of_change(time));
@@ -165,7 +166,8 @@ pub(crate) fn found(
     source: &str,
 ) -> anyhow::Result<(PathBuf, String)> {
     let bump = target.bump;
-    let (revision, limit) = (backup.state.revision().saturating_add(bump.revisions), 4 * BUMPS.end());
+    let revision = backup.state.revision().saturating_add(bump.revisions);
+    let limit = 4 * BUMPS.end();
     if revision > limit && bump.revisions > backup::REVISIONS_AHEAD {
         bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
     }

@@ -60,7 +60,8 @@ pub(crate) struct Scopes {
 impl Scopes {
     pub(crate) fn new(configuration: &Configuration) -> Scopes {
         let ClientLimits { connections, first_byte_timeout, login_attempts, .. } = configuration.clients;
-        let (served, files) = (deferred_start::served(configuration).count(), FileBudget::of_process().clients);
+        let served = deferred_start::served(configuration).count();
+        let files = FileBudget::of_process().clients;
         let budget = if files < connections {
             ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
         } else if configuration.memory_bytes.is_some() && !configuration.states("limits.client_connections") {

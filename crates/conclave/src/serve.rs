@@ -258,7 +258,8 @@ async fn start_console(
         let acceptor = settings.tls.settings(&configuration.base).map(tls::Acceptor::new);
         let acceptor = acceptor.transpose().context("console.tls_*")?;
         let listener = bind(&Listen { address, key: "console.listen".to_owned() }).await?.listen()?;
-        let (admin, mount) = (Arc::clone(admin), Arc::clone(&mount));
+        let admin = Arc::clone(admin);
+        let mount = Arc::clone(&mount);
         servers.admin.spawn(admin::serve_mount(listener, acceptor, admin, mount, told_to_stop.clone()));
     }
     Ok(Some(mount))

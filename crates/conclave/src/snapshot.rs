@@ -151,7 +151,8 @@ fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> 
          open {name}`",
         pipe::shown(file)
     );
-    let (imports, protocol) = (protocols::imports(&protocols::all()), protocols::dataset(name)?.protocol.id());
+    let imports = protocols::imports(&protocols::all());
+    let protocol = protocols::dataset(name)?.protocol.id();
     finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)
 }
 
@@ -199,7 +200,8 @@ pub(crate) fn create(path: &Path) -> std::io::Result<File> {
 fn restore(file: &Path, config: &Path, key: &SecretKey, target: &restore::Target) -> anyhow::Result<()> {
     let configuration = config::load(config)?.configuration;
     let backup = key.read(file)?;
-    let (before, warnings) = (backup.state.revision(), warnings(file, &backup));
+    let before = backup.state.revision();
+    let warnings = warnings(file, &backup);
     let (folder, advice) = restore::found(&configuration, target, backup, "file")?;
     terminal::print(&format!("restored revision {before} to {}; {advice}{warnings}", folder.display()));
     Ok(())

@@ -111,15 +111,18 @@ impl Supervisor {
 
     /// Serves the protocol's ports, and its view on the admin address. `None`: a load has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
-        let (Opened { threads, front_end }, protocol) = (opened, deferred_start::protocol_id(self.component.base()));
-        let (view, component) = (member.view(), self.component);
+        let Opened { threads, front_end } = opened;
+        let protocol = deferred_start::protocol_id(self.component.base());
+        let view = member.view();
+        let component = self.component;
         let served = self.protocols().into_iter().map(|id| Some((id, component.generation(&view, id)?)));
         let Some(served) = served.collect::<Option<Vec<_>>>() else { return Ok(None) };
         drop(view);
         let cut = member
             .until(move |state| served.iter().any(|(id, served)| component.generation(state, *id) != Some(*served)));
         let Some(member) = cut else { return Ok(None) };
-        let (connection, stop) = (member.connection(protocol), self.stop.clone());
+        let connection = member.connection(protocol);
+        let stop = self.stop.clone();
         // A socket belongs to the runtime on which it begins to listen.
         let listening = threads.handle().spawn(async move { front_end.serve(connection, stop) });
         let Serving { work, view, pages } =
@@ -180,7 +183,8 @@ impl Supervisor {
         {
             deferred_start::until_imported(front_end, member).await;
         }
-        let (protocols, component) = (self.protocols(), self.component);
+        let protocols = self.protocols();
+        let component = self.component;
         member.wait_for_state(move |state| protocols.iter().all(|id| component.generation(state, *id).is_some())).await;
     }
 

@@ -54,7 +54,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 /// The report of a member that knows of upgrades, which the first version does not; of one that can finish it, if there is one.
 async fn newest(sources: &[Source]) -> anyhow::Result<(&Source, UpgradeReport)> {
     let mut problems = Vec::new();
-    let (mut waiting, mut finished) = (None, None);
+    let mut waiting = None;
+    let mut finished = None;
     for source in sources {
         match get_json::<UpgradeReport>(&source.admin, "/upgrade").await {
             Ok(report) if is_of_older_member(&report) => {

@@ -13,7 +13,8 @@ fn main() {
     let now = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
     let seconds: u64 = stated.unwrap_or_else(now);
     let (year, month, day) = date(seconds / DAY);
-    let (hour, minute) = (seconds % DAY / 3600, seconds % 3600 / 60);
+    let hour = seconds % DAY / 3600;
+    let minute = seconds % 3600 / 60;
     println!("cargo:rustc-env=CONCLAVE_BUILT={year:04}-{month:02}-{day:02} {hour:02}:{minute:02} UTC");
 }
 

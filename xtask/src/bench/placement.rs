@@ -23,7 +23,8 @@ pub(super) fn run(root: &Path, tables: &[String]) -> anyhow::Result<ExitCode> {
     cargo.args(tables).env("CARGO_TARGET_DIR", &target).current_dir(root);
     if tables.is_empty() || tables.iter().any(|table| table == "peers") {
         for (class, jar) in &PEERS {
-            let (jars, classes) = (pinned::class_path(root, jar)?, target.join(class));
+            let jars = pinned::class_path(root, jar)?;
+            let classes = target.join(class);
             let mut javac = Command::new("javac");
             javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(&classes).args(["Peer.java", &format!("{class}.java")]);
             must_succeed(javac.current_dir(root.join("bench/placement/peers")))?;

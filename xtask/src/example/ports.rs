@@ -27,7 +27,10 @@ pub(super) fn check(program: &Path, data: &Path) -> anyhow::Result<()> {
     let ready: Value = serde_json::from_str(&ready).with_context(|| format!("conclave dev printed {ready:?}"))?;
     let text =
         |name: &str| ready["members"][0][name].as_str().with_context(|| format!("conclave dev printed no {name}"));
-    let (first, watch, admin, file) = (text("counter")?, text("counter_watch")?, text("admin")?, text("config")?);
+    let first = text("counter")?;
+    let watch = text("counter_watch")?;
+    let admin = text("admin")?;
+    let file = text("config")?;
     let offset = watch.parse::<SocketAddr>()?.port().checked_sub(first.parse::<SocketAddr>()?.port());
     ensure!(offset == Some(1000), "the ports are {first} and {watch}");
 
@@ -47,7 +50,8 @@ pub(super) fn check(program: &Path, data: &Path) -> anyhow::Result<()> {
 
 /// Each connection knows its port and has its own identity. With one on each port, the limit of two is reached.
 fn share_one_limit(first: &str, watch: &str) -> anyhow::Result<()> {
-    let (mut one, mut other) = (Client::of(first)?, Client::of(watch)?);
+    let mut one = Client::of(first)?;
+    let mut other = Client::of(watch)?;
     let answers = [one.ask("info")?, other.ask("info")?];
     let ids = (answers[0].strip_suffix(" on port client"), answers[1].strip_suffix(" on port watch"));
     ensure!(matches!(ids, (Some(one), Some(other)) if one != other), "the connections answered {answers:?}");

@@ -54,7 +54,8 @@ fn mirror(from: &Path, to: &Path, changed: &BTreeMap<PathBuf, String>) -> anyhow
         return Ok(());
     }
     std::fs::create_dir_all(to).with_context(|| to.display().to_string())?;
-    let (wanted, present) = (names(from)?, names(to)?);
+    let wanted = names(from)?;
+    let present = names(to)?;
     for gone in present.iter().filter(|name| !wanted.contains(name)) {
         let path = to.join(gone);
         let removed = if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };

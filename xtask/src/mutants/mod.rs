@@ -77,7 +77,9 @@ pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCod
     let room = Arc::new(Semaphore::new(places));
     let mut tasks = JoinSet::new();
     for (position, mutant) in mutants.into_iter().enumerate() {
-        let (checks, wishes, room) = (checks.clone(), wishes.clone(), room.clone());
+        let checks = checks.clone();
+        let wishes = wishes.clone();
+        let room = room.clone();
         tasks.spawn(async move {
             let _place = room.acquire_owned().await?;
             anyhow::Ok((position, look(&checks, &wishes, mutant).await?))
@@ -113,7 +115,10 @@ async fn look_without(checks: &Checks, wishes: &Wishes, mutants: &[Mutant]) -> a
 
 async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Result<Row> {
     let name = Some(mutant.name.as_str());
-    let (mut scripts, mut walker, mut model, mut simulator) = (None, None, None, None);
+    let mut scripts = None;
+    let mut walker = None;
+    let mut model = None;
+    let mut simulator = None;
     if mutant.is_in_core() {
         scripts = Some(checks.scripts(name).await?);
     }
@@ -173,8 +178,10 @@ fn close(rows: &[Row], began: Instant) -> ExitCode {
     let mut complaints = Vec::new();
     for row in rows {
         let Row { mutant, scripts, walker, model, simulator } = row;
-        let (scripts, walker) = (shown(scripts.as_ref()), shown(walker.as_ref()));
-        let (model, simulator) = (shown(model.as_ref()), shown(simulator.as_ref()));
+        let scripts = shown(scripts.as_ref());
+        let walker = shown(walker.as_ref());
+        let model = shown(model.as_ref());
+        let simulator = shown(simulator.as_ref());
         let line = format!("{:<28} {scripts:<8} {walker:<9} {simulator:<10} {model}", mutant.name);
         say(line.trim_end());
         say(&format!("    {}", mutant.what));

@@ -118,12 +118,14 @@ fn edited(file: &str, text: &str, hunks: &[(&str, &Hunk)]) -> anyhow::Result<Str
     }
     edits.sort_by_key(|edit| (edit.place.start, edit.place.end));
     let mut output: Vec<&str> = Vec::new();
-    let (mut done, mut before) = (0, "");
+    let mut done = 0;
+    let mut before = "";
     for Edit { place, new, name } in edits {
         ensure!(done <= place.start, "{before}.patch and {name}.patch change the same line of {file}");
         output.extend(&lines[done..place.start]);
         output.extend(new);
-        (done, before) = (place.end, name);
+        done = place.end;
+        before = name;
     }
     output.extend(&lines[done..]);
     Ok(output.join("\n") + "\n")

@@ -28,7 +28,8 @@ pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
     let user = values(&dockerfile, "USER ").next().context("the Dockerfile has no USER")?;
     layer(staging, program, user, &folder)?;
 
-    let (image, created) = (format!("--image=layout:{NAME}"), staging.date("--iso-8601=seconds")?);
+    let image = format!("--image=layout:{NAME}");
+    let created = staging.date("--iso-8601=seconds")?;
     let umoci = |arguments: &[&str]| must_succeed(Command::new("umoci").args(arguments).current_dir(&folder));
     umoci(&["init", "--layout=layout"])?;
     umoci(&["new", &image])?;

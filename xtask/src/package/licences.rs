@@ -119,7 +119,8 @@ fn crates(root: &Path, target: &str) -> anyhow::Result<String> {
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
     let deny = read(root.join("deny.toml"))?;
 
-    let (mut list, mut texts) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    let mut list = Vec::new();
+    let mut texts = BTreeMap::<String, Vec<String>>::new();
     for (name, version) in linked {
         let package = packages.iter().find(|package| package["name"] == name && package["version"] == version);
         let package = package.with_context(|| format!("cargo metadata lacks {name} {version}"))?;

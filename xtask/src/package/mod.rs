@@ -154,7 +154,8 @@ fn archive_name(architecture: Architecture) -> String {
 }
 
 fn archive(staging: &Staging, program: &Program) -> anyhow::Result<()> {
-    let (folder, name) = (staging.folder("archive")?, archive_name(program.architecture));
+    let folder = staging.folder("archive")?;
+    let name = archive_name(program.architecture);
     let inside = folder.join(&name);
     staging.copy(&["conclave", "completions", licences::FILE].map(|file| program.folder.join(file)), &inside)?;
     let files = ["LICENSE", "packaging/conclave.toml", "packaging/conclave.service", "packaging/conclave@.service"];
@@ -229,7 +230,8 @@ mod tests {
         let sums = ["600", "664"].map(|mode| {
             let root = tempfile::tempdir().unwrap();
             let staging = Staging { root: root.path(), unix_seconds: 1_800_000_000 };
-            let (source, release) = (crate::root(), root.path().join(RELEASE));
+            let source = crate::root();
+            let release = root.path().join(RELEASE);
             staging.copy(&[source.join("packaging"), source.join("LICENSE")], root.path()).unwrap();
             output(Command::new("chmod").args([mode, "LICENSE"]).current_dir(root.path())).unwrap();
             fs::create_dir_all(&release).unwrap();

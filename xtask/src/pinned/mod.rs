@@ -222,7 +222,8 @@ fn go_module(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
 
 /// The Go tool, with its caches below `target/tools`.
 fn go_tool(root: &Path) -> Command {
-    let (folder, mut go) = (folder(root), Command::new("go"));
+    let folder = folder(root);
+    let mut go = Command::new("go");
     go.env("GOFLAGS", "-modcacherw -buildvcs=false").env("CGO_ENABLED", "0");
     // The compiler then collects its garbage less often.
     go.env("GOGC", "400");

@@ -21,7 +21,8 @@ pub(super) fn check(file: &File) -> Vec<String> {
 /// In the root of a workspace: a group of dependencies (lines without a blank one between) begins with a comment.
 fn reasons(file: &File, section: &str) -> Vec<String> {
     let mut findings = Vec::new();
-    let (mut inside, mut explained) = (false, false);
+    let mut inside = false;
+    let mut explained = false;
     for (number, line) in (1..).zip(file.text.lines()) {
         if line.starts_with('[') {
             inside = line == section;

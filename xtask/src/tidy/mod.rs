@@ -92,7 +92,8 @@ const CHECKED: [&str; 5] = ["rs", "toml", "md", "py", "proto"];
 fn collect(root: &Path, folder: &Path, files: &mut Vec<File>) -> anyhow::Result<()> {
     for entry in fs::read_dir(folder).with_context(|| format!("{} cannot be read", folder.display()))? {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         if entry.file_type()?.is_dir() {
             if !SKIPPED.iter().any(|skipped| name == *skipped) {
                 collect(root, &path, files)?;

@@ -46,7 +46,8 @@ fn check_tables(files: &[File], tables: &[Table]) -> Vec<String> {
         return vec![format!("{}: found no protocols in {PROTOCOLS}, or no services in crates/services", file!())];
     }
     let finding = |table: &Table| {
-        let (path, heading) = (format!("docs/{}", table.page), table.heading);
+        let path = format!("docs/{}", table.page);
+        let heading = table.heading;
         let names = protocols.iter().chain(services.iter().filter(|_| table.has_services)).copied();
         let missing = |column: &String| -> Vec<&str> {
             names

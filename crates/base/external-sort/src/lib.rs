@@ -38,7 +38,8 @@ impl Sorter {
     /// # Errors
     /// No temporary file can be made.
     pub fn new(scratch: &Scratch) -> io::Result<Sorter> {
-        let (buffer, places) = (Vec::with_capacity(scratch.buffer_bytes()), Vec::new());
+        let buffer = Vec::with_capacity(scratch.buffer_bytes());
+        let places = Vec::new();
         Ok(Sorter { scratch: scratch.clone(), file: scratch.file()?, runs: Vec::new(), buffer, places })
     }
 

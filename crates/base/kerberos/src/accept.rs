@@ -64,7 +64,8 @@ pub fn accept(
     let client = Principal::new(&components(&ticket.cname), ticket.crealm.as_utf8())?;
     let accepted = || {
         check_validity(&ticket, now, skew)?;
-        let (session_key, sealed) = (Key::decode(&ticket.key)?, &request.authenticator.cipher);
+        let session_key = Key::decode(&ticket.key)?;
+        let sealed = &request.authenticator.cipher;
         let authenticator = session_key
             .decrypt(AP_REQ_AUTHENTICATOR, sealed)
             .and_then(|plain| Some(from_bytes::<Authenticator>(&plain).ok()?.0))
@@ -78,7 +79,8 @@ pub fn accept(
 }
 
 fn open_ticket(keytab: &Keytab, ticket: &TicketInner) -> Result<(EncTicketPartInner, String), Cause> {
-    let (name, sealed) = (components(&ticket.sname).join("/"), &ticket.enc_part);
+    let name = components(&ticket.sname).join("/");
+    let sealed = &ticket.enc_part;
     let version = sealed.kvno.as_ref().and_then(|version| number(version)).unwrap_or(0);
     let encryption_type = number(&sealed.etype).ok_or(Cause::Invalid("ticket"))?;
     key::suite(encryption_type)?;

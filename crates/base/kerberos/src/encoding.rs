@@ -15,7 +15,8 @@ const FRAME: u8 = 0x60;
 const MECHANISM: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 
 pub(crate) fn frame(kind: [u8; 2], message: &[u8]) -> Vec<u8> {
-    let (mut token, content) = (vec![FRAME], [MECHANISM, &kind, message].concat());
+    let mut token = vec![FRAME];
+    let content = [MECHANISM, &kind, message].concat();
     Length::serialize(content.len(), &mut token).expect("a vector takes all bytes");
     [token, content].concat()
 }

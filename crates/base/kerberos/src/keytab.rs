@@ -101,7 +101,8 @@ fn check_first_keys(entries: &[Entry<'_>]) -> Result<(), String> {
         }
     }
     let Some(entry) = first.values().find(|entry| NEWER_TYPES.contains(&entry.encryption_type)) else { return Ok(()) };
-    let (name, unsupported) = (&entry.name, EncryptionType(entry.encryption_type));
+    let name = &entry.name;
+    let unsupported = EncryptionType(entry.encryption_type);
     Err(format!(
         "tickets for {name:?} use its first key, which has the unsupported encryption type {unsupported}. {USE_AES}"
     ))

@@ -78,7 +78,8 @@ impl NameRules {
     /// Names the first invalid rule.
     pub fn parse(text: &str) -> Result<NameRules, String> {
         let syntax = Regex::new(RULE).expect("the syntax of rules is a regular expression");
-        let (mut rest, mut rules) = (text.trim(), Vec::new());
+        let mut rest = text.trim();
+        let mut rules = Vec::new();
         while !rest.is_empty() {
             let found = syntax
                 .captures(rest)
@@ -146,7 +147,8 @@ fn fill<'a>(format: &str, part: impl Fn(usize) -> Option<&'a str>) -> Option<Str
 
 /// Converts a replacement of Java, where a backslash escapes and `$1x` is the first group and an `x`.
 fn replacement(java: &str) -> String {
-    let (mut converted, mut letters) = (String::new(), java.chars().peekable());
+    let mut converted = String::new();
+    let mut letters = java.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
             '\\' if letters.next_if_eq(&'$').is_some() => converted.push_str("$$"),

@@ -62,7 +62,9 @@ mod tests {
     #[test]
     fn no_mark_is_admitted_twice_whatever_the_clock_and_the_capacity() {
         for seed in 0..50 {
-            let (mut random, mut replays, mut admitted) = (Random::new(seed), Replays::default(), BTreeSet::new());
+            let mut random = Random::new(seed);
+            let mut replays = Replays::default();
+            let mut admitted = BTreeSet::new();
             let capacity = random.pick(&[1, 5, 1000]);
             for now in 100..400 {
                 let stamp = Stamp::first_at(Duration::from_secs(now + random.below(20)));

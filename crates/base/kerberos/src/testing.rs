@@ -121,7 +121,8 @@ impl Client {
     }
 
     pub(crate) fn ticket(&self) -> Vec<u8> {
-        let ((name, realm), [start, end]) = (split(self.principal), self.validity.map(time));
+        let (name, realm) = split(self.principal);
+        let [start, end] = self.validity.map(time);
         let ticket = EncTicketPartInner {
             flags: bits(self.flags).into(),
             key: plain_key(18, SESSION_KEY).into(),
@@ -165,7 +166,8 @@ impl Client {
         let (name, realm) = split(SERVICE);
         // A ticket of an unsupported type only claims that type.
         let sealed = key(if self.ticket_type == 17 { 17 } else { 18 }, self.version).encrypt(TICKET_REP, ticket);
-        let (etype, kvno) = (integer(self.ticket_type).into(), Some(integer(self.version).into()).into());
+        let etype = integer(self.ticket_type).into();
+        let kvno = Some(integer(self.version).into()).into();
         let enc_part = EncryptedData { etype, kvno, ..sealed }.into();
         let ticket = TicketInner { tkt_vno: integer(5).into(), realm: realm.into(), sname: name.into(), enc_part };
         let request = ApReqInner {
@@ -197,7 +199,8 @@ fn key(encryption_type: i32, byte: u8) -> Key {
 
 fn time(time: Duration) -> KerberosTime {
     let time = OffsetDateTime::UNIX_EPOCH + time;
-    let (year, (hour, minute, second)) = (time.year().try_into().expect("a year since 1970"), time.to_hms());
+    let year = time.year().try_into().expect("a year since 1970");
+    let (hour, minute, second) = time.to_hms();
     GeneralizedTime::new(year, time.month().into(), time.day(), hour, minute, second).expect("a valid time").into()
 }
 

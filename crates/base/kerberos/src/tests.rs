@@ -159,7 +159,8 @@ fn a_keytab_gives_the_keys_of_the_principal_or_says_what_it_has() {
 fn mutate(random: &mut Random, bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for _ in 0..=random.below(3) {
-        let (at, length) = (random.index(bytes.len() + 1), 1 + random.index(8));
+        let at = random.index(bytes.len() + 1);
+        let length = 1 + random.index(8);
         let end = bytes.len().min(at + length);
         let (range, new) = match random.below(8) {
             0 => (at..bytes.len(), vec![]),
@@ -183,7 +184,8 @@ fn damaged_tokens_keytabs_and_rules_never_panic() {
             let random = &mut Random::new(seed);
             let kind = random.pick(&[17, 18]);
             let client = Client { ticket_type: kind, subkey_type: kind, is_mutual: random.one_in(2), ..client() };
-            let (ticket, authenticator) = (client.ticket(), client.authenticator());
+            let ticket = client.ticket();
+            let authenticator = client.authenticator();
             match seed % 5 {
                 0 => drop(present(&client.seal(&mutate(random, &ticket), &authenticator), 0)),
                 1 => drop(present(&client.seal(&ticket, &mutate(random, &authenticator)), 0)),

@@ -43,7 +43,8 @@ fn wake_ups_without_a_waiter_never_block() {
 
 #[test]
 fn unread_bytes_are_reported_again_after_a_rearm() {
-    let (poller, (near, mut far)) = (Poller::new().unwrap(), connection());
+    let poller = Poller::new().unwrap();
+    let (near, mut far) = connection();
     far.write_all(b"x").unwrap();
     near.peek(&mut [0]).unwrap();
     poller.add(&near, 7).unwrap();
@@ -58,7 +59,8 @@ fn unread_bytes_are_reported_again_after_a_rearm() {
 
 #[test]
 fn the_end_behind_the_last_bytes_is_reported() {
-    let (poller, (mut near, mut far)) = (Poller::new().unwrap(), connection());
+    let poller = Poller::new().unwrap();
+    let (mut near, mut far) = connection();
     far.write_all(b"x").unwrap();
     far.shutdown(Shutdown::Write).unwrap();
     poller.add(&near, 7).unwrap();
@@ -74,7 +76,8 @@ fn the_end_behind_the_last_bytes_is_reported() {
 /// The first thread stands for one that waits for the disk after its event.
 #[test]
 fn a_second_waiter_gets_the_events_while_the_first_is_busy() {
-    let (poller, (mut near, mut far)) = (Poller::new().unwrap(), connection());
+    let poller = Poller::new().unwrap();
+    let (mut near, mut far) = connection();
     poller.add(&near, 7).unwrap();
     for round in 0..300 {
         let (sender, reported) = channel();

@@ -20,7 +20,8 @@ impl Authorities {
     /// # Errors
     /// One of the certificates cannot be read.
     pub(crate) fn new<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'a>>) -> Result<Authorities, Error> {
-        let (mut store, mut dates) = (RootCertStore::empty(), Vec::new());
+        let mut store = RootCertStore::empty();
+        let mut dates = Vec::new();
         for certificate in certificates {
             store.add(certificate.clone())?;
             dates.push(ValidityPeriod::of(certificate).ok_or(CertificateError::BadEncoding)?);

@@ -44,7 +44,8 @@ impl ClientVerifier {
             all.add(authority.clone())?;
         }
         let signing = Authorities::new(authorities.iter().filter(|authority| chain::may_sign(authority)))?;
-        let (algorithms, provider) = (provider.signature_verification_algorithms, Arc::clone(provider));
+        let algorithms = provider.signature_verification_algorithms;
+        let provider = Arc::clone(provider);
         Ok(ClientVerifier { signing, authorities, names: all.subjects(), is_required, algorithms, provider })
     }
 }

@@ -81,7 +81,8 @@ fn warn_now(settings: &Settings) {
 /// Warns now, and once a day until the result is dropped. Connections may stay for months, so no handshake can be waited for.
 pub(crate) fn warn_daily(settings: &Settings) -> JoinSet<()> {
     warn_now(settings);
-    let (mut task, settings) = (JoinSet::new(), settings.clone());
+    let mut task = JoinSet::new();
+    let settings = settings.clone();
     // Without a runtime there are no connections either.
     if let Ok(runtime) = Handle::try_current() {
         let daily = async move {

@@ -35,7 +35,8 @@ impl Peer {
     #[must_use]
     pub fn read(certificate: &[u8]) -> Option<Peer> {
         let (mut names, _) = expect(subject_onwards(certificate)?, SEQUENCE)?;
-        let (mut parts, mut common_name) = (Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut common_name = None;
         while !names.is_empty() {
             let (mut set, rest) = expect(names, SET)?;
             let mut attributes = Vec::new();

@@ -26,7 +26,8 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let (parsed, valid) = (ParsedCertificate::try_from(server)?, self.authorities.valid_at(now));
+        let parsed = ParsedCertificate::try_from(server)?;
+        let valid = self.authorities.valid_at(now);
         let explained = |refused| match refused {
             Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 self.authorities.out_of_date(server, others, now).map_or(refused, Error::from)

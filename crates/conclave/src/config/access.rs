@@ -106,7 +106,8 @@ fn line(name: &str, addresses: String, exposure: Exposure) -> PortAccess {
 /// The warning about open ports beside guarded ones, and those of each port.
 pub(crate) fn warnings(configuration: &Configuration) -> Vec<String> {
     let ports = configuration.port_access(None);
-    let (problem, open) = (admin::open_beside_guarded(&ports), ports.iter().filter(|port| port.is_open));
+    let problem = admin::open_beside_guarded(&ports);
+    let open = ports.iter().filter(|port| port.is_open);
     let open: Vec<&str> = open.map(|port| port.port.as_str()).collect();
     let of_open = (problem.count > 0).then(|| format!("{}: {}. {}", problem.text, open.join(", "), problem.advice));
     of_open.into_iter().chain(ports.into_iter().flat_map(|port| port.warnings)).collect()

@@ -81,7 +81,8 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
 /// What must have room for what.
 fn sizes(limits: &node::Limits) -> Vec<String> {
     let mut found = Vec::new();
-    let (segment_bytes, least) = (limits.segment_bytes, limits.segment_bytes_min());
+    let segment_bytes = limits.segment_bytes;
+    let least = limits.segment_bytes_min();
     if !segment_bytes.is_multiple_of(SEGMENT_UNIT) {
         found.push(format!("limits.segment_bytes = {segment_bytes} must be a multiple of {SEGMENT_UNIT}"));
     }
@@ -206,7 +207,8 @@ const FEW_STEP_ROWS: usize = 256;
 
 /// Protocols that this member does not serve although its file speaks of them, or none at all.
 fn switched_off(configuration: &Configuration) -> Vec<String> {
-    let (own, name) = (&configuration.own().addresses, &configuration.member);
+    let own = &configuration.own().addresses;
+    let name = &configuration.member;
     let (served, off): (Vec<&str>, Vec<&str>) =
         FRONT_ENDS.iter().map(|front_end| front_end.name).partition(|protocol| own.contains_key(protocol));
     if served.is_empty() {

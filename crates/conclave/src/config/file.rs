@@ -91,7 +91,8 @@ impl Reading<'_> {
             self.problem(&entry.span(), "invalid entry of members: write [[members]] before its keys");
             return None;
         };
-        let (mut member, mut stated) = (Member::default(), BTreeSet::new());
+        let mut member = Member::default();
+        let mut stated = BTreeSet::new();
         for (name, value) in table {
             self.value(&format!("members.{}", name.get_ref()), name, value, &mut member, &mut stated);
         }

@@ -14,8 +14,8 @@ impl Configuration {
             .map(|front_end| front_end.name)
             .filter(|name| own.as_ref().is_some_and(|own| own.contains_key(name)))
         {
-            let (mode, has_port) =
-                (self.show(&format!("{section}.tls_mode")), self.stated.contains(&format!("{section}.tls_listen")));
+            let mode = self.show(&format!("{section}.tls_mode"));
+            let has_port = self.stated.contains(&format!("{section}.tls_listen"));
             if (mode != "off" || has_port) && self.inherit_certificate(section) {
                 self.default_to(section, "tls_client_authorities", self.tls.client_authorities.clone());
                 // Beside a port for TLS alone, the usual one is meant to be plain. Older keys choose a mode too.

@@ -234,7 +234,8 @@ pub(crate) fn clamped(name: &str, text: &str) -> Result<(String, bool), String> 
 
 /// What `configuration` says that may be alike on all members, where it differs from the defaults.
 pub(crate) fn common(configuration: &Configuration) -> BTreeMap<String, String> {
-    let (default, sizing) = (Configuration::default(), configuration.sizing_keys());
+    let default = Configuration::default();
+    let sizing = configuration.sizing_keys();
     let keys = Configuration::keys()
         .iter()
         .filter(|key| key.presence == Presence::Default && !configuration.inherited.contains(key.name));

@@ -95,7 +95,8 @@ impl OffsetPort {
 
     fn out_of_range(&self, key: &str, address: &str) -> String {
         let OffsetPort { name, offset, .. } = self;
-        let (least, most) = (1 - offset.min(&0), 65_535 - offset.max(&0));
+        let least = 1 - offset.min(&0);
+        let most = 65_535 - offset.max(&0);
         format!(
             "{key} = {address:?} leaves no number for the port {name} at {offset:+}: use a port from {least} to {most}"
         )
@@ -176,7 +177,8 @@ mod tests {
     }
 
     fn configuration(address: &str, listen: &[(&'static str, &str)]) -> Configuration {
-        let (members, listen) = (vec![member("m1", &[("pair", address)])], member("", listen).addresses);
+        let members = vec![member("m1", &[("pair", address)])];
+        let listen = member("", listen).addresses;
         Configuration { member: "m1".to_owned(), members, listen, ..Configuration::default() }
     }
 

@@ -264,7 +264,8 @@ impl Configuration {
 
     /// The warning that the keys of the file do not fit into `limits.memory_bytes`.
     pub(crate) fn excess(&self) -> Option<String> {
-        let (memory, need) = (self.limits.memory_bytes?, self.need());
+        let memory = self.limits.memory_bytes?;
+        let need = self.need();
         if need.memory_bytes() <= memory {
             return None;
         }

@@ -305,7 +305,8 @@ fn the_keys_of_a_protocol_stand_in_its_own_section() {
 #[test]
 fn a_protocol_without_an_address_is_off() {
     let without = |lines: &[&str]| lines.iter().fold(MEMBERS.to_owned(), |text, line| text.replace(line, ""));
-    let (etcd, zookeeper) = ("etcd = \"127.0.0.1:2379\"\n", "zookeeper = \"127.0.0.1:2181\"\n");
+    let etcd = "etcd = \"127.0.0.1:2379\"\n";
+    let zookeeper = "zookeeper = \"127.0.0.1:2181\"\n";
     let load = |off: &[&str], sections: &str| load(&file("", sections).replace(MEMBERS, &without(off))).unwrap();
     let loaded = load(&[zookeeper], "");
     assert_eq!((loaded.configuration.listen_on("zookeeper"), loaded.warnings), (None, Vec::new()));
@@ -329,8 +330,10 @@ fn a_protocol_without_an_address_is_off() {
 #[test]
 fn a_login_for_only_one_of_two_protocols_with_shared_data_gets_a_warning() {
     let warnings = |sections: &[&str]| load(&file("", &sections.join("\n"))).unwrap().warnings;
-    let (nacos, eureka) = ("nacos = \"127.0.0.1:8848\"", "eureka = \"127.0.0.1:8761\"");
-    let (login, password) = ("[nacos]\nadmin_password_file = \"p\"", "[eureka]\nuser = \"u\"\npassword_file = \"p\"");
+    let nacos = "nacos = \"127.0.0.1:8848\"";
+    let eureka = "eureka = \"127.0.0.1:8761\"";
+    let login = "[nacos]\nadmin_password_file = \"p\"";
+    let password = "[eureka]\nuser = \"u\"\npassword_file = \"p\"";
     let open = "nacos requires a login, but eureka does not, and both change the registry: \
                 set a password file in [eureka], or remove members.eureka";
     assert_eq!(warnings(&[nacos, eureka, login]), [open]);
@@ -434,7 +437,8 @@ fn every_protocol_has_the_common_keys_of_a_listener() {
 #[test]
 fn the_older_name_of_a_key_works_unless_it_contradicts_the_common_one() {
     for (section, older) in [("zookeeper", "packet_limit"), ("kafka", "request_bytes"), ("rocketmq", "frame_bytes")] {
-        let (common, full) = (format!("{section}.max_request_bytes"), format!("{section}.{older}"));
+        let common = format!("{section}.max_request_bytes");
+        let full = format!("{section}.{older}");
         let with = |further: &str| load(&file("", &format!("[{section}]\n{older} = \"1MiB\"\n{further}")));
         for further in ["", "max_request_bytes = 1048576"] {
             assert_eq!(with(further).unwrap().configuration.show(&common), "1MiB");

@@ -141,7 +141,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 
 /// The link to the first member's console, unless that is off.
 async fn console_address(plan: &Plan) -> Option<String> {
-    let (configuration, first) = (plan.common(), &plan.members[0]);
+    let configuration = plan.common();
+    let first = &plan.members[0];
     if configuration.console.mode == console::Mode::Off {
         return None;
     }

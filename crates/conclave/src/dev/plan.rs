@@ -162,7 +162,8 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
         let mut notices = Vec::new();
         for port in ports {
             let offsets: Vec<i32> = [0].into_iter().chain(port.offset_ports().map(|further| further.offset)).collect();
-            let (mut taken, mut chosen) = (BTreeSet::new(), Vec::new());
+            let mut taken = BTreeSet::new();
+            let mut chosen = Vec::new();
             for (member, number) in all.iter_mut().zip(0..) {
                 let before =
                     remembered.get(usize::from(number)).and_then(|addresses| port_of(addresses.get(port.name)?));
@@ -172,7 +173,9 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
             }
             if !taken.is_empty() {
                 let taken: Vec<String> = taken.iter().map(u16::to_string).collect();
-                let (title, taken, chosen) = (port.title, taken.join(", "), chosen.join(", "));
+                let title = port.title;
+                let taken = taken.join(", ");
+                let chosen = chosen.join(", ");
                 notices.push(format!("{title}: port {taken} already in use; using {chosen}."));
             }
         }

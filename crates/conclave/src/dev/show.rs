@@ -133,7 +133,8 @@ fn for_each_protocol<T>(plan: &Plan, ask: impl Fn(&FrontEnd, &Ensemble<'_>) -> T
     let configuration = plan.common();
     let asked = FRONT_ENDS.iter().map(|&front_end| {
         let addresses: Vec<&str> = plan.members.iter().map(|member| &*member.addresses[front_end.name]).collect();
-        let (name, settings) = (&*configuration.ensemble, configuration.protocols.of(front_end));
+        let name = &*configuration.ensemble;
+        let settings = configuration.protocols.of(front_end);
         ask(front_end, &Ensemble { name, addresses: &addresses.join(","), settings })
     });
     asked.collect()

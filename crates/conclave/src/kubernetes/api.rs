@@ -23,7 +23,8 @@ impl Api {
     pub(super) fn of_pod() -> anyhow::Result<Api> {
         let variable =
             |name: &str| std::env::var(name).with_context(|| format!("missing {name}: run this command in a pod"));
-        let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
+        let host = variable("KUBERNETES_SERVICE_HOST")?;
+        let port = variable("KUBERNETES_SERVICE_PORT")?;
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         Api::new(address, &std::env::var_os("CONCLAVE_SERVICE_ACCOUNT").map_or(ACCOUNT_FOLDER.into(), PathBuf::from))
     }

@@ -76,7 +76,8 @@ mod tests {
     #[test]
     fn an_address_that_no_file_may_hold_is_named() {
         let conflicts = |peer: &str| {
-            let (name, client) = ("m2".to_owned(), [("admin".to_owned(), "h2:2".to_owned())].into());
+            let name = "m2".to_owned();
+            let client = [("admin".to_owned(), "h2:2".to_owned())].into();
             own()
                 .conflicts(&[], &Order::Add { name, peer: peer.to_owned(), client, id: 0, priority: 0, learner: false })
         };

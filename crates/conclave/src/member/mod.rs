@@ -190,7 +190,8 @@ fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
             if !client.contains_key(ADMIN) {
                 bail!(missing(name, ADMIN));
             }
-            let (id, priority) = (settings.number("id")?.unwrap_or(0), settings.number("priority")?.unwrap_or(0));
+            let id = settings.number("id")?.unwrap_or(0);
+            let priority = settings.number("priority")?.unwrap_or(0);
             // Only the new member's file holds it.
             settings.take(ZONE);
             settings.end()?;
@@ -200,7 +201,9 @@ fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
         Task::Remove { member } => Order::Remove { member: member.clone() },
         Task::Update { member, settings } => {
             let mut settings = Settings::read(settings)?;
-            let (name, peer, client) = (settings.take("name"), settings.take(PEER), settings.clients());
+            let name = settings.take("name");
+            let peer = settings.take(PEER);
+            let client = settings.clients();
             let priority = settings.number("priority")?;
             if settings.take(ZONE).is_some() {
                 bail!("cannot change the zone here: set members.zone in the file of {member}, and restart it");

@@ -328,9 +328,11 @@ mod tests {
         };
         history.lost = Some(LostEntries { first: 90, last: 100, intact: 10 });
         assert_warns(&history, &survivors, "entries 90 to 100");
-        (history.lost, history.conflicts) = (None, vec![("m2".to_owned(), 7)]);
+        history.lost = None;
+        history.conflicts = vec![("m2".to_owned(), 7)];
         assert_warns(&history, &survivors, "m2 has committed other entries up to 7");
-        (history.conflicts, survivors[1].is_end_known) = (Vec::new(), false);
+        history.conflicts = Vec::new();
+        survivors[1].is_end_known = false;
         assert_warns(&history, &survivors, "m2 is damaged");
     }
 }

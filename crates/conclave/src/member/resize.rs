@@ -39,7 +39,8 @@ pub(super) async fn run(
     quiet: bool,
 ) -> anyhow::Result<Option<MembersReport>> {
     let deadline = Instant::now() + limit;
-    let (mut problem, mut has_seen_more) = (anyhow!("no answer"), false);
+    let mut problem = anyhow!("no answer");
+    let mut has_seen_more = false;
     while let Ok(outcome) = timeout_at(deadline, step(&mut sources, credentials, size, &mut has_seen_more)).await {
         match outcome {
             Ok(Step::Removed(name)) if !quiet => terminal::print_line(&format!("removed {name}")),
@@ -71,7 +72,9 @@ async fn step(
     size: u64,
     has_seen_more: &mut bool,
 ) -> anyhow::Result<Step> {
-    let (mut problems, mut has_answer, mut chosen) = (Vec::new(), false, None);
+    let mut problems = Vec::new();
+    let mut has_answer = false;
+    let mut chosen = None;
     for source in sources.clone() {
         match source.status().await {
             Ok(report) => {

@@ -100,7 +100,8 @@ pub(super) fn configuration(
     like: Option<&Configuration>,
     zone: Option<String>,
 ) -> String {
-    let (new, mut zones) = (&member.name, like.map(Configuration::zones).unwrap_or_default());
+    let new = &member.name;
+    let mut zones = like.map(Configuration::zones).unwrap_or_default();
     // A removed member of this name may have been elsewhere.
     zones.remove(new);
     zones.extend(zone.map(|zone| (new.clone(), zone)));

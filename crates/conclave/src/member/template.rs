@@ -103,7 +103,8 @@ fn addresses(list: &str) -> impl Iterator<Item = Address> {
 }
 
 fn shares_machine(new: &MemberLine, like: &Configuration) -> bool {
-    let (one, other) = (host(&new.peer), host(&like.own().addresses[PEER]));
+    let one = host(&new.peer);
+    let other = host(&like.own().addresses[PEER]);
     one == other || (is_loopback(one) && is_loopback(other))
 }
 
@@ -165,8 +166,10 @@ mod tests {
     }
 
     fn line(id: u64, address: &str) -> MemberLine {
-        let (name, peer) = (format!("m{id}"), format!("h:{id}"));
-        let (standing, client) = ("voter".to_owned(), pair(address));
+        let name = format!("m{id}");
+        let peer = format!("h:{id}");
+        let standing = "voter".to_owned();
+        let client = pair(address);
         MemberLine { id, name, standing, priority: 0, peer, client, added_unix_milliseconds: 0 }
     }
 
@@ -175,7 +178,8 @@ mod tests {
         let ports: Vec<Port> = ports().chain([Port::PAIR]).collect();
         let conflicts = |order| new_conflicts(&ports, &[line(1, "h:8848"), line(2, "h:8849")], &order);
         let add = |address| {
-            let (name, peer) = ("m3".to_owned(), "h:3".to_owned());
+            let name = "m3".to_owned();
+            let peer = "h:3".to_owned();
             conflicts(Order::Add { name, peer, client: pair(address), id: 0, priority: 0, learner: false })
         };
         let update = |address| {

@@ -48,7 +48,8 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
         }
         if name == "certificate" && section != "peers" {
             let part = |name: &str| stated.get(&format!("{section}.{prefix}{name}")).cloned();
-            let (key, client_authorities) = (part("key"), part("client_authorities"));
+            let key = part("key");
+            let client_authorities = part("client_authorities");
             let files = TlsFiles { certificate: Some(file.clone()), key, client_authorities, client_optional: false };
             let acceptor = files.settings(&configuration.base).map(Acceptor::new);
             if let Some(Err(problem)) = acceptor {
@@ -169,7 +170,9 @@ mod tests {
     #[test]
     fn each_authority_is_judged_and_one_valid_authority_is_enough() {
         let judged = |all: &[ValidityPeriod]| judge_authorities("k", all, NOW);
-        let (old, early, valid) = (days("CN=old", 0, 99), days("CN=early", 101, 900), days("CN=valid", 0, 900));
+        let old = days("CN=old", 0, 99);
+        let early = days("CN=early", 101, 900);
+        let valid = days("CN=valid", 0, 900);
         let ended = "k (CN=old) ended on 1970-04-10: renew the certificate";
         assert_eq!(judged(&[old.clone(), valid]), [Finding::warning(Check::Certificates, ended)]);
         let not_yet = "k (CN=early) is not valid before 1970-04-12: check the clock";

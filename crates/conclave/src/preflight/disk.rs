@@ -55,8 +55,10 @@ fn used(data: &Path) -> u64 {
 }
 
 fn judge_room(data: &Path, room: u64, need: &Need) -> Option<Finding> {
-    let (log, all) = (need.log_bytes, need.disk_bytes);
-    let (data, free) = (data.display(), size(room));
+    let log = need.log_bytes;
+    let all = need.disk_bytes;
+    let data = data.display();
+    let free = size(room);
     if room < log {
         let need = size(log);
         let message =

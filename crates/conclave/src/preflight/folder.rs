@@ -40,7 +40,8 @@ fn check_data(configuration: &Configuration) -> Vec<Finding> {
     if unusable.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
         return unusable.into_iter().collect();
     }
-    let (own, id) = (configuration.own(), id_of(configuration.node_options().numbered().id));
+    let own = configuration.own();
+    let id = id_of(configuration.node_options().numbered().id);
     let own = Owner { ensemble: configuration.ensemble.clone(), id, name: own.name.clone() };
     let belongs = read(&log.join("identity")).map(|text| judge_owner(&data, text.as_deref().and_then(owner), &own));
     let used = holder(&log.join("lock")).map(|process| process.map(|process| judge_lock(&data, &process)));
@@ -75,7 +76,8 @@ fn foreign(data: &Path, folder: &Path) -> Option<Finding> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     std::iter::once(folder.to_owned()).chain(files).find_map(|path| {
         let found = path.metadata().ok();
-        let (shown, remedy) = (path.display(), format!("`chown -R USER {}`", data.display()));
+        let shown = path.display();
+        let remedy = format!("`chown -R USER {}`", data.display());
         let search = if found.as_ref().is_some_and(fs::Metadata::is_dir) { Access::EXEC_OK } else { Access::empty() };
         match access(&path, Access::READ_OK | Access::WRITE_OK | search) {
             Err(Errno::NOENT) => None,
@@ -116,7 +118,9 @@ fn owner(identity: &str) -> Option<Owner> {
 fn judge_owner(data: &Path, found: Option<Owner>, own: &Owner) -> Option<Finding> {
     let found = found.filter(|found| found != own)?;
     let shown = |owner: &Owner| format!("member {} (ID {}) of ensemble {}", owner.name, owner.id, owner.ensemble);
-    let (data, found, own) = (data.display(), shown(&found), shown(own));
+    let data = data.display();
+    let found = shown(&found);
+    let own = shown(own);
     let message = format!("data folder {data} belongs to {found}, this is {own}: correct `data` or `member`");
     Some(Finding::error(Check::Folder, message))
 }

@@ -44,7 +44,9 @@ fn judge_size(backup: &Path, bytes: u64, limits: &Limits) -> Option<Finding> {
     } else {
         return None;
     };
-    let (backup, bytes, limit) = (backup.display(), size(bytes), size(limit));
+    let backup = backup.display();
+    let bytes = size(bytes);
+    let limit = size(limit);
     let raised = if limits.quota_row_bytes > 0 { "limits.memory_bytes" } else { key };
     Some(finding(Check::Import, format!("{backup} has {bytes} of data, {key} is {limit}: {effect}. Raise {raised}")))
 }

@@ -34,7 +34,9 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
 }
 
 async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Finding> {
-    let (name, admin, peer) = (&member.name, &member.addresses[ADMIN], &member.addresses[PEER]);
+    let name = &member.name;
+    let admin = &member.addresses[ADMIN];
+    let peer = &member.addresses[PEER];
     // A name that cannot be resolved is told by the check `names`.
     if lookup_host(admin).await.is_err() {
         return Vec::new();

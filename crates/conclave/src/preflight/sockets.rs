@@ -31,14 +31,17 @@ fn listening(table: &str, address: SocketAddr) -> Vec<String> {
     const LISTEN: &str = "0A";
     let socket = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let (local, state, inode) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
+        let local = fields.get(1)?;
+        let state = fields.get(3)?;
+        let inode = fields.get(9)?;
         (*state == LISTEN && overlap(parse(local)?, address)).then(|| format!("socket:[{inode}]"))
     };
     table.lines().skip(1).filter_map(socket).collect()
 }
 
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
-    let (ip, other_ip) = (one.ip().to_canonical(), other.ip().to_canonical());
+    let ip = one.ip().to_canonical();
+    let other_ip = other.ip().to_canonical();
     one.port() == other.port() && (ip == other_ip || ip.is_unspecified() || other_ip.is_unspecified())
 }
 

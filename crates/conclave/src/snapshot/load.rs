@@ -65,7 +65,8 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     };
     let mut backup = arguments.key.read(&arguments.file)?;
     datasets.iter().try_for_each(|data| super::complete(&arguments.file, &mut backup, data.name))?;
-    let (warnings, revision) = (super::warnings(&arguments.file, &backup), backup.state.revision());
+    let warnings = super::warnings(&arguments.file, &backup);
+    let revision = backup.state.revision();
     let has_data = datasets.iter().any(|data| usage(&backup, data).rows > 0);
     ensure!(has_data || arguments.allow_empty, "{file} has no data of {protocol}: check the file and --protocol");
     for data in &datasets {
@@ -74,9 +75,11 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 
     let reached = connect_cluster(&arguments.cluster).await?;
     let (ensemble, report) = look(&reached).await?;
-    let (mut parts, mut shown) = (Vec::new(), String::new());
+    let mut parts = Vec::new();
+    let mut shown = String::new();
     for data in &datasets {
-        let (name, loaded) = (data.name, usage(&backup, data));
+        let name = data.name;
+        let loaded = usage(&backup, data);
         let present =
             *report.protocols.get(name).with_context(|| format!("the members do not have {name}: upgrade them"))?;
         if datasets.len() > 1 && loaded.rows == 0 && !present.holds_data {
@@ -100,7 +103,8 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
 
     let mut done = None;
     for part in &parts {
-        let (name, sent) = (part.data.name, send(&reached, part, arguments.replace, report.request_bytes).await);
+        let name = part.data.name;
+        let sent = send(&reached, part, arguments.replace, report.request_bytes).await;
         match done.replace(name) {
             None => sent?,
             Some(done) => {
@@ -182,7 +186,8 @@ fn check_room(report: &LoadReport, name: &str, present: &DataUsage, source: &Sou
     let limits = node::Limits { quota_row_bytes: report.quota_row_bytes, ..node::Limits::default() };
     let needed = needed + limits.row_overhead(source.state, source.tables);
     let raised = if report.quota_row_bytes > 0 { "limits.memory_bytes" } else { "the quota" };
-    let (used, limit) = (report.state_bytes.saturating_sub(present.staged_bytes), report.quota_hard_bytes);
+    let used = report.state_bytes.saturating_sub(present.staged_bytes);
+    let limit = report.quota_hard_bytes;
     ensure!(
         used + needed <= limit || needed <= report.quota_reserve_bytes,
         "quota exceeded: the load needs {needed} bytes beside the {used} bytes in use, quota.hard_bytes = {limit}. Delete data or \

@@ -43,7 +43,8 @@ pub(super) fn check_head(head: &[u8]) -> anyhow::Result<()> {
         bail!("{advice}, and use the result");
     }
     if let Some(front_end) = FRONT_ENDS.iter().find(|front_end| (front_end.import.is_original_data)(head)) {
-        let (title, name) = (front_end.title, front_end.name);
+        let title = front_end.title;
+        let name = front_end.name;
         bail!("it holds data of {title}. Convert them to a backup with `conclave import {name}`");
     }
     Ok(())

@@ -36,7 +36,8 @@ fn older(id: u64, connected: &[u64]) -> Answer {
 
 /// A member that has a protocol which this program does not know.
 fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
-    let (name, title) = ("other".to_owned(), "Other".to_owned());
+    let name = "other".to_owned();
+    let title = "Other".to_owned();
     let protocol = ProtocolReport { name, title, state: ProtocolState::Serving, connections: id, summary, kinds: &[] };
     let problems = member_problems(&report(id, connected));
     Answer {

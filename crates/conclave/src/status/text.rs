@@ -71,7 +71,8 @@ fn members(rows: &[MemberRow], style: Style) -> String {
 }
 
 fn member(row: &MemberRow) -> [String; 6] {
-    let (behind, data) = (cell(row.entries_behind), cell(row.state_bytes.map(size)));
+    let behind = cell(row.entries_behind);
+    let data = cell(row.state_bytes.map(size));
     [row.name.clone(), row.role.clone(), behind, data, cell(row.version.as_ref()), row.admin.clone()]
 }
 

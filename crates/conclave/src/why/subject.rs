@@ -89,7 +89,8 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
     let mut missing: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();
     let mut asked = JoinSet::new();
     for member in members {
-        let (path, credentials) = (path.clone(), credentials.clone());
+        let path = path.clone();
+        let credentials = credentials.clone();
         asked.spawn(async move {
             let response =
                 get_json_slow::<WhyResponse>(&member.admin, member.authentication(credentials.as_ref()), &path);
@@ -98,7 +99,9 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
             (member.name, response.flatten())
         });
     }
-    let (mut responses, mut errors, mut deadline) = (Vec::new(), Vec::new(), None);
+    let mut responses = Vec::new();
+    let mut errors = Vec::new();
+    let mut deadline = None;
     loop {
         let next = match deadline {
             Some(deadline) => timeout_at(deadline, asked.join_next()).await.unwrap_or(None),

@@ -65,7 +65,8 @@ fn all_problems_are_told_at_once_until_they_are_ignored() {
     let taken = TcpListener::bind(free_address()).expect("it is free");
     let etcd = taken.local_addr().expect("it is bound").to_string();
     // An address for examples, and a name too long to be asked for.
-    let (foreign, unknown) = ("192.0.2.1:7271", "m".repeat(64));
+    let foreign = "192.0.2.1:7271";
+    let unknown = "m".repeat(64);
     let sections = [
         member(1, foreign, &etcd, &free_address()),
         member(2, &format!("{unknown}:1"), &format!("{unknown}:2"), &format!("{unknown}:3")),

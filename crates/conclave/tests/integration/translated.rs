@@ -67,12 +67,14 @@ async fn get(address: &str) -> String {
 
 #[tokio::test]
 async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_is_added() {
-    let (folder, host) = (tempfile::tempdir().expect("a folder"), machine(0));
+    let folder = tempfile::tempdir().expect("a folder");
+    let host = machine(0);
     let mut members = Vec::new();
     let cluster = ["n1=http://H:12380", "n2=http://H:22380", "n3=http://H:32380"];
     let clients = [2379, 22379, 32379].map(|port| format!("{host}:{port}"));
     for (index, client) in clients.iter().enumerate() {
-        let (name, mut list) = (format!("n{}", index + 1), cluster);
+        let name = format!("n{}", index + 1);
+        let mut list = cluster;
         // Each lists the members in an order of its own.
         list.rotate_left(index);
         let peer = cluster[index].split_once('=').expect("a name").1.replace('H', &host);
@@ -90,7 +92,8 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
     assert_eq!(get(&clients[2]).await, "1");
 
     // What `etcdctl member add` prints, and the keys that the guide for it adds.
-    let (peer, client) = (format!("http://{host}:42380"), format!("{host}:42379"));
+    let peer = format!("http://{host}:42380");
+    let client = format!("{host}:42379");
     let add = async || {
         let client = Client::new(&[&clients[1]]);
         // It may be there already, by an attempt whose answer was lost.
@@ -114,7 +117,8 @@ async fn three_members_of_etcd_on_one_machine_serve_at_their_ports_and_a_fourth_
 
 #[tokio::test]
 async fn servers_of_zookeeper_that_are_numbered_from_0_serve_at_their_ports() {
-    let (folder, hosts) = (tempfile::tempdir().expect("a folder"), [1, 2, 3].map(machine));
+    let folder = tempfile::tempdir().expect("a folder");
+    let hosts = [1, 2, 3].map(machine);
     let mut members = Vec::new();
     let lines: Vec<String> =
         (0..).zip(&hosts).map(|(number, host)| format!("server.{number} = {host}:2888:3888\n")).collect();

@@ -155,7 +155,8 @@ pub(crate) fn check_empty(folder: &Path) -> io::Result<()> {
         let found = entry?.file_name();
         // The root of a file system has a folder of its own.
         if found != "lost+found" {
-            let (folder, found) = (folder.display(), found.display());
+            let folder = folder.display();
+            let found = found.display();
             return Err(io::Error::other(format!("the data folder {folder} is not empty: found {found}")));
         }
     }

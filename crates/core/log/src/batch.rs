@@ -62,7 +62,8 @@ impl<'a> Encoded<'a> {
     ) -> Encoded<'a> {
         assert!(buffer.is_empty(), "a batch begins with its first record");
         let SegmentHeader { generation, salt, .. } = *place.segment;
-        let (chain, next) = (place.chain, place.next);
+        let chain = place.chain;
+        let next = place.next;
         let mut encoded = Encoded { kind, copied: buffer, lent: Vec::new(), size: 0, chain, next };
         for record in records {
             let length = record.length();

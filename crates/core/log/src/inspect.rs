@@ -203,7 +203,8 @@ fn leave_out_growth<S: Storage>(
         !disk.list()?.contains(name) || read.map(|_| cursor.next > outline.next)?
     };
     if has_grown {
-        (outline.stop, outline.evidence) = (Stop::Marked, Evidence::default());
+        outline.stop = Stop::Marked;
+        outline.evidence = Evidence::default();
         surveys.truncate(end + 1);
     }
     Ok(())
@@ -223,7 +224,8 @@ fn tell_segment(
             summary.records += 1;
             summary.bytes += link.body.len() as u64;
         }
-        let (offset, purged_before) = (link.offset as u64, purged_before(link));
+        let offset = link.offset as u64;
+        let purged_before = purged_before(link);
         tell(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
     })?;
     let end = End {

@@ -457,7 +457,8 @@ impl<S: Storage> Log<S> {
     /// The shortage is over when there are as many spares as the reserve should have, and one segment more could be made
     /// or is there: else it would be back with the next one.
     fn look_at_reserve(&mut self) {
-        let (spares, &LogOptions { reserve, segment_size, .. }) = (self.spares.len(), &self.options);
+        let spares = self.spares.len();
+        let &LogOptions { reserve, segment_size, .. } = &self.options;
         if self.short.is_none() || spares < reserve {
             return;
         }

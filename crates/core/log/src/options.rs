@@ -39,7 +39,8 @@ impl LogOptions {
     }
 
     pub(crate) fn check(&self) -> Result<(), OpenError> {
-        let (least, most) = (Self::SEGMENT_SIZE_MIN, Self::SEGMENT_SIZE_MAX);
+        let least = Self::SEGMENT_SIZE_MIN;
+        let most = Self::SEGMENT_SIZE_MAX;
         let sound = (least..=most).contains(&self.segment_size) && self.segment_size.is_multiple_of(HEADER_BLOCK);
         if sound { Ok(()) } else { Err(OpenError::SegmentSize { value: self.segment_size, least, most }) }
     }

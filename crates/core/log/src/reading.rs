@@ -38,7 +38,8 @@ pub fn read_records<S: Storage, B>(
     last: Sequence,
     mut show: impl FnMut(Place, Record) -> ControlFlow<B>,
 ) -> Result<Option<B>, OpenError> {
-    let (mut disk, mut broke) = (Disk { storage }, None);
+    let mut disk = Disk { storage };
+    let mut broke = None;
     while from.sequence <= last && broke.is_none() {
         let generation = from.generation;
         let file = disk.open(segment_name(generation))?;
@@ -110,7 +111,8 @@ impl<S: Storage> Log<S> {
     /// The batch is longer than a segment.
     pub fn places_of(&self, batch: &[Append<'_>]) -> impl Iterator<Item = Place> {
         let sizes = batch.iter().map(|record| record_size(record.length()));
-        let (generation, first) = (self.active.header.generation, self.next - batch.len() as u64);
+        let generation = self.active.header.generation;
+        let first = self.next - batch.len() as u64;
         assert!(first >= self.active.header.first, "the batch stands in one segment");
         let mut end = self.active.position - sizes.clone().sum::<u64>();
         (first..).zip(sizes).map(move |(sequence, size)| {

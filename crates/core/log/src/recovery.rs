@@ -241,7 +241,8 @@ fn read_segment<S: Storage>(
             let mut window = Window::new(disk, &file, header.size);
             let outline = Outline::read(&mut window, header, &mut |_| {})?;
             note = note_in(record_at(&mut window, &header, outline.position)?, &header).unwrap_or_default();
-            (from_copy, lost) = (head.from_copy, window.lost().clone());
+            from_copy = head.from_copy;
+            lost = window.lost().clone();
             Ok(outline)
         }
     };
@@ -297,8 +298,11 @@ fn mend<S: Storage>(
         written: (outline.written as u64).next_multiple_of(HEADER_BLOCK),
         chain: outline.chain,
     };
-    let (next, note) = (outline.next, last.note);
-    let (short, buffer, failure) = (None, Vec::new(), None);
+    let next = outline.next;
+    let note = last.note;
+    let short = None;
+    let buffer = Vec::new();
+    let failure = None;
     let mut log = Log { disk, options, sealed, active, spares, short, next, note, buffer, failure };
     log.recycle(&retired)?;
     crash_site("recovery.before-mark");

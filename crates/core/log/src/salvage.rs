@@ -146,7 +146,8 @@ impl Reading {
     ) -> Result<(), StorageError> {
         let generation = self.highest_generation;
         self.damage();
-        (self.ended, self.mark) = (false, None);
+        self.ended = false;
+        self.mark = None;
         self.salt = self.salt.or(salt_of_first_record(disk, file, generation)?);
         let Some(salt) = self.salt else { return Ok(()) };
         let size = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);

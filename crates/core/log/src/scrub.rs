@@ -114,8 +114,10 @@ impl<F> Scrub<F> {
                 break;
             }
         }
-        let (position, stop) = (walk.position, walk.stop);
-        (*next, *chain) = (walk.next, walk.chain);
+        let position = walk.position;
+        let stop = walk.stop;
+        *next = walk.next;
+        *chain = walk.chain;
         rest.drain(..position);
         *begin += position as u64;
         Ok(match stop {
@@ -144,7 +146,8 @@ fn begin<S: Storage>(
     if let Some(offset) = header.block().iter().zip(&block).position(|(written, found)| written != found) {
         return Ok(Err(Step::Damaged { offset: offset as u64, fault: Fault::SegmentHeader }));
     }
-    let (next, chain) = (header.first, header.chain());
+    let next = header.first;
+    let chain = header.chain();
     Ok(Ok(Progress { header, rest: Vec::new(), begin: HEADER_BLOCK, next, chain }))
 }
 

@@ -37,7 +37,8 @@ impl Outline {
         header: SegmentHeader,
         show: &mut dyn FnMut(&Link<'_>),
     ) -> Result<Outline, StorageError> {
-        let (mut durable, mut oldest) = (header.durable(), header.oldest);
+        let mut durable = header.durable();
+        let mut oldest = header.oldest;
         let mut cursor = Cursor::new(&header);
         let stop = cursor.follow(content, &header, &mut |link| {
             durable = durable.max(link.header.durable);
@@ -45,7 +46,8 @@ impl Outline {
             show(link);
             true
         })?;
-        let (Cursor { position, next, chain }, stop) = (cursor, stop.expect("a walk ends with a reason"));
+        let Cursor { position, next, chain } = cursor;
+        let stop = stop.expect("a walk ends with a reason");
         let (evidence, written) = match stop {
             Stop::Sealed => (Evidence::default(), 0),
             Stop::Marked | Stop::Broken(_) => Evidence::behind(content, &header, position)?,
@@ -174,6 +176,7 @@ fn judge(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result
 }
 
 fn damaged(file: &str, offset: u64, sequence: Option<u64>, fault: Fault, intact: Option<u64>) -> OpenError {
-    let (sequence, intact) = (sequence.map(Sequence), intact.map(Sequence));
+    let sequence = sequence.map(Sequence);
+    let intact = intact.map(Sequence);
     OpenError::Damaged { file: file.to_owned(), offset, sequence, fault, intact }
 }

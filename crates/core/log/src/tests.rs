@@ -66,7 +66,9 @@ fn an_untouched_segment_is_read_to_its_end() {
 
 #[test]
 fn parts_that_are_copied_and_parts_that_are_not_lie_in_their_order() {
-    let (short, long, longest) = ([1; 5], [2; 2048], [3; 2501]);
+    let short = [1; 5];
+    let long = [2; 2048];
+    let longest = [3; 2501];
     let bodies: [&[&[u8]]; 4] = [&[&long, &longest, &short], &[&short, &[], &long], &[&short], &[&longest]];
     let bytes = written(&bodies.map(|parts| Append { group: 1, parts }));
     let read: Vec<&[u8]> = Walk::new(&bytes, segment()).map(|link| link.body).collect();

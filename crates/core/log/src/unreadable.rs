@@ -53,7 +53,8 @@ pub(crate) fn read_what_is_there<S: Storage>(
         (start..end).step_by(BLOCK).map(|begin| begin..end.min(begin + BLOCK)).collect();
     let within = |block: &Range<usize>| block.start - start..block.end - start;
     let length = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);
-    let (mut there, mut other) = (None, [0; BLOCK]);
+    let mut there = None;
+    let mut other = [0; BLOCK];
     for _ in 0..=ASKED {
         disk.drop_cache(file)?;
         blocks.retain(|block| disk.read_at(file, block.start as u64, &mut buffer[within(block)]).is_err());

@@ -178,7 +178,8 @@ pub(crate) fn next_candidate(bytes: &[u8], header: &SegmentHeader) -> usize {
 /// The note in the mark, if the bytes begin with an intact mark.
 pub(crate) fn note_in(bytes: &[u8], header: &SegmentHeader) -> Option<Vec<u8>> {
     let (mark, _) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;
-    let (begin, length) = (RECORD_HEADER_LENGTH, mark.length as usize);
+    let begin = RECORD_HEADER_LENGTH;
+    let length = mark.length as usize;
     let padded = bytes.get(begin..begin.checked_add(length.checked_next_multiple_of(ALIGNMENT)?)?)?;
     let intact =
         mark.kind == RecordKind::Mark && length <= NOTE_MAX && mark.body == body_checksum(header.salt, &[padded]);
@@ -211,10 +212,13 @@ impl Evidence {
         from: usize,
     ) -> Result<(Evidence, usize), StorageError> {
         let mut evidence = Evidence { end: from, ..Evidence::default() };
-        let (length, mut start, mut written) = (content.length(), from, from);
+        let length = content.length();
+        let mut start = from;
+        let mut written = from;
         while start + RECORD_HEADER_LENGTH <= length {
             let bytes = content.at(start, RECORD_HEADER_LENGTH)?;
-            let (used, places) = (zeros::used(bytes), bytes.len() - RECORD_HEADER_LENGTH + 1);
+            let used = zeros::used(bytes);
+            let places = bytes.len() - RECORD_HEADER_LENGTH + 1;
             for offset in (0..places.min(used)).step_by(ALIGNMENT) {
                 if let Some((found, _)) = RecordHeader::decode(bytes, offset, header.generation, header.salt) {
                     evidence.add(&found, start + offset, length);

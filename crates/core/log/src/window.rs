@@ -63,7 +63,8 @@ impl<S: Storage> Content for Window<'_, S> {
         }
         let needed = offset.saturating_add(least).min(self.length);
         if offset < self.held.start || needed > self.held.end {
-            let (start, before) = (offset - offset % BLOCK, std::mem::take(&mut self.held));
+            let start = offset - offset % BLOCK;
+            let before = std::mem::take(&mut self.held);
             let end = needed.max(start + PIECE).next_multiple_of(BLOCK).min(self.length);
             let kept = if before.contains(&start) { before.end - start } else { 0 };
             self.bytes.copy_within(before.len() - kept..before.len(), 0);

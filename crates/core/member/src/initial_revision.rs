@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn only_founders_of_one_revision_and_their_ensemble_agree() {
-        let (high, higher) = (mark(1 << 40), mark(1 << 41));
+        let high = mark(1 << 40);
+        let higher = mark(1 << 41);
         let ensemble = number(high, 0x1234_5678_9abc_def0);
         assert!(!is_mark(ensemble) && ensemble >> 32 == 0x1234_5678);
         for (one, other, expected) in [

@@ -109,7 +109,8 @@ pub fn encode_records(write: Write<Batch>, bytes_max: usize) -> Vec<(Write<Batch
         rest.append = rest.append.part(..fitting);
         let last = rest.append.last().expect("at least one entry fits");
         let previous = LogId::new(last.term, Index(rest.previous.index.0 + fitting as u64));
-        let (ticket, ballot) = (rest.ticket, rest.ballot);
+        let ticket = rest.ticket;
+        let ballot = rest.ballot;
         let record = encode_record(&rest);
         records.push((rest, record));
         rest = Write { ticket, ballot, cut: None, base: None, previous, append };

@@ -84,7 +84,8 @@ impl Release {
 
     /// Reads what [`Release::write`] wrote.
     pub fn read(reader: &mut Reader) -> Option<Release> {
-        let (oldest, newest) = (reader.u32()?.try_into().ok()?, reader.u32()?.try_into().ok()?);
+        let oldest = reader.u32()?.try_into().ok()?;
+        let newest = reader.u32()?.try_into().ok()?;
         Some(Release { oldest, newest, name: reader.text()?, tables: read_tables(reader)? })
     }
 }

@@ -156,7 +156,9 @@ impl Roster {
         if !(FIRST_FORMAT..=FORMAT).contains(&format) {
             return None;
         }
-        let (identity, version, last_id) = (reader.u64()?, reader.u64()?, reader.u64()?);
+        let identity = reader.u64()?;
+        let version = reader.u64()?;
+        let last_id = reader.u64()?;
         let members: BTreeMap<NodeId, MemberRecord> = read_records(reader)?.into_iter().collect();
         let leaving = read_records(reader)?.pop();
         let mut roster = Roster { identity, version, last_id, members, leaving, ..Roster::default() };
@@ -178,7 +180,9 @@ fn read_records(reader: &mut Reader) -> Option<Vec<(NodeId, MemberRecord)>> {
     let count = reader.count(SMALLEST)?;
     let record = |reader: &mut Reader| {
         let id = reader.node()?;
-        let (name, peer, client) = (reader.text()?, reader.text()?, reader.texts()?);
+        let name = reader.text()?;
+        let peer = reader.text()?;
+        let client = reader.texts()?;
         Some((id, MemberRecord { name, peer, client, added_unix_milliseconds: reader.u64()?, release: String::new() }))
     };
     (0..count).map(|_| record(reader)).collect()
@@ -188,7 +192,9 @@ impl MemberRecord {
     /// What is known of a member by its configuration.
     #[must_use]
     pub fn of(member: &MemberAddress, added_unix_milliseconds: u64) -> MemberRecord {
-        let (name, peer, client) = (member.name.clone(), member.peer.clone(), member.client.clone());
+        let name = member.name.clone();
+        let peer = member.peer.clone();
+        let client = member.client.clone();
         MemberRecord { name, peer, client, added_unix_milliseconds, release: String::new() }
     }
 

@@ -78,7 +78,8 @@ pub fn bytes_used(state: &State, protocol: ProtocolId, tables: &[TableSpec]) -> 
 impl Usage {
     pub(crate) fn of(state: &State, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> Usage {
         let usage = |known: &Arc<dyn Protocol>| {
-            let (protocol, tables) = (known.id(), known.tables());
+            let protocol = known.id();
+            let tables = known.tables();
             let stated = limits.protocol_quotas.iter().find(|quota| quota.protocol == protocol);
             let name = stated.map(|quota| quota.name).or(tables.first().map(|table| table.name)).unwrap_or("other");
             let quota_bytes = stated.and_then(|quota| quota.bytes);

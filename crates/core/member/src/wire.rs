@@ -309,7 +309,9 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
 }
 
 fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
-    let (from, to, term) = (reader.node()?, reader.node()?, Term(reader.u64()?));
+    let from = reader.node()?;
+    let to = reader.node()?;
+    let term = Term(reader.u64()?);
     let message = match reader.u8()? {
         1 => Message::PreVote { last: reader.log_id()? },
         2 => {
@@ -322,7 +324,8 @@ fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
             Message::RequestVoteResponse { asked, refusal }
         }
         5 => {
-            let (previous, commit) = (reader.log_id()?, Index(reader.u64()?));
+            let previous = reader.log_id()?;
+            let commit = Index(reader.u64()?);
             Message::AppendEntries { previous, entries: reader.entries()?, commit }
         }
         6 => Message::AppendAccepted { matched: Index(reader.u64()?) },
@@ -374,7 +377,8 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
         0 => None,
         1 => Some(VoteRefusal::TermPassed(Term(reader.u64()?))),
         2 => {
-            let (known, leader) = (reader.flag()?, reader.node()?);
+            let known = reader.flag()?;
+            let leader = reader.node()?;
             Some(VoteRefusal::LeaderAlive(known.then_some(leader)))
         }
         3 => Some(VoteRefusal::LogBehind { asker: reader.log_id()?, own: reader.log_id()? }),
@@ -421,14 +425,16 @@ fn read_leader_request(reader: &mut Reader) -> Option<LeaderRequest> {
     Some(match reader.u8()? {
         kind @ (1 | 7) => {
             let client = if kind == 1 { 0 } else { reader.u64().filter(|client| *client != 0)? };
-            let (protocol, stream) = (ProtocolId(reader.u8()?), StreamId(reader.u64()?));
+            let protocol = ProtocolId(reader.u8()?);
+            let stream = StreamId(reader.u64()?);
             LeaderRequest::Decide { protocol, client, stream, request: reader.payload()? }
         }
         2 => LeaderRequest::Barrier,
         3 => LeaderRequest::Lease { lease: read_lease(reader)?, renew: reader.flag()? },
         4 => LeaderRequest::Change(MembershipChange::read(reader)?),
         5 => {
-            let (named, to) = (reader.flag()?, reader.node()?);
+            let named = reader.flag()?;
+            let to = reader.node()?;
             LeaderRequest::Lead { to: named.then_some(to) }
         }
         6 => LeaderRequest::FinishUpgrade,
@@ -512,7 +518,8 @@ fn read_plain_outcome(kind: u8, reader: &mut Reader) -> Option<LeaderResponse> {
         2 => LeaderResponse::Barrier { index: reader.u64()? },
         3 => {
             let known = reader.flag()?;
-            let (ttl_milliseconds, granted_milliseconds) = (reader.u64()?, reader.u64()?);
+            let ttl_milliseconds = reader.u64()?;
+            let granted_milliseconds = reader.u64()?;
             LeaderResponse::Lease { found: known.then_some(Remaining { ttl_milliseconds, granted_milliseconds }) }
         }
         4 => LeaderResponse::Declined(Decline::NotLeader),

@@ -137,7 +137,8 @@ impl AppliedEntries {
                 waiting.bytes -= applied.1.weight();
                 return Ok(applied);
             }
-            let (range, left) = (waiting.ranges.front().copied(), timeout.saturating_sub(began.elapsed()));
+            let range = waiting.ranges.front().copied();
+            let left = timeout.saturating_sub(began.elapsed());
             if let Some((range, log)) =
                 range.zip(self.0.log.get()).filter(|(range, log)| range.first <= log.index.last())
             {

@@ -240,7 +240,8 @@ impl Handle {
         }
         let limit = self.shared.limits.request_bytes;
         if request.len() > limit {
-            let (bytes, limit) = (request.len() as u64, limit as u64);
+            let bytes = request.len() as u64;
+            let limit = limit as u64;
             self.break_off(stream);
             self.note_limit("limits.request_bytes");
             return Pending::failed(Failure::NotApplied(Reason::TooLarge { bytes, limit }));

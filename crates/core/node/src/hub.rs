@@ -112,7 +112,8 @@ impl Hub {
     where
         V: Deref<Target = State> + Send + Sync + 'static,
     {
-        let (mut threads, mut has_thread) = (JoinSet::new(), [false; TableId::GROUPS]);
+        let mut threads = JoinSet::new();
+        let mut has_thread = [false; TableId::GROUPS];
         loop {
             tokio::select! {
                 biased;
@@ -128,7 +129,8 @@ impl Hub {
             for group in self.show(&view) {
                 if !has_thread[group] && !self.dispatchers[group].step(&view, LargeRevision::Leave) {
                     has_thread[group] = true;
-                    let (hub, view) = (self.clone(), view.clone());
+                    let hub = self.clone();
+                    let view = view.clone();
                     threads.spawn_blocking(move || {
                         hub.dispatchers[group].dispatch_all(&view);
                         group

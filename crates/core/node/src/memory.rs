@@ -74,7 +74,8 @@ impl Memory {
     #[must_use]
     pub fn for_protocols(limit: usize, protocols: usize, is_strict: bool) -> Arc<Memory> {
         let reserve_bytes = (limit / 16).min(limit / 8 * 3 / (protocols + 1));
-        let (common, small) = (Pool::with_overdraft(limit / 2), Pool::new(limit / 8));
+        let common = Pool::with_overdraft(limit / 2);
+        let small = Pool::new(limit / 8);
         Arc::new(Memory {
             limit,
             is_strict,
@@ -90,7 +91,8 @@ impl Memory {
     #[must_use]
     pub fn share(self: &Arc<Self>, protocol: ProtocolId) -> Share {
         let account = || {
-            let (reserve, turn) = (Pool::new(self.reserve_bytes), tokio::sync::Mutex::new(()));
+            let reserve = Pool::new(self.reserve_bytes);
+            let turn = tokio::sync::Mutex::new(());
             Arc::new(Account { reserve, turn, held: AtomicUsize::new(0), waits: AtomicU64::new(0) })
         };
         let mut protocols = self.protocols.lock().unwrap_or_else(PoisonError::into_inner);

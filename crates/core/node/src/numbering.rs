@@ -38,7 +38,8 @@ impl Options {
             own.id = number;
         }
         // A member with such a number was added to an ensemble that exists, whatever its configuration says.
-        (self.id, self.join) = (number, true);
+        self.id = number;
+        self.join = true;
         self
     }
 
@@ -53,7 +54,8 @@ impl Options {
         let identity = Identity { ensemble: present.ensemble.clone(), member: present.id.0, name };
         let salt = u32::try_from(random() >> 32).expect("32 bits are left");
         let limits = &present.limits;
-        let (segment_size, reserve) = (limits.segment_bytes, limits.reserve_segments);
+        let segment_size = limits.segment_bytes;
+        let reserve = limits.reserve_segments;
         let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
         Ok(renumber(Folder::open(&self.data.join(LOG_FOLDER))?, &identity, number.0, log_options)?)
     }

@@ -75,7 +75,8 @@ mod tests {
 
     #[test]
     fn a_member_hands_over_three_times_and_then_once_in_ten_minutes() {
-        let (mut reach, start) = (Reach::default(), Instant::now());
+        let mut reach = Reach::default();
+        let start = Instant::now();
         let seconds = (0..1300).chain(9000..9100);
         let allowed: Vec<u64> = seconds.filter(|at| reach.allows_hand_over(start + Duration::from_secs(*at))).collect();
         assert_eq!(allowed, [0, 5, 10, 600, 1200, 9000, 9005, 9010]);

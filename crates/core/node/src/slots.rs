@@ -64,7 +64,8 @@ impl Slots {
                 Arc::clone(&self.free).acquire_owned().await.expect("the semaphore is never closed")
             }
         };
-        let (number, eviction) = (self.uses.fetch_add(1, Ordering::Relaxed), Arc::new(Notify::new()));
+        let number = self.uses.fetch_add(1, Ordering::Relaxed);
+        let eviction = Arc::new(Notify::new());
         self.by_use().insert(number, (address, Arc::clone(&eviction)));
         Slot { slots: Arc::clone(self), last_use: AtomicU64::new(number), eviction, _permit: permit }
     }
@@ -156,7 +157,8 @@ mod tests {
     #[tokio::test]
     async fn the_least_recently_used_connection_makes_room() {
         let slots = Slots::new("test", 2);
-        let (first, second) = (slots.take(CLIENT).await, slots.take(CLIENT).await);
+        let first = slots.take(CLIENT).await;
+        let second = slots.take(CLIENT).await;
         first.touch();
         let idle = tokio::spawn(async move { second.unless_evicted(std::future::pending::<()>()).await });
         let third = slots.take(CLIENT).await;

@@ -28,7 +28,8 @@ mod tests {
 
     #[test]
     fn one_line_passes_in_each_interval() {
-        let (throttle, start) = (LogThrottle::default(), Instant::now());
+        let throttle = LogThrottle::default();
+        let start = Instant::now();
         let allowed = [0, 1, 9, 10, 19, 20].map(|seconds| throttle.allows(start + Duration::from_secs(seconds)));
         assert_eq!(allowed, [true, false, false, true, false, true]);
     }

@@ -174,7 +174,8 @@ mod tests {
             assert_eq!(durations.count(), succeeded);
             (under_way, succeeded, failed)
         };
-        let (one, other) = (flow.begin_sending(), flow.begin_sending());
+        let one = flow.begin_sending();
+        let other = flow.begin_sending();
         assert_eq!(counts(), (2, 0, 0));
         one.succeeded();
         assert_eq!(counts(), (1, 1, 0));

@@ -31,7 +31,8 @@ impl<P: Payload> Raft<P> {
 
     /// The order of places and terms.
     fn check_order(&self) {
-        let (base, last) = (self.log.base(), self.log.last());
+        let base = self.log.base();
+        let last = self.log.last();
         assert!(base.index <= self.applied, "the base {base} is beyond what was applied, {}", self.applied);
         assert!(self.applied <= self.commit, "applied {} beyond committed {}", self.applied, self.commit);
         assert!(self.commit <= last.index, "committed {} beyond the log's end {last}", self.commit);
@@ -44,7 +45,8 @@ impl<P: Payload> Raft<P> {
 
     /// What a leader relies on.
     fn check_leader(&self, leader: &Leader) {
-        let (durable, last) = (self.durable.ballot(), self.log.last().index);
+        let durable = self.durable.ballot();
+        let last = self.log.last().index;
         assert!(durable == self.ballot, "it leads term {} with {durable} durable", self.ballot.term);
         leader.peers.values().for_each(|peer| peer.check(last));
         let own = self.config.id;

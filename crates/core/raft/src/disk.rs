@@ -155,7 +155,8 @@ impl<P: Payload> Recovered<P> {
         }
         if write.cut.is_some() || write.base.is_some() {
             // The log ends at `previous`. That is the new base if nothing stays.
-            let (base, last) = (write.base.as_ref().unwrap_or(&self.base).last.index, write.previous.index);
+            let base = write.base.as_ref().unwrap_or(&self.base).last.index;
+            let last = write.previous.index;
             self.entries.truncate(self.count_to(last));
             self.entries.drain(..self.count_to(base));
             self.evicted.keep(base, last);

@@ -64,7 +64,8 @@ impl<P: Payload> Raft<P> {
         effects.write = write;
         effects.apply = apply;
         // A refusal may have been found while cutting what to apply.
-        let (log, everything) = (self.durable.issued_for_log(), self.durable.issued());
+        let log = self.durable.issued_for_log();
+        let everything = self.durable.issued();
         let messages = std::mem::take(&mut self.outbox.messages);
         effects.send = messages
             .into_iter()
@@ -85,7 +86,8 @@ impl<P: Payload> Raft<P> {
         let RoleState::Follower(follower) = &mut self.role_state else {
             return;
         };
-        let (appended, alive) = (follower.appended.take(), follower.alive.take());
+        let appended = follower.appended.take();
+        let alive = follower.alive.take();
         let Some(leader) = follower.leader else {
             return;
         };
@@ -120,7 +122,8 @@ impl<P: Payload> Raft<P> {
         if count == 0 || most == 0 {
             return Vec::new();
         }
-        let (mut apply, mut weight) = (Vec::with_capacity(count.min(APPLIED_AT_ONCE)), 0usize);
+        let mut apply = Vec::with_capacity(count.min(APPLIED_AT_ONCE));
+        let mut weight = 0usize;
         for (index, entry) in self.unapplied().take(count) {
             weight = weight.saturating_add(entry.weight());
             if weight > most && !apply.is_empty() {

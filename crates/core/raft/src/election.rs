@@ -273,7 +273,8 @@ impl<P: Payload> Raft<P> {
         let (RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate)) = &self.role_state else {
             return;
         };
-        let (trigger, former) = (candidate.trigger, candidate.former.clone());
+        let trigger = candidate.trigger;
+        let former = candidate.former.clone();
         let own_vote_counts = candidate.granted.contains(&self.config.id);
         let outcome = quorum::outcome(self.deciding_membership(), |id| candidate.answer(id));
         let is_trial = matches!(self.role_state, RoleState::PreCandidate(_));

@@ -77,7 +77,8 @@ impl<P: Payload> Raft<P> {
     /// the state and for streaming peers, unless they read from the disk already. `None` if too little would go.
     #[must_use]
     pub fn evictable(&self, kept: usize, lagging: usize) -> Option<Index> {
-        let (held_from, mut left) = (self.held_from(), self.log.weight());
+        let held_from = self.held_from();
+        let mut left = self.log.weight();
         if left <= kept.saturating_add(kept / 8) {
             return None;
         }
@@ -153,7 +154,9 @@ impl<P: Payload> Raft<P> {
     /// Asks for the evicted entries that the state and the peers need next.
     pub(crate) fn queue_fetches(&mut self) {
         while self.fetches.to_apply.pop_front_if(|run| end_of(run) <= self.applied).is_some() {}
-        let (config, end, held_from) = (&self.config, self.fetched_to(), self.held_from());
+        let config = &self.config;
+        let end = self.fetched_to();
+        let held_from = self.held_from();
         let mut wanted = Vec::new();
         if end < self.commit.min(held_from) && self.fetches.to_apply.len() < READ_AHEAD {
             let fetch = self.fetch_after(Reader::Apply, end, config.max_append_weight);
@@ -182,7 +185,8 @@ impl<P: Payload> Raft<P> {
         if !self.fetches.under_way.remove(&fetch.reader) || !self.is_current(fetch) {
             return;
         }
-        let (before, entries) = (fetch.first.index.previous(), self.verified(fetch, entries));
+        let before = fetch.first.index.previous();
+        let entries = self.verified(fetch, entries);
         match fetch.reader {
             Reader::Peer(_) if entries.is_empty() => self.fetches.unreadable = self.held_from().min(self.applied),
             Reader::Peer(id) => self.send_fetched(id, before, entries),
@@ -217,7 +221,8 @@ impl<P: Payload> Raft<P> {
 
     /// Asserts the invariants of the file's head.
     pub(crate) fn check_fetches(&self) {
-        let (held_from, durable) = (self.held_from(), self.durable.to().max(self.log.base().index));
+        let held_from = self.held_from();
+        let durable = self.durable.to().max(self.log.base().index);
         assert!(held_from <= durable, "{held_from} is evicted, but only {durable} is durable");
         assert!(self.fetched_to() <= self.commit, "{} waits to be applied and is not committed", self.fetched_to());
         for (index, entry) in self.unapplied() {

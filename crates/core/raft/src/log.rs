@@ -278,7 +278,8 @@ impl<P: Payload> Log<P> {
             self.evict(meta.last.index);
             self.evicted.keep(meta.last.index, self.runs.last());
         } else {
-            (self.evicted, self.weight) = (Evicted::default(), 0);
+            self.evicted = Evicted::default();
+            self.weight = 0;
             self.runs = Runs::behind_base(meta.last.index);
             self.last_term = meta.last.term;
             self.memberships.clear();
@@ -344,7 +345,8 @@ impl<P: Payload> Log<P> {
 
 /// The number and the weight of the first entries that weigh at most `most`. The first one always fits.
 pub(crate) fn fitting<'a, P: Payload + 'a>(entries: impl Iterator<Item = &'a Entry<P>>, most: usize) -> (usize, usize) {
-    let (mut count, mut weight) = (0, 0usize);
+    let mut count = 0;
+    let mut weight = 0usize;
     for entry in entries {
         let heavier = weight.saturating_add(entry.weight());
         if count > 0 && heavier > most {

@@ -51,7 +51,9 @@ impl<P: Payload> Raft<P> {
     /// A snapshot that ends before the log starts cannot be continued from: the driver must not come with one.
     #[must_use]
     pub fn restore(config: Config, mut recovered: Recovered<P>) -> Self {
-        let (ballot, loaded, missing) = (recovered.ballot, recovered.loaded.take(), recovered.missing);
+        let ballot = recovered.ballot;
+        let loaded = recovered.loaded.take();
+        let missing = recovered.missing;
         if recovered.base.last.index == Index::ZERO {
             recovered.base.membership = config.initial.clone();
         }
@@ -263,7 +265,8 @@ impl<P: Payload> Raft<P> {
 
     /// The membership changed, by an entry or a snapshot.
     pub(crate) fn membership_changed(&mut self) {
-        let (index, membership) = (self.log.membership_index(), self.log.membership().clone());
+        let index = self.log.membership_index();
+        let membership = self.log.membership().clone();
         self.event(RaftEvent::MembershipAppended { index, membership });
         self.announce(Cause::MembershipChanged);
     }

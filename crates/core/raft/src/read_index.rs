@@ -53,7 +53,8 @@ impl ReadIndexQueue {
 impl<P: Payload> Raft<P> {
     /// Somebody here wants to read.
     pub(crate) fn read_index(&mut self, tag: Tag) {
-        let (limit, hint) = (self.config.max_reads, self.leader());
+        let limit = self.config.max_reads;
+        let hint = self.leader();
         let Some(leader) = self.leading() else {
             return self.refuse(tag, RaftRefusal::NotLeader { hint });
         };

@@ -40,7 +40,8 @@ impl<P: Payload> Raft<P> {
 
     /// Knows a peer for every other member in force.
     pub(crate) fn track_members(&mut self) {
-        let (own, last) = (self.config.id, self.log.last().index);
+        let own = self.config.id;
+        let last = self.log.last().index;
         let members = self.log.membership().members();
         if let Some(leader) = self.leading() {
             for id in members {
@@ -83,7 +84,8 @@ impl<P: Payload> Raft<P> {
         if let Some(to) = leader.transfer.as_ref().map(|transfer| transfer.to) {
             return Err(RaftRefusal::Transferring { to });
         }
-        let (waiting, limit) = (leader.uncommitted_weight, self.config.max_uncommitted_weight);
+        let waiting = leader.uncommitted_weight;
+        let limit = self.config.max_uncommitted_weight;
         if waiting >= limit { Err(RaftRefusal::Busy { waiting, limit }) } else { Ok(()) }
     }
 
@@ -95,7 +97,8 @@ impl<P: Payload> Raft<P> {
 
     /// A peer's log equals this one up to `matched`.
     pub(crate) fn appended(&mut self, from: NodeId, matched: Index) {
-        let (base, last) = (self.sendable_from(), self.log.last().index);
+        let base = self.sendable_from();
+        let last = self.log.last().index;
         let Some(peer) = self.leading().and_then(|leader| leader.peers.get_mut(&from)) else {
             return;
         };
@@ -182,7 +185,8 @@ impl<P: Payload> Raft<P> {
         if self.leading().is_none() {
             return;
         }
-        let (commit, base) = (self.commit_id(), self.sendable_from());
+        let commit = self.commit_id();
+        let base = self.sendable_from();
         let Self { role_state: RoleState::Leader(leader), config, log, ballot, outbox, .. } = self else {
             return;
         };
@@ -218,7 +222,8 @@ struct AppendBatch<P> {
 
 impl<P: Payload> AppendContext<'_, P> {
     fn serve(&mut self, id: NodeId, peer: &mut Progress) {
-        let (base, matched) = (self.base, peer.matched());
+        let base = self.base;
+        let matched = peer.matched();
         match &mut peer.flow {
             ProgressState::Probe { waiting: true, .. } | ProgressState::Snapshot => {}
             ProgressState::Probe { next, waiting, again } if *again || next.previous() >= base => {
@@ -226,7 +231,8 @@ impl<P: Payload> AppendContext<'_, P> {
                 // The disk is read only for a peer whose place is known.
                 let is_evicted = from <= self.log.held_from().index;
                 let cut = if *again || is_evicted { self.no_entries(from) } else { self.cut(from) };
-                (*next, *waiting) = (from, true);
+                *next = from;
+                *waiting = true;
                 self.send_append(id, cut);
             }
             ProgressState::Stream { next, .. } if next.previous() >= base => self.stream(id, peer),

@@ -123,7 +123,8 @@ impl Candidate {
 impl<P: Payload> Raft<P> {
     /// Takes a post. The only place where the post changes.
     pub(crate) fn set_role(&mut self, role_state: RoleState, cause: Cause) {
-        let (from, to) = (self.role_state.role(), role_state.role());
+        let from = self.role_state.role();
+        let to = role_state.role();
         let legal = TRANSITIONS.iter().any(|(a, b, _)| (*a, *b) == (from, to));
         assert!(legal, "{} went from {from} to {to}: {cause}", self.config.id);
         self.role_state = role_state;

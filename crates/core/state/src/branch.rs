@@ -147,7 +147,8 @@ impl State {
     /// Whether a table surely has the same rows and the same past in both states.
     fn has_same_table(&self, other: &State, table: TableId) -> bool {
         let position = self.position(table);
-        let (own, other) = (&self.tables[position], &other.tables[position]);
+        let own = &self.tables[position];
+        let other = &other.tables[position];
         let pasts = own.past.as_ref().zip(other.past.as_ref());
         own.rows.is_unchanged(&other.rows) && pasts.is_none_or(|(own, other)| own.is_unchanged(other))
     }

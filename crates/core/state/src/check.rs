@@ -27,7 +27,8 @@ impl State {
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
                 bytes += weight(key, row);
-                let (created, modified) = (row.created(), row.modified());
+                let created = row.created();
+                let modified = row.modified();
                 assert!(
                     created <= modified && modified <= self.revision,
                     "a row of {} is of revisions {created} and {modified}, the state of {}",

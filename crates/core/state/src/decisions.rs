@@ -77,7 +77,8 @@ impl Transaction<'_> {
         if self.state().formats() < Formats::Fifth {
             return;
         }
-        let (table, prefix) = (table.decision_table(), [queue as u8]);
+        let table = table.decision_table();
+        let prefix = [queue as u8];
         let newest = QUEUES.iter().filter_map(|queue| self.state().queue(table, *queue).next());
         let sequence = newest.map(|(sequence, _)| sequence.saturating_add(1)).max().unwrap_or(0);
         let mut key = [queue as u8; 9];

@@ -308,7 +308,9 @@ fn decode_edit<'a>(input: &mut Input<'a>) -> Result<Edit<'a>, Malformed> {
         PLACE => {
             let table = TableId(input.byte()?);
             let lease = LeaseId(i64::from_le_bytes(input.array()?));
-            let (created, modified, version) = (input.integer()?, input.integer()?, input.integer()?);
+            let created = input.integer()?;
+            let modified = input.integer()?;
+            let version = input.integer()?;
             let numbers = RowNumbers { created, modified, version, lease };
             Edit::Place { table, key: input.counted()?, value: input.counted()?, numbers }
         }

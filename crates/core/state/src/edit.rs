@@ -39,7 +39,8 @@ impl State {
         value: &[&[u8]],
         lease: LeaseId,
     ) {
-        let (revision, position) = (self.revision_of(table), self.position(table));
+        let revision = self.revision_of(table);
+        let position = self.position(table);
         let replaced = self.tables[position].put(key, value, lease, revision);
         let key_hash = KeyHash::new(table, key);
         let mut before_lease = LeaseId::NONE;
@@ -80,7 +81,8 @@ impl State {
     }
 
     fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key) {
-        let (revision, position) = (self.revision_of(table), self.position(table));
+        let revision = self.revision_of(table);
+        let position = self.position(table);
         let Some(before) = self.tables[position].delete(&key, revision) else {
             return;
         };

@@ -250,7 +250,8 @@ impl Feed {
         if revision > self.compacted {
             self.revisions += 1;
         } else {
-            (self.weight_compacted, self.weight_at_point) = (self.weight, weight);
+            self.weight_compacted = self.weight;
+            self.weight_at_point = weight;
         }
         self.steps += changes.len() as u64 + 1;
         // Each of them is gone over twice: what it superseded is forgotten, and then it is freed.
@@ -331,8 +332,10 @@ impl Feed {
     /// Takes the next step of forgetting: hands at most `budget` changes at or below the compaction point to `forget`, and
     /// drops what lies below it. Returns how much of the budget was used; less than `budget` only when all is done.
     pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &ChangeRef<'_>)) -> usize {
-        let (compacted, mut used) = (self.compacted, 0);
-        let (mut dropped, mut shortened) = (0, None);
+        let compacted = self.compacted;
+        let mut used = 0;
+        let mut dropped = 0;
+        let mut shortened = None;
         let mut moments = self.moments.iter_from(0);
         while used < budget {
             let Some((revision, moment)) = moments.next().filter(|&(revision, _)| revision <= compacted) else {

@@ -85,7 +85,8 @@ impl OldVersions {
     pub(crate) fn set_aside(&mut self, revision: u64) {
         self.replaced_at = revision;
         if !self.filed.is_empty() {
-            (self.set_aside, self.set_aside_until) = (std::mem::take(&mut self.filed), revision);
+            self.set_aside = std::mem::take(&mut self.filed);
+            self.set_aside_until = revision;
         }
     }
 
@@ -124,14 +125,16 @@ impl OldVersions {
 
     /// The version that was current at `revision`, the live row left aside.
     pub(crate) fn at(&self, key: &[u8], revision: u64) -> Option<&Row> {
-        let (first, last) = (filed_key(key, 0), filed_key(key, revision));
+        let first = filed_key(key, 0);
+        let last = filed_key(key, revision);
         let (_, version) = self.filed.range(Bound::Included(&first), Bound::Included(&last)).next_back()?;
         version.as_ref()
     }
 
     /// The same with the revision of its change. A deletion has no row.
     pub(crate) fn version_at(&self, key: &[u8], revision: u64) -> Option<(u64, Option<&Row>)> {
-        let (first, last) = (filed_key(key, 0), filed_key(key, revision));
+        let first = filed_key(key, 0);
+        let last = filed_key(key, revision);
         let mut versions = self.filed.range(Bound::Included(&first), Bound::Included(&last));
         let (filed, version) = versions.next_back()?;
         Some((u64::from_be_bytes(*filed.last_chunk()?), version.as_ref()))
@@ -256,7 +259,8 @@ impl<'a, V: Value> Peeked<'a, V> {
 impl<'a> OldVersionKeys<'a> {
     fn new(past: &'a OldVersions, from: Bound<&[u8]>, to: Bound<&[u8]>) -> OldVersionKeys<'a> {
         let (from, to) = filed_bounds(from, to);
-        let (from, to) = (as_slice(&from), as_slice(&to));
+        let from = as_slice(&from);
+        let to = as_slice(&to);
         let mut filed = past.filed.range(from, to);
         let next = filed.next().map(|(filed, _)| key_of_filed(filed));
         OldVersionKeys { past, filed, next }

@@ -29,7 +29,8 @@ impl RowNumbers {
     pub fn row(self, table: &TableSpec, key: &[u8], value: &[&[u8]]) -> Result<Row, ImportError> {
         let RowNumbers { mut created, mut modified, version, lease } = self;
         if table.history == History::Unversioned {
-            (created, modified) = (FIRST_REVISION, FIRST_REVISION);
+            created = FIRST_REVISION;
+            modified = FIRST_REVISION;
         }
         if created == 0 || modified < created || !(1..u64::MAX - 1).contains(&version) {
             return Err(ImportError::Numbers { created, modified, version });

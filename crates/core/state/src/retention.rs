@@ -69,7 +69,8 @@ impl Retained<'_> {
     /// The smallest revision from the compaction point to the newest for which `holds`, given that it holds for all
     /// above it. The newest if it holds for none.
     fn first_revision_where(&self, holds: impl Fn(u64) -> bool) -> u64 {
-        let (mut low, mut high) = (self.feeds.iter().map(Feed::compacted).min().unwrap_or_default(), self.newest);
+        let mut low = self.feeds.iter().map(Feed::compacted).min().unwrap_or_default();
+        let mut high = self.newest;
         while low < high {
             let middle = low + (high - low) / 2;
             if holds(middle) {

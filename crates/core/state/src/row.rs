@@ -165,7 +165,8 @@ impl Row {
 
     #[inline]
     fn widths(&self) -> [usize; 4] {
-        let (first, second) = (usize::from(self.0[0]), usize::from(self.0[1]));
+        let first = usize::from(self.0[0]);
+        let second = usize::from(self.0[1]);
         [first & 15, first >> 4, second & 15, second >> 4]
     }
 
@@ -177,7 +178,8 @@ impl Row {
     fn number(&self, position: usize) -> u64 {
         let widths = self.widths();
         let at = SHAPE_BYTES + widths[..position].iter().sum::<usize>();
-        let (bytes, width) = (&self.0[at..], widths[position]);
+        let bytes = &self.0[at..];
+        let width = widths[position];
         match bytes.first_chunk() {
             Some(word) if width < size_of::<u64>() => u64::from_le_bytes(*word) & ((1 << (8 * width)) - 1),
             _ => bytes[..width].iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte)),

@@ -304,7 +304,8 @@ impl State {
         }
         // Every change since then moved the count by what it created or deleted. Deletions are put back first, so
         // that the sum never falls below zero on the way.
-        let (mut created, mut deleted) = (0, 0);
+        let mut created = 0;
+        let mut deleted = 0;
         let mut changes = self.feed(table).changes(revision + 1);
         while let Some((_, change)) = changes.look() {
             if change.table != table || !within(change.key, from, to) {

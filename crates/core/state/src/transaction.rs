@@ -331,7 +331,8 @@ impl<'a> Transaction<'a> {
         let claimed = self.claimed();
         self.state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
         // From here on there is nothing left that dropping could lose.
-        (self.prepared_on, self.is_marked) = (self.state.revision, false);
+        self.prepared_on = self.state.revision;
+        self.is_marked = false;
         Some(Bytes::from(std::mem::take(&mut self.draft).finish(claimed)))
     }
 

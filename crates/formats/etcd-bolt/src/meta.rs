@@ -38,7 +38,8 @@ impl Meta {
         if read_u32(fields, 0) != MAGIC || !intact {
             return MetaPage::Other;
         }
-        let (version, page_bytes) = (read_u32(fields, 4), read_u32(fields, 8));
+        let version = read_u32(fields, 4);
+        let page_bytes = read_u32(fields, 8);
         if version != VERSION {
             return MetaPage::Version(version);
         }

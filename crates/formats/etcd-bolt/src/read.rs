@@ -106,7 +106,8 @@ impl BoltFile {
             if !element.is_bucket || page.bytes[element.key] != *name {
                 continue;
             }
-            let (number, value) = (page.number, &page.bytes[element.value]);
+            let number = page.number;
+            let value = &page.bytes[element.value];
             let Some((bucket, inline)) = value.split_at_checked(BUCKET_BYTES) else {
                 return Err(self.damaged(number, format!("a bucket has {} bytes, too few for its root", value.len())));
             };
@@ -189,7 +190,8 @@ impl<'a> Records<'a> {
             if !page.is_branch {
                 break element;
             }
-            let (parent, child) = (page.number, page.child(element));
+            let parent = page.number;
+            let child = page.child(element);
             self.descend(parent, child)?;
         };
         let (page, _) = self.path.last().expect("the loop ends at a leaf");

@@ -172,7 +172,8 @@ impl<'a> Planning<'a> {
         let first_key = std::mem::take(&mut self.first_key);
         self.done.push(PlannedPage { number: *self.next_page, first_key, elements: self.elements, pages });
         *self.next_page += pages;
-        (self.elements, self.bytes) = (0, HEADER_BYTES);
+        self.elements = 0;
+        self.bytes = HEADER_BYTES;
     }
 
     fn finish(mut self) -> Vec<PlannedPage> {

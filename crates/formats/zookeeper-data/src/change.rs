@@ -103,7 +103,8 @@ impl NodeChange {
             (NodeChange::SetData { data, version }, Some(node)) => {
                 node.data = data;
                 node.numbers.version = version;
-                (node.numbers.modified_zxid, node.numbers.modified_time) = (zxid, time);
+                node.numbers.modified_zxid = zxid;
+                node.numbers.modified_time = time;
             }
             (NodeChange::SetAccess { access, version }, Some(node)) => {
                 node.access = Some(access);
@@ -116,7 +117,8 @@ impl NodeChange {
                 let next = numbers.children_created.wrapping_add(i32::from(!is_counted));
                 let created = created.unwrap_or(next);
                 if created > numbers.children_created {
-                    (numbers.children_created, numbers.children_zxid) = (created, zxid);
+                    numbers.children_created = created;
+                    numbers.children_zxid = zxid;
                 }
             }
             (NodeChange::ChildDeleted, Some(node)) => node.lose_child(zxid),
@@ -168,18 +170,21 @@ impl NodeChange {
     pub(crate) fn read(input: &mut JuteReader<&[u8]>) -> io::Result<NodeChange> {
         Ok(match input.byte()? {
             0 => {
-                let (numbers, access) = (ZnodeNumbers::read(input)?, read_list(input)?);
+                let numbers = ZnodeNumbers::read(input)?;
+                let access = read_list(input)?;
                 NodeChange::Found(ChangingNode { data: input.buffer()?, access, numbers })
             }
             1 => {
-                let (owner, access) = (input.long()?, read_list(input)?.unwrap_or_default());
+                let owner = input.long()?;
+                let access = read_list(input)?.unwrap_or_default();
                 NodeChange::Create { data: input.buffer()?, access, owner }
             }
             2 => NodeChange::Delete,
             3 => NodeChange::SetData { version: input.int()?, data: input.buffer()? },
             4 => NodeChange::SetAccess { version: input.int()?, access: read_list(input)?.unwrap_or_default() },
             5 => {
-                let (is_known, created) = (input.byte()? != 0, input.int()?);
+                let is_known = input.byte()? != 0;
+                let created = input.int()?;
                 NodeChange::ChildCreated(is_known.then_some(created))
             }
             6 => NodeChange::ChildDeleted,

@@ -60,7 +60,9 @@ impl Collector {
     /// The nodes of a tree in memory.
     pub(crate) fn of_tree(data: ServerData, scratch: &Scratch) -> io::Result<ServerNodes> {
         let mut collector = Collector::new(scratch)?;
-        (collector.sessions, collector.zxid, collector.time) = (data.tree.sessions, data.zxid, data.time);
+        collector.sessions = data.tree.sessions;
+        collector.zxid = data.zxid;
+        collector.time = data.time;
         collector.replayed = data.replayed;
         for (path, node) in data.tree.nodes {
             let node = ChangingNode { data: node.data, access: Some(node.access), numbers: node.numbers };
@@ -85,7 +87,8 @@ impl Collector {
 
     /// Ends the snapshot, which begins with this transaction and may hold parts of later ones.
     pub(crate) fn begin_replay(&mut self, zxid: u64, written: Option<(u64, Digest)>) {
-        (self.zxid, self.written) = (zxid, written);
+        self.zxid = zxid;
+        self.written = written;
         self.digest = self.written_now();
     }
 
@@ -95,7 +98,9 @@ impl Collector {
         if zxid <= self.zxid {
             return Ok(());
         }
-        (self.zxid, self.time, self.replayed) = (zxid, time, self.replayed + 1);
+        self.zxid = zxid;
+        self.time = time;
+        self.replayed += 1;
         let changes_nodes = !matches!(change, Change::Nothing | Change::OpenSession { .. });
         match change {
             Change::OpenSession { timeout_milliseconds } => {

@@ -42,7 +42,8 @@ impl<R: Read> Snappy<R> {
 
     /// Unpacks the next block; an empty one at the end of the file.
     fn next_block(&mut self) -> io::Result<()> {
-        (self.taken, self.block) = (0, Vec::new());
+        self.taken = 0;
+        self.block = Vec::new();
         let mut length = Vec::new();
         self.source.by_ref().take(4).read_to_end(&mut length)?;
         if length.is_empty() {

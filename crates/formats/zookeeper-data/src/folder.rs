@@ -103,7 +103,8 @@ impl ServerFolder {
     /// They cannot be read, or have no transaction log.
     pub fn open(data: &Path, logs: Option<&Path>) -> Result<ServerFolder, DataError> {
         require_folders(data, logs)?;
-        let (data, logs) = (version_folder(data), version_folder(logs.unwrap_or(data)));
+        let logs = version_folder(logs.unwrap_or(data));
+        let data = version_folder(data);
         epoch_zxid(&data)?;
         match (list(&data, SNAPSHOT)?.is_empty(), list(&logs, LOG)?.is_empty()) {
             (true, true) => Err(DataError::Empty(data)),
@@ -141,7 +142,8 @@ impl ServerFolder {
         let mut is_found = snapshot == known || (known & COUNTER == 0 && self.epoch_zxid()? >= known);
         let logs = list(&self.logs, LOG)?;
         let first = logs.iter().rposition(|(begin, _)| *begin <= known).unwrap_or_default();
-        let (mut behind, mut last) = (Vec::new(), known);
+        let mut behind = Vec::new();
+        let mut last = known;
         for (_, log) in &logs[first..] {
             let mut reader = LogReader::open(log)?;
             while let Some((_, transaction)) = reader.next()? {

@@ -120,7 +120,8 @@ impl LogReader {
 
     /// Whether the log may end here: no whole record follows. Else this place is damaged, and what follows would be lost.
     fn require_end(&self, at: u64) -> io::Result<()> {
-        let (mut window, zeros) = (vec![0; WINDOW_BYTES], vec![0; WINDOW_BYTES]);
+        let mut window = vec![0; WINDOW_BYTES];
+        let zeros = vec![0; WINDOW_BYTES];
         let mut begin = at;
         while begin + CHECKSUM_BYTES as u64 <= self.length {
             let count = usize::try_from(self.length - begin).unwrap_or(usize::MAX).min(WINDOW_BYTES);

@@ -157,7 +157,8 @@ struct Reading<'a> {
 impl Reading<'_> {
     fn read(&mut self) -> Result<(), DataError> {
         let mut records = self.of.changes.records().map_err(DataError::Scratch)?;
-        let (mut key, mut node) = (Vec::new(), None);
+        let mut key = Vec::new();
+        let mut node = None;
         while let Some((next, record)) = records.next().map_err(DataError::Scratch)? {
             if next != key {
                 self.finish(&key, node.take())?;

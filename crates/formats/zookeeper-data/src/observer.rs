@@ -222,7 +222,8 @@ struct Packet {
 
 impl Packet {
     fn read<R: Read>(input: &mut JuteReader<R>) -> io::Result<Packet> {
-        let (kind, zxid) = (input.int()?, input.long()?.cast_unsigned());
+        let kind = input.int()?;
+        let zxid = input.long()?.cast_unsigned();
         let data = input.buffer()?.unwrap_or_default();
         // Identities of clients; always missing.
         input.list(|input| Ok((input.text()?, input.text()?)))?;

@@ -77,13 +77,15 @@ impl Replay {
 
     /// Applies a transaction, unless the tree is behind it already.
     pub fn apply(&mut self, transaction: Transaction) {
-        let (zxid, digest) = (transaction.zxid, transaction.digest);
+        let zxid = transaction.zxid;
+        let digest = transaction.digest;
         if zxid <= self.zxid {
             return;
         }
         self.time = transaction.time;
         self.tree.apply(transaction);
-        (self.zxid, self.replayed) = (zxid, self.replayed + 1);
+        self.zxid = zxid;
+        self.replayed += 1;
         self.compare(digest);
     }
 
@@ -91,7 +93,8 @@ impl Replay {
     fn compare(&mut self, digest: Option<Digest>) {
         let Some(digest) = digest.filter(|digest| digest.version == digest::VERSION) else { return };
         if digest.sum == self.tree.digest() {
-            (self.verification, self.differs_since) = (Verification::Digest(self.zxid), None);
+            self.verification = Verification::Digest(self.zxid);
+            self.differs_since = None;
         } else {
             self.differs_since.get_or_insert(self.zxid);
         }

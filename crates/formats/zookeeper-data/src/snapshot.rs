@@ -57,16 +57,20 @@ fn read<R: Read>(input: &mut JuteReader<R>, collector: &mut Collector) -> io::Re
     collector.sessions = read_sessions(input)?;
     read_nodes(input, |path, node| collector.found(&path, node))?;
     read_seal(input)?;
-    let (mut digest, mut reaches) = (None, 0);
+    let mut digest = None;
+    let mut reaches = 0;
     let mut rest = input.rest(2 * SEAL_BYTES + DIGEST_BYTES + ZXID_BYTES)?;
     // The parts that newer versions add, told apart by their lengths.
     if rest.len() >= DIGEST_BYTES + SEAL_BYTES {
         let part = take_sealed(input, &mut rest, DIGEST_BYTES)?;
         let mut part = JuteReader::new(&part[..]);
-        let (zxid, version, sum) = (part.long()?.cast_unsigned(), part.int()?, part.long()?.cast_unsigned());
+        let zxid = part.long()?.cast_unsigned();
+        let version = part.int()?;
+        let sum = part.long()?.cast_unsigned();
         // A server that applied nothing yet writes zeros.
         if zxid > 0 {
-            (digest, reaches) = (Some((zxid, Digest { version, sum })), zxid);
+            digest = Some((zxid, Digest { version, sum }));
+            reaches = zxid;
         }
     }
     if rest.len() == ZXID_BYTES + SEAL_BYTES {
@@ -137,6 +141,7 @@ fn take_sealed<R: Read>(before: &mut JuteReader<R>, rest: &mut Vec<u8>, length: 
         input.byte()?;
     }
     read_seal(&mut input)?;
-    (before.checksum, before.offset) = (input.checksum, before.offset + input.offset);
+    before.checksum = input.checksum;
+    before.offset += input.offset;
     Ok(part)
 }

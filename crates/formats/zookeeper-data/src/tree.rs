@@ -194,7 +194,8 @@ impl DataTree {
         let access = self.share(vec![AccessEntry::open()]);
         for path in BUILT_IN {
             if !self.nodes.contains_key(path) {
-                let (data, access) = (Some(Vec::new()), access.clone());
+                let data = Some(Vec::new());
+                let access = access.clone();
                 self.insert(path.to_owned(), Znode { data, access, numbers: ZnodeNumbers::default() });
             }
         }
@@ -317,7 +318,8 @@ impl DataTree {
                 self.change(stored(&path), |node| {
                     node.data = data;
                     node.numbers.version = version;
-                    (node.numbers.modified_zxid, node.numbers.modified_time) = (zxid, time);
+                    node.numbers.modified_zxid = zxid;
+                    node.numbers.modified_time = time;
                 });
             }
             Change::SetAccess { path, access, version } => {
@@ -361,7 +363,8 @@ impl DataTree {
                 false => numbers.children_created,
             });
             if counted > numbers.children_created {
-                (numbers.children_created, numbers.children_zxid) = (counted, zxid);
+                numbers.children_created = counted;
+                numbers.children_zxid = zxid;
             }
         })
     }

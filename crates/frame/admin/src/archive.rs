@@ -102,8 +102,8 @@ impl Content {
         let files = options.place.path().map(std::fs::read_dir).transpose()?.into_iter().flatten();
         // The member deletes expired files meanwhile.
         let sizes = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
-        let (bytes, spans) =
-            (sizes.fold(listed_bytes, u64::saturating_add), spans.into_iter().map(Span::from).collect());
+        let bytes = sizes.fold(listed_bytes, u64::saturating_add);
+        let spans = spans.into_iter().map(Span::from).collect();
         Ok(Content { bytes, spans, spans_left_out, ..Content::default() })
     }
 }
@@ -132,7 +132,8 @@ impl Listing {
             is_due
         });
         if is_due {
-            let (latest, began) = (Arc::clone(&self.0), (Instant::now(), time_format::now()));
+            let latest = Arc::clone(&self.0);
+            let began = (Instant::now(), time_format::now());
             // A runtime waits for its blocking threads at the shutdown, and this one may hang.
             let thread = std::thread::Builder::new().name("backup-list".to_owned()).spawn(move || {
                 node::lower_priority();
@@ -193,7 +194,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_folder_that_hangs_delays_no_answer_and_is_listed_once() {
-        let (listing, (release, released)) = (Listing::default(), std::sync::mpsc::channel());
+        let listing = Listing::default();
+        let (release, released) = std::sync::mpsc::channel();
         let hanging = move || Ok(Content { bytes: released.recv().unwrap(), ..Content::default() });
         assert_eq!(listing.get(Duration::ZERO, hanging).await, None);
         assert_eq!(listing.get(Duration::ZERO, || Ok(Content::default())).await, None);

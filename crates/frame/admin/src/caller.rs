@@ -47,7 +47,8 @@ pub(crate) struct Origin {
 
 /// Whether a client connects from the member's machine. A sidecar proxy connects from the loopback network to another address.
 pub(crate) fn is_local(client: IpAddr, own: IpAddr) -> bool {
-    let (client, own) = (client.to_canonical(), own.to_canonical());
+    let client = client.to_canonical();
+    let own = own.to_canonical();
     client == own || (client.is_loopback() && own.is_loopback())
 }
 
@@ -65,7 +66,8 @@ impl Admin {
 
     /// The same with the account that the request names. Without files of accounts, the header may be meant for a proxy.
     pub(crate) async fn authenticate(&self, origin: &Origin, headers: &HeaderMap) -> Result<Caller, Response> {
-        let (caller, accounts) = (self.caller(origin, headers), &self.access.accounts);
+        let caller = self.caller(origin, headers);
+        let accounts = &self.access.accounts;
         let Some((name, password)) = basic_credentials(headers).filter(|_| accounts.exist()) else { return Ok(caller) };
         if self.access.acceptor.is_some() && !origin.is_encrypted && !origin.is_local {
             caller

@@ -53,7 +53,8 @@ impl ClientsReport {
         };
         let mut clients = BTreeMap::new();
         for ProtocolOptions { id: protocol, scope, .. } in admin.all_protocols() {
-            let (connections, connections_refused) = (scope.connections.open() as u64, scope.connections.refused());
+            let connections = scope.connections.open() as u64;
+            let connections_refused = scope.connections.refused();
             let usage = Usage { connections, connections_refused, panics: scope.panic_count(), ..Usage::default() };
             clients.insert(scope.name, with_work(*protocol, with_memory(*protocol, usage)));
         }

@@ -61,7 +61,8 @@ pub(crate) enum Security {
 
 /// Serves until told to stop, and then until the requests under way are answered.
 pub(crate) async fn serve(listener: TcpListener, server: Server) {
-    let (server, mut connections) = (Arc::new(server), JoinSet::new());
+    let server = Arc::new(server);
+    let mut connections = JoinSet::new();
     let accept = async {
         loop {
             let Ok((socket, client)) = listener.accept().await else {
@@ -69,7 +70,8 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
                 continue;
             };
             while connections.try_join_next().is_some() {}
-            let (server, slot) = (Arc::clone(&server), Arc::new(server.admin.connections.take(client.ip()).await));
+            let server = Arc::clone(&server);
+            let slot = Arc::new(server.admin.connections.take(client.ip()).await);
             connections.spawn(async move {
                 if let Some(Err(error)) = slot.unless_evicted(server.serve(socket, client, &slot)).await {
                     if tls::certificate_refusal(&error).is_some() {

@@ -28,7 +28,8 @@ fn settings_in(read: impl Fn(&Path) -> Option<String>, controller: &str, name: &
             return None;
         }
         let mut fields = place.split(' ').skip(3);
-        let (root, mounted) = (fields.next()?, Path::new(fields.next()?));
+        let root = fields.next()?;
+        let mounted = Path::new(fields.next()?);
         let mut groups = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
         let (_, group) = groups.find(|(list, _)| if is_unified { list.is_empty() } else { has_controller(list) })?;
         // A container may see its group under the host's name, with only that group mounted.
@@ -101,7 +102,8 @@ mod tests {
             [("a/b/c/memory.max", "max"), ("a/b/memory.max", "900"), ("a/memory.max", "500"), ("z/memory.max", "1")];
         assert_eq!(limit("0::/a/b/c\n", "/", "cgroup2 cgroup2 rw", &files), Some(500));
         assert_eq!(limit("0::/\n", "/", "cgroup2 cgroup2 rw", &[("memory.max", "700")]), Some(700));
-        let (groups, system) = ("5:cpu:/z\n4:memory:/pod/a\n0::/\n", "cgroup cgroup rw,memory");
+        let groups = "5:cpu:/z\n4:memory:/pod/a\n0::/\n";
+        let system = "cgroup cgroup rw,memory";
         let none = ("pod/a/memory.limit_in_bytes", "9223372036854771712");
         assert_eq!(limit(groups, "/", system, &[none]), None);
         assert_eq!(limit(groups, "/", system, &[none, ("pod/memory.limit_in_bytes", "300")]), Some(300));

@@ -31,7 +31,8 @@ pub struct FindingReport {
 pub(crate) fn reports(status: &Status) -> Vec<FindingReport> {
     let report = |finding: &Finding| {
         let member = status.member(finding.member)?;
-        let (own, name) = (&status.name, &member.name);
+        let own = &status.name;
+        let name = &member.name;
         let (kind, subject) = match finding.kind {
             FindingKind::GetsNoEntries => (STALLED_LINKS, format!("{own} to {name}")),
             FindingKind::SendsNoRequests => (STALLED_LINKS, format!("{name} to {own}")),

@@ -149,7 +149,8 @@ impl Host {
     }
 
     fn report(&self, now: &Reading) -> HostReport {
-        let (measured, start) = (self.measured(), Reading::default());
+        let measured = self.measured();
+        let start = Reading::default();
         let before = measured.readings.front().filter(|_| measured.readings.len() == READINGS).unwrap_or(&start);
         let median = |(name, all): (&String, &Histogram)| {
             let recent = before.round_trips.get(name).map_or(*all, |before| all.since(before));
@@ -273,7 +274,8 @@ mod tests {
 
     #[test]
     fn cpu_time_becomes_cores() {
-        let (host, start) = (Host::new(HostOptions::default()), Instant::now());
+        let host = Host::new(HostOptions::default());
+        let start = Instant::now();
         let at = |milliseconds, used| Reading {
             cpu: Some((start + Duration::from_millis(milliseconds), Duration::from_millis(used))),
             ..Reading::default()

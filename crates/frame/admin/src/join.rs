@@ -116,7 +116,8 @@ async fn ask_all(
     let unlisted = leader.take().filter(|leader| !listed.contains(leader));
     let mut requests = JoinSet::new();
     for address in listed.iter().cloned().chain(unlisted) {
-        let (asked, credentials) = (asked.clone(), credentials.cloned());
+        let asked = asked.clone();
+        let credentials = credentials.cloned();
         requests.spawn(async move { (ask(&address, &asked, credentials.as_ref()).await, address) });
     }
     let mut reasons = BTreeMap::new();

@@ -284,7 +284,8 @@ pub async fn serve(
         mount: mount.clone(),
     };
     let router = routes::router(&Arc::new(shared));
-    let (mount, security) = (mount.map(|mount| (mount.pages(), mount)), connections::Security::Members);
+    let mount = mount.map(|mount| (mount.pages(), mount));
+    let security = connections::Security::Members;
     let sliding = activity::slide_window(Arc::clone(&admin));
     let measuring = host::measure(Arc::clone(&admin));
     tokio::select! {

@@ -21,7 +21,8 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let admin = &shared.admin;
     let Some(handle) = admin.handle.get() else { return starting(admin) };
     let view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
-    let (clients, memory) = (ClientsReport::of(admin, handle), MemoryReport::of(handle));
+    let clients = ClientsReport::of(admin, handle);
+    let memory = MemoryReport::of(handle);
     let lag_seconds = admin.report_of(handle).backup.map_or(0, |backup| backup.lag_milliseconds / 1000);
     let text = text(&handle.status(), (admin.open_files)(), lag_seconds, &clients, &memory, &view);
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()

@@ -55,7 +55,8 @@ pub async fn serve_mount(
     mount: Arc<dyn Mount>,
     shutdown: watch::Receiver<bool>,
 ) {
-    let (router, mount) = (mount.pages(), Some((mount.pages(), mount)));
+    let router = mount.pages();
+    let mount = Some((mount.pages(), mount));
     let server = Server { admin, router, mount, security: Security::Own(acceptor), stop: shutdown };
     connections::serve(listener, server).await;
 }

@@ -135,7 +135,8 @@ impl Preview {
             }
             Request::Change(change) => {
                 let mut after = quorum(&members.after(&change, learner_limit)?, status);
-                let (healthy, needed) = (after.count(Progress::has_caught_up) as u64, after.majority() as u64);
+                let healthy = after.count(Progress::has_caught_up) as u64;
+                let needed = after.majority() as u64;
                 let refusal = match change {
                     MembershipChange::Promote { id } if !progress(id).is_some_and(Progress::has_caught_up) => {
                         Some(Refused::NotCaughtUp(id))

@@ -63,7 +63,8 @@ mod tests {
 
     #[tokio::test]
     async fn all_who_ask_at_a_time_share_one_question() {
-        let (probe, asked) = (Probe::default(), Cell::new(0));
+        let probe = Probe::default();
+        let asked = Cell::new(0);
         let ask = |receiver: oneshot::Receiver<Result<(), Failure>>| {
             probe.ask(|| {
                 asked.set(asked.get() + 1);
@@ -73,7 +74,8 @@ mod tests {
         let failure = Failure::NotApplied(Reason::NoLeader);
         let told = failure.to_string();
         for (answer, told) in [(Ok(()), Ok(())), (Err(failure), Err(told))] {
-            let ((tell, first), (_unused, second)) = (oneshot::channel(), oneshot::channel());
+            let (tell, first) = oneshot::channel();
+            let (_unused, second) = oneshot::channel();
             asked.set(0);
             let answers = async { tokio::join!(ask(first), ask(second)) };
             let tell = async { tell.send(answer).expect("somebody asks") };

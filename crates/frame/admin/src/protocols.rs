@@ -170,7 +170,9 @@ impl ProtocolSlot {
         pages: Router,
         runtime: &Handle,
     ) -> Registration {
-        let (kinds, runtime, calls) = (view.kinds(), runtime.clone(), Arc::new(Semaphore::new(CALLS_MAX)));
+        let kinds = view.kinds();
+        let runtime = runtime.clone();
+        let calls = Arc::new(Semaphore::new(CALLS_MAX));
         let server = Server { kinds, view, pages, runtime, calls, summaries: Summaries::default() };
         *lock(&self.server) = Some(Arc::new(server));
         Registration(Arc::clone(self))

@@ -106,7 +106,8 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
 fn explanations(shared: &Shared) -> Router {
     shared.admin.slots.iter().fold(Router::new(), |all, slot| {
         let admin = Arc::clone(&shared.admin);
-        let (served, start) = (Arc::clone(slot), format!("{LOCAL_SENTENCE}{}: ", admin.member));
+        let served = Arc::clone(slot);
+        let start = format!("{LOCAL_SENTENCE}{}: ", admin.member);
         let explain_local =
             move |subject: &str| served.explain_local(subject).iter().map(|line| format!("{start}{line}")).collect();
         let route = frontend::why::route(slot.component, move || admin.handle.get().cloned(), explain_local);

@@ -64,7 +64,8 @@ impl Admin {
             false => handle.confirmed_view().await,
         };
         let view = view.map_err(|unconfirmed| format!("no backup: {unconfirmed}"))?;
-        let (revision, own) = (view.revision(), handle.status().id);
+        let revision = view.revision();
+        let own = handle.status().id;
         let (pieces, reader) = mpsc::channel(PIECES);
         let eviction = handle.slow_reader(Reading::Backup);
         tokio::task::spawn_blocking(move || {

@@ -42,7 +42,8 @@ impl Source {
 pub fn of_report(report: &Report) -> Vec<Source> {
     let source = |member: &MemberReport| {
         let admin = member.client.get(ADMIN)?.clone();
-        let (name, ensemble) = (member.name.clone(), Some(report.ensemble.clone()));
+        let name = member.name.clone();
+        let ensemble = Some(report.ensemble.clone());
         Some(Source { is_named: name == report.name, name, admin, ensemble, ..Source::default() })
     };
     report.members.iter().filter_map(source).collect()

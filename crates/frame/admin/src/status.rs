@@ -89,7 +89,8 @@ struct StatusPage {
 
 pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let Some(handle) = shared.admin.handle.get() else { return starting(&shared.admin) };
-    let (member, clients) = (shared.admin.report_of(handle), ClientsReport::of(&shared.admin, handle));
+    let member = shared.admin.report_of(handle);
+    let clients = ClientsReport::of(&shared.admin, handle);
     Json(StatusPage { member, clients }).into_response()
 }
 

@@ -135,7 +135,8 @@ mod tests {
             reuse_time: |took| if took.is_zero() { Duration::ZERO } else { Duration::from_secs(86_400) },
             ..Summaries::default()
         };
-        let (runtime, never) = (Handle::current(), Instant::now() + Duration::from_secs(86_400));
+        let runtime = Handle::current();
+        let never = Instant::now() + Duration::from_secs(86_400);
         for (number, shown) in [(1, 1), (2, 2), (3, 2)] {
             let slow = move || {
                 std::thread::sleep(Duration::from_millis(1));

@@ -124,7 +124,8 @@ pub fn note_replaced(data: &Path, newest: Replaced) -> anyhow::Result<()> {
     let mut list = replaced(data)?;
     list.retain(|earlier| earlier.cluster.ensemble_id != newest.cluster.ensemble_id);
     list.push(newest);
-    let (path, kept) = (data.join(REPLACES_FILE), &list[list.len().saturating_sub(REPLACED_MAX)..]);
+    let path = data.join(REPLACES_FILE);
+    let kept = &list[list.len().saturating_sub(REPLACED_MAX)..];
     write(&path, &kept, true).with_context(|| format!("cannot write {}", path.display()))
 }
 
@@ -307,7 +308,9 @@ fn ask_disconnected<T: DeserializeOwned + Send + 'static>(
     let is_connected =
         |address: &String| status.members.iter().any(|peer| peer.connected && peer.client.get(ADMIN) == Some(address));
     let ask = |(name, address): (&String, &String)| {
-        let (admin, name, address) = (Arc::clone(admin), name.clone(), address.clone());
+        let admin = Arc::clone(admin);
+        let name = name.clone();
+        let address = address.clone();
         async move { Some((name, admin.ask(&address, path).await.ok()?)) }
     };
     cluster.members.iter().filter(|(_, address)| !is_connected(address)).map(ask).collect()

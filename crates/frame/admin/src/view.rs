@@ -107,7 +107,8 @@ impl ViewReport {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
                 summary.problems.extend(crate::refusals::problems(member, protocol));
             }
-            let (name, title) = (slot.name().to_owned(), slot.component.title.to_owned());
+            let name = slot.name().to_owned();
+            let title = slot.component.title.to_owned();
             let connections = slot.scope.connections.open() as u64;
             protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });
         }

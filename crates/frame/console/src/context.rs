@@ -55,7 +55,8 @@ impl Context {
         let session = console.session(&client, &head);
         let proxy_user = console.proxy_user(&head);
         let language = Preferences::of(&query, &head.headers).language;
-        let (form, Parts { headers, method, .. }) = (Query::default(), head);
+        let form = Query::default();
+        let Parts { headers, method, .. } = head;
         Context { console, page, query, form, headers, method, language, client, session, proxy_user }
     }
 
@@ -239,8 +240,11 @@ impl Context {
     ) {
         let audit = self.audit(Kind::Admin).operation(action).subjects(protocol).subject(subject);
         audit.end(if outcome.is_ok() { Outcome::Ok } else { failure });
-        let (user, client) = (html::visible(self.users().join(", ")), self.client.address.ip());
-        let (action, protocol, subject) = (html::visible(action), protocol.map(html::visible), html::visible(subject));
+        let user = html::visible(self.users().join(", "));
+        let client = self.client.address.ip();
+        let action = html::visible(action);
+        let protocol = protocol.map(html::visible);
+        let subject = html::visible(subject);
         match outcome.map_err(|error| html::visible(error.to_string())) {
             Ok(()) => info!(user, %client, action, protocol, subject, "console change"),
             Err(error) => warn!(user, %client, action, protocol, subject, error, "console change failed"),

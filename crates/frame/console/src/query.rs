@@ -148,7 +148,8 @@ impl fmt::Display for Link {
         out.write_str(&self.page)?;
         for (number, (name, value)) in self.query.iter().enumerate() {
             let separator = if number == 0 { '?' } else { '&' };
-            let (name, value) = (percent_encode(name.as_bytes(), IN_NAMES), percent_encode(value, IN_VALUES));
+            let name = percent_encode(name.as_bytes(), IN_NAMES);
+            let value = percent_encode(value, IN_VALUES);
             write!(out, "{separator}{name}={value}")?;
         }
         Ok(())

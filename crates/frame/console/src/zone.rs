@@ -43,7 +43,8 @@ impl Zone {
 
     /// A time as a page shows it, with or without seconds, in milliseconds since 1970. An offset in the text wins.
     pub(crate) fn read(self, time: &str) -> Option<u64> {
-        let (time, offset) = (time.replacen(' ', "T", 1), self.offset());
+        let time = time.replacen(' ', "T", 1);
+        let offset = self.offset();
         let ends = [String::new(), offset.clone(), format!(":00{offset}")];
         ends.iter().find_map(|end| time_format::parse(&format!("{time}{end}")))
     }

@@ -113,7 +113,8 @@ impl ConnectionShare {
     /// The log line for a refused connection.
     #[must_use]
     pub fn refusal(&self, protocol: &str) -> String {
-        let (ConnectionBudget { limit, remedy, .. }, open) = (&self.budget, self.open());
+        let ConnectionBudget { limit, remedy, .. } = &self.budget;
+        let open = self.open();
         format!("too many connections: {protocol} has {open}, and the limit for all protocols is {limit}. {remedy}")
     }
 }

@@ -137,7 +137,8 @@ impl DecisionLog {
 
 /// A protocol's evidence, and behind it the facts that tell a silent client from a change of leader.
 fn with_expiry(evidence: &str, expiry: Expiry) -> String {
-    let (seconds, tenths) = (expiry.led_milliseconds / 1000, expiry.led_milliseconds % 1000 / 100);
+    let seconds = expiry.led_milliseconds / 1000;
+    let tenths = expiry.led_milliseconds % 1000 / 100;
     let renewals = if expiry.is_renewed { "at least one renewal" } else { "no renewal" };
     let separator = if evidence.is_empty() { "" } else { "; " };
     let facts = format!("{separator}the leader was elected {seconds}.{tenths} s earlier and received {renewals}");

@@ -144,11 +144,14 @@ impl FramedConnection {
     async fn fill(&mut self) -> io::Result<()> {
         let room = match &mut self.large {
             Large::Waiting(length, reserved) => {
-                let (length, charge) = (*length, reserved.await);
+                let length = *length;
+                let charge = reserved.await;
                 let mut whole = BytesMut::with_capacity(length.unwrap_or(0).max(self.input.len()));
                 whole.extend_from_slice(&self.input);
                 // The wait for memory is not the client's time.
-                (self.input, self.large, self.whole_at) = (whole, Large::Reading(length, charge), None);
+                self.input = whole;
+                self.large = Large::Reading(length, charge);
+                self.whole_at = None;
                 return Ok(());
             }
             Large::Reading(Some(length), _) => length.saturating_sub(self.input.len()).max(1),

@@ -45,7 +45,9 @@ impl Import {
     /// # Errors
     /// No temporary file can be made.
     pub fn new(tables: &[TableSpec], scratch: &Scratch) -> io::Result<Import> {
-        let (tables, leases, changes) = (tables.to_vec(), BTreeMap::new(), Sorter::new(scratch)?);
+        let tables = tables.to_vec();
+        let leases = BTreeMap::new();
+        let changes = Sorter::new(scratch)?;
         Ok(Import { tables, scratch: scratch.clone(), leases, changes, newest: 1 })
     }
 
@@ -121,7 +123,8 @@ impl Import {
             return Err(state::ImportError::Revision { newest, revision }.into());
         }
         let changes = changes.finish()?;
-        let (mut rows, mut detached) = (BTreeMap::new(), 0);
+        let mut rows = BTreeMap::new();
+        let mut detached = 0;
         each_row(&changes, |table, _, kind, content| {
             if kind == REFUSED {
                 return Err(ImportError::Refused(String::from_utf8_lossy(content).into_owned()));
@@ -238,8 +241,8 @@ mod tests {
     fn rows_become_the_snapshot_that_their_state_writes() {
         let (_folder, mut import) = begin();
         for change in 0..2000_u64 {
-            let (key, lease) =
-                (format!("key {}", change * 7 % 900), if change.is_multiple_of(3) { LEASE } else { LeaseId(9) });
+            let key = format!("key {}", change * 7 % 900);
+            let lease = if change.is_multiple_of(3) { LEASE } else { LeaseId(9) };
             let numbers = numbers(change + 1, change + 1, 1, lease);
             match change % 5 {
                 0 => import.delete(KEYS, key.as_bytes()).unwrap(),
@@ -248,7 +251,8 @@ mod tests {
         }
         import.put(OTHERS, b"setting", &[], numbers(5, 5, 1, LeaseId::NONE)).unwrap();
         let rows = import.finish(3000, 1_000).unwrap();
-        let (mut blocks, mut restore) = (Vec::new(), Restore::new(&TABLES));
+        let mut blocks = Vec::new();
+        let mut restore = Restore::new(&TABLES);
         let composed = rows.write(|block| {
             restore.push(block).unwrap();
             blocks.push(block.to_vec());

@@ -128,7 +128,8 @@ impl Incoming {
     #[must_use]
     pub fn new(listeners: Vec<Listener>, options: AcceptOptions) -> Incoming {
         let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES));
-        let (scope, refusal_lines) = (Scope::current(), LogThrottle::default());
+        let scope = Scope::current();
+        let refusal_lines = LogThrottle::default();
         if let Some(scope) = &scope {
             scope.paths.listen_on(listeners.iter().filter_map(|listener| listener.local_addr().ok()));
         }
@@ -212,7 +213,8 @@ impl Incoming {
     /// The connection, if there is a permit for it and nothing to wait for. First bytes and handshakes are awaited in tasks.
     fn admit(&mut self, port: &'static str, socket: TcpStream, client: SocketAddr) -> Option<Connection> {
         let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let (mut permit, id) = (self.permit(client)?, ConnectionId::next());
+        let mut permit = self.permit(client)?;
+        let id = ConnectionId::next();
         let connection = move |wire| {
             let meter = Meter::new(id.0, client);
             permit.meter = Some(Arc::clone(&meter));
@@ -233,7 +235,8 @@ impl Incoming {
             (TlsMode::Required(acceptor), _) => (Arc::clone(acceptor), true),
             (TlsMode::Optional(acceptor), _) => (Arc::clone(acceptor), false),
         };
-        let (handshake_timeout, permits) = (self.options.handshake_timeout, Arc::clone(&self.handshake_permits));
+        let handshake_timeout = self.options.handshake_timeout;
+        let permits = Arc::clone(&self.handshake_permits);
         self.handshakes.spawn(async move {
             if !has_first_byte(&socket, client, silence.unwrap_or(handshake_timeout)).await {
                 return None;
@@ -346,7 +349,8 @@ mod tests {
     const PORTS: [&str; 2] = ["first", "second"];
 
     async fn ports(options: AcceptOptions) -> (Incoming, Vec<SocketAddr>) {
-        let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
+        let mut addresses = Vec::new();
         for name in PORTS {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap());

@@ -151,7 +151,8 @@ mod tests {
         let limiter = ConnectionLimiter::new(ConnectionLimits { connections: 1, connections_per_address: 0 });
         let address = IpAddr::from([10, 0, 0, 1]);
         let permit = limiter.acquire(address).unwrap();
-        let (mut closed, late) = (std::pin::pin!(permit.closed()), permit.closed());
+        let mut closed = std::pin::pin!(permit.closed());
+        let late = permit.closed();
         let task = tokio::spawn(async move {
             let _permit = permit;
             std::future::pending::<()>().await;

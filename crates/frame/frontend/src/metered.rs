@@ -99,7 +99,8 @@ mod tests {
         let meter = Meter::new(1, ([127, 0, 0, 1], 1).into());
         let (wire, _client) = tokio::io::duplex(1);
         let (reader, writer) = tokio::io::split(wire);
-        let (first, second) = (meter.clone(), meter.clone());
+        let first = meter.clone();
+        let second = meter.clone();
         let read = tokio::spawn(async move { Metered { wire: reader, meter: &first }.read_u8().await.map(drop) });
         let write = tokio::spawn(async move { Metered { wire: writer, meter: &second }.write_all(b"ab").await });
         // The runtime has one thread, and runs the tasks in their order. So both wait when the first byte is counted.

@@ -73,7 +73,9 @@ fn check_declared(declared: &[(ProtocolId, &[TableSpec])]) -> Result<(), Conflic
     let groups = || declared.iter().filter_map(|(_, tables)| Some(tables.first()?.id.group()));
     let is_declared = |id| declared.iter().any(|(_, tables)| tables.iter().any(|table| table.id == id));
     let free = || (0..=u8::MAX).map(TableId).filter(|id| !is_reserved(*id) && !is_declared(*id));
-    let (mut seen_protocols, mut seen_groups, mut seen_tables) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut seen_protocols = BTreeSet::new();
+    let mut seen_groups = BTreeSet::new();
+    let mut seen_tables = BTreeSet::new();
     for &(protocol, tables) in declared {
         if RESERVED.contains(&protocol.0) || !seen_protocols.insert(protocol) {
             let is_free = |id: &ProtocolId| !RESERVED.contains(&id.0) && declared.iter().all(|(other, _)| other != id);
@@ -86,8 +88,8 @@ fn check_declared(declared: &[(ProtocolId, &[TableSpec])]) -> Result<(), Conflic
             return Err(Conflict::Group { table: first, free });
         }
         for &table in tables {
-            let (has_history, in_group) =
-                (table.history != History::Unversioned, free().find(|id| id.group() == group));
+            let has_history = table.history != History::Unversioned;
+            let in_group = free().find(|id| id.group() == group);
             if is_reserved(table.id) || !seen_tables.insert(table.id) {
                 return Err(Conflict::Table { table, free: in_group.or_else(|| free().find(|_| !has_history)) });
             }
@@ -110,7 +112,8 @@ mod tests {
     /// The error for a second protocol with these numbers, beside protocol 1 with table 0x10.
     fn error(protocol: u8, tables: &[(u8, History)]) -> Option<String> {
         let spec = |&(id, history): &(u8, History)| TableSpec { id: TableId(id), name: "t", history };
-        let (first, second) = ([spec(&(0x10, History::Kept))], tables.iter().map(spec).collect::<Vec<_>>());
+        let first = [spec(&(0x10, History::Kept))];
+        let second = tables.iter().map(spec).collect::<Vec<_>>();
         let checked = check_declared(&[(ProtocolId(1), &first), (ProtocolId(protocol), &second)]);
         checked.err().map(|conflict| conflict.to_string())
     }

@@ -151,7 +151,8 @@ mod tests {
         let serve = {
             let stopped = stopped.clone();
             move |mut connection: Connection| {
-                let (taken, stopped) = (taken.clone(), stopped.clone());
+                let taken = taken.clone();
+                let stopped = stopped.clone();
                 async move {
                     while let Ok(byte) = connection.read_u8().await {
                         taken.send(byte).unwrap();

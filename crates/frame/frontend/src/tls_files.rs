@@ -22,7 +22,8 @@ impl TlsFiles {
     /// What [`tls::Acceptor`] and [`tls::MutualTls`] need; `None` if no certificate is named.
     #[must_use]
     pub fn settings(&self, base: &Path) -> Option<tls::Settings> {
-        let (certificate, key) = (self.certificate.as_ref()?, self.key.as_ref()?);
+        let certificate = self.certificate.as_ref()?;
+        let key = self.key.as_ref()?;
         let clients = match (&self.client_authorities, self.client_optional) {
             (None, _) => ClientCertificates::Ignored,
             (Some(_), true) => ClientCertificates::Optional,

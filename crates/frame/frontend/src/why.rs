@@ -130,7 +130,8 @@ impl Route {
     }
 
     fn explain(&self, member: &Handle, current: Option<Arc<View>>, subject: &str) -> Response {
-        let (is_current, name) = (current.is_some(), self.component.name);
+        let is_current = current.is_some();
+        let name = self.component.name;
         let view = current.unwrap_or_else(|| member.view());
         let is_loading = |protocol| generation(&view, protocol).is_none();
         if is_loading(self.protocol) || self.shared.is_some_and(|(shared, _)| is_loading(shared)) {
@@ -169,7 +170,8 @@ impl Route {
 
     fn list(&self, state: &State) -> Explanation {
         let notable = |log: DecisionLog| log.newest(state, EXPLAINED_RECORDS, |decision| !decision.is_routine);
-        let (mut decisions, title) = (self.log.map(notable).unwrap_or_default(), self.component.title);
+        let mut decisions = self.log.map(notable).unwrap_or_default();
+        let title = self.component.title;
         if let Some((_, log)) = self.shared {
             decisions.extend(notable(log));
             decisions.sort_by_key(|decision| (decision.term, decision.unix_milliseconds));
@@ -184,7 +186,8 @@ impl Route {
 
     /// Sentences about the reasons why an explanation may be incomplete.
     fn notes(&self, member: &Handle, view: &View, is_current: bool, subject: &str) -> Vec<String> {
-        let (status, mut notes) = (member.status(), Vec::new());
+        let status = member.status();
+        let mut notes = Vec::new();
         if !is_current {
             notes.push(format!(
                 "This answer may be outdated: no leader confirmed the state of {} (log entry {}).",

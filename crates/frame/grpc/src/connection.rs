@@ -104,7 +104,8 @@ struct Task<H: Handler> {
 
 /// Serves a connection whose client began as HTTP/2 does, until it ends, or the member stops and all calls are answered.
 pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Handler, shutdown: Receiver<bool>) {
-    let (options, account) = (&server.settings, Arc::clone(handler.account()));
+    let options = &server.settings;
+    let account = Arc::clone(handler.account());
     let settings = Http2Settings {
         streams: options.max_streams_per_connection,
         initial_window: INITIAL_WINDOW,
@@ -139,7 +140,8 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         handler,
     };
     let mut stopped = pin!(wait_for_shutdown(shutdown.clone()));
-    let (mut is_stopping, mut is_first) = (false, true);
+    let mut is_stopping = false;
+    let mut is_first = true;
     let ended = poll_fn(|context| {
         // The future wakes this task, so it is polled again only when there is something to hear.
         let is_news = std::mem::take(&mut is_first) || shutdown.has_changed().unwrap_or(true);
@@ -284,8 +286,10 @@ impl<H: Handler> Task<H> {
         if read == 0 {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
-        (self.has_read, self.is_ping_sent) = (true, false);
-        let (before, mut has_event) = (self.input.len(), false);
+        self.has_read = true;
+        self.is_ping_sent = false;
+        let before = self.input.len();
+        let mut has_event = false;
         loop {
             match self.http2.read(&mut self.input) {
                 Ok(Some(event)) => {

@@ -74,7 +74,8 @@ mod tests {
     #[test]
     fn a_pending_source_is_polled_again_only_after_its_wake_up() {
         // Another gate stands for the task.
-        let (gate, task) = (Gate::default(), Gate::default());
+        let gate = Gate::default();
+        let task = Gate::default();
         let is_woken = || task.signal.is_open.swap(false, Ordering::AcqRel);
         let mut wakers = Vec::new();
         let mut polls_after = |result: Poll<()>| {

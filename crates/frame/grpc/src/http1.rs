@@ -49,13 +49,17 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         };
         return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
-    let (address, meter) = (socket.client(), Arc::clone(socket.meter()));
-    let (head_bytes, intake) = (handler.head_bytes(), Arc::new(Intake::default()));
+    let address = socket.client();
+    let meter = Arc::clone(socket.meter());
+    let head_bytes = handler.head_bytes();
+    let intake = Arc::new(Intake::default());
     socket.intake = (head_bytes > BUFFER_BYTES).then(|| Arc::clone(&intake));
     let answer = service_fn(|request: Request<Incoming>| {
         meter.count_requests(1);
         intake.begin_call();
-        let (response, meter, intake) = (handler.call(request.map(Body::new)), &meter, &intake);
+        let response = handler.call(request.map(Body::new));
+        let meter = &meter;
+        let intake = &intake;
         async move {
             let response = response.await;
             intake.is_in_call.store(false, Ordering::Relaxed);

@@ -65,7 +65,8 @@ impl Calls {
         let setting = [&INITIAL_WINDOW.to_be_bytes()[..], &LARGEST_WINDOW.to_be_bytes()].concat();
         put_frame(SETTINGS, 0, 0, &setting, output);
         put_frame(WINDOW_UPDATE, 0, 0, &(LARGEST_WINDOW - DEFAULT_WINDOW).to_be_bytes(), output);
-        (self.window, self.stream_window) = (DEFAULT_WINDOW as usize, DEFAULT_WINDOW as usize);
+        self.window = DEFAULT_WINDOW as usize;
+        self.stream_window = DEFAULT_WINDOW as usize;
     }
 
     /// Queues a call with one message. Without `ends` its stream stays open.
@@ -125,7 +126,8 @@ impl Calls {
         output: &mut Vec<u8>,
         mut judge: impl FnMut(Received<'_>) -> Option<SampleAnswer>,
     ) -> Option<SampleAnswer> {
-        let (mut taken, mut answer) = (0, None);
+        let mut taken = 0;
+        let mut answer = None;
         while answer.is_none()
             && let Some(&[high, middle, low]) = input[taken..].first_chunk()
             && let Some(frame) = input[taken..].get(..HEAD_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize)
@@ -146,7 +148,9 @@ impl Calls {
         judge: &mut impl FnMut(Received<'_>) -> Option<SampleAnswer>,
     ) -> Option<SampleAnswer> {
         frame.advance(3);
-        let (kind, flags, stream) = (frame.get_u8(), frame.get_u8(), frame.get_u32());
+        let kind = frame.get_u8();
+        let flags = frame.get_u8();
+        let stream = frame.get_u32();
         match kind {
             SETTINGS if flags & ACK == 0 => {
                 while let (Ok(setting), Ok(value)) = (frame.try_get_u16(), frame.try_get_u32()) {

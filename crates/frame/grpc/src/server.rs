@@ -95,7 +95,9 @@ pub async fn serve<H: Handler>(
     });
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
-        let (server, shutdown, handler) = (Arc::clone(&server), stopped.clone(), open(&connection));
+        let server = Arc::clone(&server);
+        let shutdown = stopped.clone();
+        let handler = open(&connection);
         let account = Arc::clone(handler.account());
         account.set_meter(&connection.meter);
         let socket = Socket::new(connection, &traffic, Arc::clone(&account));

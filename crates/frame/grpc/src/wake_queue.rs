@@ -148,8 +148,10 @@ mod tests {
 
     #[test]
     fn a_task_is_woken_once_for_all_that_happens_before_it_looks() {
-        let (queue, woken) = (Arc::new(WakeQueue::default()), Arc::new(Woken::default()));
-        let (task, wakers) = (Waker::from(Arc::clone(&woken)), [1, 3].map(|stream| CallWaker::new(stream, &queue)));
+        let queue = Arc::new(WakeQueue::default());
+        let woken = Arc::new(Woken::default());
+        let task = Waker::from(Arc::clone(&woken));
+        let wakers = [1, 3].map(|stream| CallWaker::new(stream, &queue));
         assert!(queue.take(&task).calls.is_empty());
         for alarm in wakers.iter().chain(&wakers) {
             alarm.wake_by_ref();
@@ -164,7 +166,8 @@ mod tests {
 
     #[test]
     fn a_wake_up_of_the_socket_is_told_once_and_apart_from_those_of_calls() {
-        let (queue, woken) = (WakeQueue::new(None), Arc::new(Woken::default()));
+        let queue = WakeQueue::new(None);
+        let woken = Arc::new(Woken::default());
         let task = Waker::from(Arc::clone(&woken));
         queue.take(&task);
         CallWaker::new(1, &queue).wake();
@@ -176,7 +179,8 @@ mod tests {
 
     #[test]
     fn small_pieces_that_are_taken_wake_nobody() {
-        let (queue, woken) = (WakeQueue::default(), Arc::new(Woken::default()));
+        let queue = WakeQueue::default();
+        let woken = Arc::new(Woken::default());
         let task = Waker::from(Arc::clone(&woken));
         queue.take(&task);
         queue.note_taken(1, TAKEN_QUIETLY);

@@ -72,7 +72,8 @@ async fn collect(
     if expected > limit {
         return Err(too_large(expected));
     }
-    let (mut bytes, mut reserved) = (Vec::new(), None);
+    let mut bytes = Vec::new();
+    let mut reserved = None;
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
         let frame = frame.map_err(|error| BodyError::Broken(format!("cannot read the request's body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };

@@ -314,7 +314,8 @@ impl Http2Connection {
             return Err(size_error("the length of SETTINGS is wrong"));
         }
         for mut setting in content.chunks(6) {
-            let (name, value) = (setting.get_u16(), setting.get_u32());
+            let name = setting.get_u16();
+            let value = setting.get_u32();
             match name {
                 frame::INITIAL_WINDOW_SIZE if value > MAX => return Err(window_error(value)),
                 frame::INITIAL_WINDOW_SIZE => self.stream_window = i64::from(value),

@@ -55,7 +55,8 @@ pub enum ErrorCode {
 /// Writes what stands before a frame's content.
 pub(crate) fn put_head(output: &mut BytesMut, length: usize, kind: u8, flags: u8, stream: u32) {
     let length = u32::try_from(length).expect("the content of a frame is short");
-    let ([_, high, middle, low], [a, b, c, d]) = (length.to_be_bytes(), stream.to_be_bytes());
+    let [_, high, middle, low] = length.to_be_bytes();
+    let [a, b, c, d] = stream.to_be_bytes();
     output.extend_from_slice(&[high, middle, low, kind, flags, a, b, c, d]);
 }
 
@@ -67,7 +68,9 @@ pub(crate) fn put_number(output: &mut BytesMut, kind: u8, stream: u32, number: u
 
 /// Writes a head, in several frames if it is long.
 pub(crate) fn put_block(output: &mut BytesMut, stream: u32, flags: u8, block: &[u8]) {
-    let (mut kind, mut flags, mut rest) = (HEADERS, flags, block);
+    let mut kind = HEADERS;
+    let mut flags = flags;
+    let mut rest = block;
     loop {
         let (content, behind) = rest.split_at(rest.len().min(PAYLOAD_MAX));
         let end = if behind.is_empty() { END_HEADERS } else { 0 };
@@ -76,6 +79,8 @@ pub(crate) fn put_block(output: &mut BytesMut, stream: u32, flags: u8, block: &[
         if behind.is_empty() {
             return;
         }
-        (kind, flags, rest) = (CONTINUATION, 0, behind);
+        kind = CONTINUATION;
+        flags = 0;
+        rest = behind;
     }
 }

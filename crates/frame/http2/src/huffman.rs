@@ -46,7 +46,8 @@ pub(crate) fn decode(coded: &[u8]) -> Option<Vec<u8>> {
     let mut text = Vec::with_capacity(coded.len() * 8 / 5);
     let mut rest = coded.iter();
     // Bits that were read and belong to no letter yet, at the lower end.
-    let (mut bits, mut count) = (0_u64, 0_u32);
+    let mut bits = 0_u64;
+    let mut count = 0_u32;
     loop {
         while count < WINDOW
             && let Some(byte) = rest.next()

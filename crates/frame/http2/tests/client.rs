@@ -166,7 +166,8 @@ fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8> {
 /// The events of a client that sends this, in pieces of this length.
 fn heard(sent: &[u8], piece: usize) -> (Vec<Http2Event>, Option<ErrorCode>) {
     let mut connection = Http2Connection::new(SETTINGS);
-    let (mut input, mut events) = (BytesMut::new(), Vec::new());
+    let mut input = BytesMut::new();
+    let mut events = Vec::new();
     for piece in sent.chunks(piece.max(1)) {
         input.extend_from_slice(piece);
         loop {
@@ -325,7 +326,8 @@ fn beyond_the_limit_calls_that_wait_for_the_server_make_the_client_wait() {
 
 #[test]
 fn frames_on_closed_streams_are_errors_once_the_client_knows() {
-    let (data, head) = (frame(0, 1, 1, b"a"), frame(1, 5, 1, REQUEST));
+    let data = frame(0, 1, 1, b"a");
+    let head = frame(1, 5, 1, REQUEST);
     for (late, expected) in [(data, reset(1, ErrorCode::StreamClosed)), (head, go_away(1, ErrorCode::StreamClosed))] {
         let late = [late];
         let mut answered = Greeted::new();

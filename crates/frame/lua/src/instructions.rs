@@ -88,7 +88,8 @@ impl Machine<'_> {
     }
 
     fn call_above_mark(&mut self, results: Results) -> Result<(), Error> {
-        let (start, frame) = (self.pop_mark(), self.frame());
+        let start = self.pop_mark();
+        let frame = self.frame();
         let is_returned = results == Results::All && matches!(frame.prototype.code[frame.next].0, Instruction::Return);
         // No other value stands before it in the `return`.
         if is_returned && self.marks.last() == Some(&(start - 1)) {
@@ -211,7 +212,8 @@ impl Machine<'_> {
 
     fn arithmetic(&mut self, operator: Arithmetic) -> Result<Value, Error> {
         let (left, right) = self.pop_two();
-        let (left, right) = (self.operand(left)?, self.operand(right)?);
+        let left = self.operand(left)?;
+        let right = self.operand(right)?;
         Ok(Value::Number(match operator {
             Arithmetic::Add => left + right,
             Arithmetic::Subtract => left - right,
@@ -239,7 +241,8 @@ impl Machine<'_> {
         match (left, right) {
             (Value::Number(left), Value::Number(right)) => Ok(left.partial_cmp(&right)),
             (Value::String(left), Value::String(right)) => {
-                let (left, right) = (self.heap.bytes(left), self.heap.bytes(right));
+                let left = self.heap.bytes(left);
+                let right = self.heap.bytes(right);
                 self.heap.charge_bytes(left.len().min(right.len()))?;
                 Ok(Some(left.cmp(&right)))
             }

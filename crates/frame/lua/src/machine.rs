@@ -106,7 +106,8 @@ impl<'a> Machine<'a> {
         if self.callbacks > CALLBACKS_MAX {
             return Err(Refusal::Depth { of: "calls from pcall, sort and gsub", limit: CALLBACKS_MAX }.into());
         }
-        let (height, frames) = (self.stack.len(), self.frames.len());
+        let height = self.stack.len();
+        let frames = self.frames.len();
         self.stack.push(function);
         self.push_all(arguments, Results::All)?;
         self.callbacks += 1;
@@ -123,7 +124,9 @@ impl<'a> Machine<'a> {
         function: Value,
         arguments: &[Value],
     ) -> Result<Result<Vec<Value>, Value>, Refusal> {
-        let (height, marks, frames) = (self.stack.len(), self.marks.len(), self.frames.len());
+        let height = self.stack.len();
+        let marks = self.marks.len();
+        let frames = self.frames.len();
         let error = match self.call(function, arguments) {
             Ok(results) => return Ok(Ok(results)),
             Err(error) => self.error_value(error)?,
@@ -301,13 +304,15 @@ impl<'a> Machine<'a> {
     /// The line at which a function is. Level 1 is the running function, and level 2 its caller. A library function that calls
     /// back is a level without a line, and so is a function that a tail call has replaced.
     fn line(&self, level: usize) -> Option<usize> {
-        let (mut above, mut callbacks) = (level.checked_sub(1)?, self.callbacks);
+        let mut above = level.checked_sub(1)?;
+        let mut callbacks = self.callbacks;
         for frame in self.frames.iter().rev() {
             above = above.checked_sub(callbacks - frame.callbacks)?;
             if above == 0 {
                 return Some(frame.line());
             }
-            (above, callbacks) = (above.checked_sub(1 + frame.tail_calls)?, frame.callbacks);
+            above = above.checked_sub(1 + frame.tail_calls)?;
+            callbacks = frame.callbacks;
         }
         None
     }

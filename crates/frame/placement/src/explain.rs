@@ -91,7 +91,8 @@ impl Inquiry<'_> {
     }
 
     fn note(&self, replica: &Replica) -> Option<String> {
-        let (planner, name) = (self.planner, self.name(replica.node));
+        let planner = self.planner;
+        let name = self.name(replica.node);
         if let NodeState::Absent { since_milliseconds } = planner.node(replica.node).state {
             let absence = self.now_milliseconds.saturating_sub(since_milliseconds);
             let outlook = match planner.rules.delay_milliseconds {
@@ -131,7 +132,8 @@ impl Inquiry<'_> {
 
     /// Sentences on what holds back a hand-over for balance.
     fn hand_over_notes(&self) -> Vec<String> {
-        let (planner, shard) = (self.planner, self.shard);
+        let planner = self.planner;
+        let shard = self.shard;
         if !planner.rules.balances_primaries() || self.staying.len() < 2 || shard.is_starting {
             return Vec::new();
         }
@@ -165,7 +167,8 @@ impl Inquiry<'_> {
 
     /// The reason for which a running replica may not stay.
     fn violation(&self, replica: &Replica) -> Option<Cause> {
-        let (planner, id) = (self.planner, replica.node);
+        let planner = self.planner;
+        let id = replica.node;
         let rules = &planner.rules;
         if !planner.is_running(replica) {
             return None;
@@ -188,7 +191,8 @@ impl Inquiry<'_> {
         let is_short = self.staying.len() < usize::from(self.shard.wanted);
         if let Some((verdict, advice)) = self.obstacle() {
             explanation.needs_node = is_short;
-            (explanation.verdict, explanation.advice) = (verdict.to_owned(), advice);
+            explanation.verdict = verdict.to_owned();
+            explanation.advice = advice;
             return;
         }
         let need = if self.planner.running_primary(self.shard).is_none() {
@@ -226,7 +230,8 @@ impl Inquiry<'_> {
 
     /// The verdict and advice for a shard that no new replica helps now.
     fn obstacle(&self) -> Option<(&'static str, Option<String>)> {
-        let (planner, shard) = (self.planner, self.shard);
+        let planner = self.planner;
+        let shard = self.shard;
         if shard.is_frozen {
             Some(("The shard gets no step now: a change is under way, or it is excluded", None))
         } else if shard.wanted == 0 {
@@ -294,7 +299,9 @@ impl Inquiry<'_> {
     }
 
     fn answer(&self, node: NodeId, need: Need) -> (Answer, Option<Decider>) {
-        let (planner, shard, rules) = (self.planner, self.shard, &self.planner.rules);
+        let planner = self.planner;
+        let shard = self.shard;
+        let rules = &self.planner.rules;
         let is_enabled = match need {
             Need::Primary => rules.allows_start(shard),
             Need::Replica | Need::Move(_) => rules.allows_copies(),
@@ -325,7 +332,9 @@ impl Inquiry<'_> {
     }
 
     fn reason(&self, decider: Decider, id: NodeId, need: Need) -> String {
-        let (planner, rules, node) = (self.planner, &self.planner.rules, self.planner.node(id));
+        let planner = self.planner;
+        let rules = &self.planner.rules;
+        let node = self.planner.node(id);
         let limit = self.limit(need);
         match decider {
             Decider::SameShard => "it has a replica of this shard".to_owned(),
@@ -387,8 +396,10 @@ impl Inquiry<'_> {
     }
 
     fn disk_reason(&self, id: NodeId) -> String {
-        let (rules, disk) = (&self.planner.rules, self.planner.node(id).disk.unwrap_or_default());
-        let (mark, key) = (rules.disk_low_percent, "disk_low");
+        let rules = &self.planner.rules;
+        let disk = self.planner.node(id).disk.unwrap_or_default();
+        let mark = rules.disk_low_percent;
+        let key = "disk_low";
         let (mark, key) =
             if rules.disk_high_percent < mark { (rules.disk_high_percent, "disk_high") } else { (mark, key) };
         let percent = |bytes: u128| (bytes * 100).div_ceil(disk.total_bytes.max(1).into());
@@ -405,7 +416,8 @@ impl Inquiry<'_> {
 
     /// The changes of which one gives the replica a node.
     fn advice(&self, need: Need) -> String {
-        let (planner, rules) = (self.planner, &self.planner.rules);
+        let planner = self.planner;
+        let rules = &self.planner.rules;
         let refused_by =
             |decider| planner.nodes().map(|(id, _)| id).filter(move |&id| self.answer(id, need).1 == Some(decider));
         if refused_by(Decider::Enable).next().is_some() {

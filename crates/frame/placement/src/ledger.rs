@@ -80,7 +80,8 @@ impl Planner {
     fn count(&mut self, position: u32, sign: Sign) {
         let entry = &self.shards[position as usize];
         let shard = &entry.shard;
-        let (is_moving, has_source) = (shard.is_moving(), !self.has_no_source(shard));
+        let is_moving = shard.is_moving();
+        let has_source = !self.has_no_source(shard);
         let running = shard.replicas.iter().filter(|replica| self.is_running(replica)).count();
         let leaving = shard.replicas.iter().filter(|replica| is_moving && replica.is_leaving).count();
         let copies = entry.plan.as_ref().map_or(0, |plan| plan.pending_moves(shard).count());

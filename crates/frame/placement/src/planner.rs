@@ -123,7 +123,8 @@ impl Planner {
             self.withdraw(position);
             self.shards[position as usize].plan = None;
         }
-        (self.rules, self.explains_dry_run) = (rules, false);
+        self.rules = rules;
+        self.explains_dry_run = false;
         positions.for_each(|position| self.enter(position));
         self.freshness = Freshness::Stale;
     }
@@ -318,7 +319,8 @@ impl Planner {
     }
 
     fn effect_of_shard(&self, entry: &ShardEntry, new: &Shard) -> Freshness {
-        let (old, plan) = (&entry.shard, entry.plan.as_deref());
+        let old = &entry.shard;
+        let plan = entry.plan.as_deref();
         // A failed write takes a step back, so planned nodes may come and go in both directions.
         let is_planned = |node| plan.is_some_and(|plan| plan.adds(node) || plan.removal(node).is_some());
         let is_expected = |replica: &Replica| match old.replica(replica.node) {
@@ -332,7 +334,8 @@ impl Planner {
         };
         let mut removed = old.replicas.iter().filter(|replica| !new.has(replica.node));
         let has_thawed = old.is_frozen && !new.is_frozen;
-        let (sought_start, seeks_start) = (self.seeks_fresh_start(old), self.seeks_fresh_start(new));
+        let sought_start = self.seeks_fresh_start(old);
+        let seeks_start = self.seeks_fresh_start(new);
         if (old.wanted, &old.pin, &old.avoided) != (new.wanted, &new.pin, &new.avoided)
             || seeks_start && (!sought_start || has_thawed)
             || !new.replicas.iter().all(is_expected)

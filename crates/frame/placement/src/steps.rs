@@ -54,7 +54,8 @@ impl Planner {
     fn start_steps(&mut self, limit: usize) -> Vec<Step> {
         let mut heads: BinaryHeap<_> =
             self.queue.heads().filter(|&(_, lane)| self.is_open(lane)).map(Reverse).collect();
-        let (mut steps, mut positions) = (Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut positions = Vec::new();
         while steps.len() < limit
             && let Some(Reverse((ticket, lane))) = heads.pop()
         {
@@ -84,7 +85,8 @@ impl Planner {
             self.freshness = Freshness::Stale;
             return None;
         }
-        let (step, shard) = (Step { shard: entry.id, action, cause }, applied(entry.shard.clone(), action));
+        let step = Step { shard: entry.id, action, cause };
+        let shard = applied(entry.shard.clone(), action);
         self.withdraw(position);
         self.replace_shard(position, shard);
         self.count_in(position);
@@ -141,7 +143,8 @@ impl Planner {
 
     /// The shard's next step, regardless of throttles.
     fn next_step(&self, entry: &ShardEntry) -> Option<(Action, Cause)> {
-        let (shard, plan) = (&entry.shard, entry.plan.as_deref());
+        let shard = &entry.shard;
+        let plan = entry.plan.as_deref();
         if shard.is_frozen || shard.wanted == 0 {
             return None;
         }

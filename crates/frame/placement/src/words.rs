@@ -48,7 +48,8 @@ impl Planner {
 
     /// A cause as a clause, for example that of a [`Move`](crate::Move).
     pub fn describe(&self, cause: Cause) -> String {
-        let (word, zone_word) = (self.rules.node_word, self.rules.zone_word);
+        let word = self.rules.node_word;
+        let zone_word = self.rules.zone_word;
         let name = |id| format!("{word} {}", self.node(id).name);
         match cause {
             Cause::NewShard => "the shard is new".to_owned(),

@@ -61,7 +61,8 @@ pub fn explain(state: &State, subject: &str) -> Result<Explanation, UnknownSubje
 }
 
 fn explain_service(state: &State, name: &ServiceName) -> Result<Explanation, UnknownSubject> {
-    let (own, of_instances) = (service_subject(name), format!("instance/{name}/"));
+    let own = service_subject(name);
+    let of_instances = format!("instance/{name}/");
     let decisions = DECISIONS.newest(state, EXPLAINED_RECORDS, |decision| {
         decision.subject == own
             || address_subject(decision).strip_prefix(&of_instances).is_some_and(|rest| !rest.contains('/'))
@@ -75,7 +76,8 @@ fn explain_service(state: &State, name: &ServiceName) -> Result<Explanation, Unk
     let all = read::instances(state, name);
     let unhealthy = all.iter().filter(|listed| !listed.instance.healthy).count();
     let disabled = all.iter().filter(|listed| !listed.instance.enabled).count();
-    let (kind, count) = (kind(service.persistent), all.len());
+    let kind = kind(service.persistent);
+    let count = all.len();
     let summary =
         format!("Service {name} is {kind}. Instances: {count}, unhealthy: {unhealthy}, disabled: {disabled}.");
     let mut explanation = Explanation::new(summary, decisions);
@@ -124,7 +126,8 @@ fn publication(listed: &Listed) -> String {
         Publisher::Renewals => "lives by Eureka's renewals".to_owned(),
         Publisher::Persistent => "is persistent".to_owned(),
     };
-    let (client, cluster) = (&listed.client, &listed.instance.address.cluster);
+    let client = &listed.client;
+    let cluster = &listed.instance.address.cluster;
     let condition = if listed.is_superseded { "superseded by a later connection" } else { condition(listed) };
     format!("The registration by {client} in cluster {cluster} {life}, and is {condition}.")
 }

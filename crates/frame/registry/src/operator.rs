@@ -57,7 +57,8 @@ impl Holds {
 
     /// Any member that serves the protocol and has a leader can carry it out.
     async fn order(self, members: Arc<dyn AdminClient>) -> CommandResult {
-        let (mut failures, mut may_have_ended) = (Vec::new(), false);
+        let mut failures = Vec::new();
+        let mut may_have_ended = false;
         for member in members.members() {
             match members.request(&member, self.path, Some("{}".to_owned())).await {
                 Ok(count) if count == "0" && may_have_ended => {

@@ -180,7 +180,8 @@ pub fn service_page(
 /// Visits the rows of a service, but decodes none.
 #[must_use]
 pub fn version(state: &State, name: &ServiceName) -> Version {
-    let (prefix, mut version) = (name.key(), Version::default());
+    let prefix = name.key();
+    let mut version = Version::default();
     for table in TABLES {
         let mut rows = state.prefix(table, &prefix);
         while let Some((_, row)) = rows.next() {
@@ -199,7 +200,8 @@ pub fn superseded_session(state: &State, key: &[u8]) -> Option<SessionId> {
 /// The session and the service of each superseded publication. It visits all instances.
 #[must_use]
 pub fn all_superseded(state: &State) -> Vec<(SessionId, ServiceName)> {
-    let (mut rows, mut found) = (state.prefix(INSTANCES, &[]), Vec::new());
+    let mut rows = state.prefix(INSTANCES, &[]);
+    let mut found = Vec::new();
     while let Some((key, row)) = rows.next() {
         found.extend(is_superseded(row).then(|| (split_instance_key(key).1, service_of(key))));
     }
@@ -238,7 +240,8 @@ pub(crate) fn merge(mut all: Vec<Listed>) -> Vec<Listed> {
     if all.iter().any(is_renewed) {
         let endpoint = |listed: &Listed| (listed.instance.address.ip.clone(), listed.instance.address.port);
         all.chunk_by_mut(|one, next| {
-            let (one, next) = (&one.instance.address, &next.instance.address);
+            let one = &one.instance.address;
+            let next = &next.instance.address;
             one.port == next.port && one.ip == next.ip
         })
         .for_each(spread_withdrawal);
@@ -312,7 +315,8 @@ pub fn select(state: &State, name: &ServiceName, clusters: &[&str], healthy_only
 /// The publications of a session, sorted by service and address.
 #[must_use]
 pub fn session_instances(state: &State, session: SessionId) -> Vec<(ServiceName, Listed)> {
-    let (mut rows, mut found) = (state.lease_rows(session.lease()), Vec::new());
+    let mut rows = state.lease_rows(session.lease());
+    let mut found = Vec::new();
     while let Some((table, key)) = rows.next() {
         if let Some(row) = state.get(table, key).filter(|_| table == INSTANCES) {
             found.push((service_of(key), Listed::of(state, key, row)));

@@ -233,7 +233,8 @@ pub(crate) fn count_publications(state: &State, prefix: &[u8]) -> usize {
 ///
 /// It visits rows only while the rest could exceed the limit.
 pub(crate) fn has_more_instances(state: &State, prefix: &[u8], limit: u64) -> bool {
-    let (mut most, mut rows) = (count_publications(state, prefix) as u64, state.prefix(INSTANCES, prefix));
+    let mut most = count_publications(state, prefix) as u64;
+    let mut rows = state.prefix(INSTANCES, prefix);
     let mut previous = Vec::new();
     while most > limit {
         let Some((key, _)) = rows.next() else { return true };

@@ -39,7 +39,8 @@ pub fn unknown_command(words: &[Bytes]) -> Value {
 /// A command such as `CLIENT` has no such subcommand.
 #[must_use]
 pub fn unknown_subcommand(command: &str, subcommand: &[u8]) -> Value {
-    let (subcommand, command) = (printable(subcommand), command.to_ascii_uppercase());
+    let subcommand = printable(subcommand);
+    let command = command.to_ascii_uppercase();
     Value::Error(format!("ERR unknown subcommand '{subcommand}'. Try {command} HELP."))
 }
 

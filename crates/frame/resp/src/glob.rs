@@ -3,21 +3,26 @@
 /// Whether the whole text fits the pattern. It takes at most `pattern.len()` steps for each byte of the text.
 #[must_use]
 pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
-    let (mut pattern, mut text) = (pattern, text);
+    let mut pattern = pattern;
+    let mut text = text;
     // Only the last star ever needs to take more: it can take whatever an earlier one would.
     let mut behind_star: Option<(&[u8], &[u8])> = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
-            (pattern, behind_star) = (rest, Some((rest, text)));
+            pattern = rest;
+            behind_star = Some((rest, text));
             continue;
         }
         let [byte, later @ ..] = text else { return pattern.is_empty() };
         if let Some(rest) = match_byte(pattern, *byte) {
-            (pattern, text) = (rest, later);
+            pattern = rest;
+            text = later;
             continue;
         }
         let Some((rest, [_, later @ ..])) = behind_star else { return false };
-        (pattern, text, behind_star) = (rest, later, Some((rest, later)));
+        pattern = rest;
+        text = later;
+        behind_star = Some((rest, later));
     }
 }
 

@@ -9,7 +9,8 @@ use crate::ProtocolError;
 /// # Errors
 /// A quote is not closed, or does not end its word.
 pub fn words(line: &[u8]) -> Result<Vec<Bytes>, ProtocolError> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_ascii());
+    let mut words = Vec::new();
+    let mut rest = line.trim_ascii();
     while !rest.is_empty() {
         let mut word = Vec::new();
         while let [byte, later @ ..] = rest {

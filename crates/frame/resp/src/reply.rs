@@ -65,13 +65,16 @@ impl ReplyReader {
                 b'+' | b'-' | b':' | b'_' | b',' | b'#' | b'(' => (0, 0),
                 _ => return Err(unknown_type(kind)),
             };
-            (self.position, self.missing) = (end.saturating_add(bytes), (self.missing - 1).saturating_add(values));
+            self.position = end.saturating_add(bytes);
+            self.missing = (self.missing - 1).saturating_add(values);
             self.check_size(self.position.saturating_add(self.missing))?;
         }
         let Some(bytes) = self.buffer.get(..self.position) else { return Ok(None) };
         let value = Value::from_bytes(bytes)?;
         self.buffer.advance(self.position);
-        (self.position, self.searched, self.missing) = (0, 0, 1);
+        self.position = 0;
+        self.searched = 0;
+        self.missing = 1;
         Ok(Some(value))
     }
 

@@ -106,7 +106,8 @@ impl Scanner {
             let Some((count, bytes)) = head(input, "invalid multibulk length")? else { return Ok(false) };
             // Redis skips an array with a negative length.
             self.words = usize::try_from(count).unwrap_or(0);
-            (self.position, self.missing) = (bytes, self.words);
+            self.position = bytes;
+            self.missing = self.words;
         }
         while self.missing > 0 {
             let Some(rest @ [kind, ..]) = input.get(self.position..) else { break };

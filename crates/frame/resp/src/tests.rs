@@ -24,7 +24,9 @@ fn written(value: &Value, version: Version) -> String {
 
 /// The commands of a stream that arrives in pieces of this size.
 fn commands(stream: &[u8], piece: usize, limit: usize) -> Result<Vec<Vec<Bytes>>, Unreadable> {
-    let (mut scanner, mut input, mut all) = (Scanner::default(), Vec::new(), Vec::new());
+    let mut scanner = Scanner::default();
+    let mut input = Vec::new();
+    let mut all = Vec::new();
     for bytes in stream.chunks(piece) {
         input.extend_from_slice(bytes);
         loop {
@@ -40,7 +42,8 @@ fn commands(stream: &[u8], piece: usize, limit: usize) -> Result<Vec<Vec<Bytes>>
 }
 
 fn replies(stream: &[u8], piece: usize, limit: usize) -> Result<Vec<Value>, String> {
-    let (mut reader, mut all) = (ReplyReader::new(limit), Vec::new());
+    let mut reader = ReplyReader::new(limit);
+    let mut all = Vec::new();
     for bytes in stream.chunks(piece) {
         reader.extend(bytes);
         while let Some(value) = reader.take().map_err(|error| error.to_string())? {

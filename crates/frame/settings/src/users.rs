@@ -86,7 +86,8 @@ fn trimmed(text: &str) -> &str {
 fn split(line: &str) -> Result<(&str, &str), &'static str> {
     let invalid = "is invalid: use `user:password`";
     let (name, password) = line.split_once(':').ok_or(invalid)?;
-    let (name, password) = (trimmed(name), trimmed(password));
+    let name = trimmed(name);
+    let password = trimmed(password);
     if [name, password].iter().any(|part| part.starts_with(['“', '”', '„', '‘', '’', '«'])) {
         return Err("has typographic quotes: use straight ones, or none");
     }

@@ -295,7 +295,8 @@ mod tests {
     fn a_reader_that_knows_no_allowance_reads_the_same_request() {
         let request = pb::LeaseRevokeRequest { id: 9 };
         for caller in [Caller::anonymous(), Caller { user: "alice".to_owned(), generation: 3, revision: 0 }] {
-            let (plain, allowing) = (encode(&caller, &request), encode_allowing(&caller, &request, 5000));
+            let plain = encode(&caller, &request);
+            let allowing = encode_allowing(&caller, &request, 5000);
             assert_eq!(Request::decode(&allowing), Request::decode(&plain));
             assert_eq!([&plain, &allowing].map(|bytes| allowed_reply_bytes(bytes)), [usize::MAX, 5000]);
             assert_eq!(encoded_len(&caller, &request), plain.len());
@@ -304,9 +305,11 @@ mod tests {
 
     #[test]
     fn a_reader_that_knows_no_address_reads_the_same_request() {
-        let (request, address) = (pb::LeaseRevokeRequest { id: 9 }, "[::1]:5000".parse().unwrap());
+        let request = pb::LeaseRevokeRequest { id: 9 };
+        let address = "[::1]:5000".parse().unwrap();
         for caller in [Caller::anonymous(), Caller { user: "alice".to_owned(), generation: 3, revision: 0 }] {
-            let (plain, addressed) = (encode(&caller, &request), encode_from(&caller, &request, address));
+            let plain = encode(&caller, &request);
+            let addressed = encode_from(&caller, &request, address);
             assert_eq!(Request::decode(&addressed), Request::decode(&plain));
             assert_eq!([&plain, &addressed].map(|bytes| client_address(bytes)), [None, Some(address)]);
             assert_eq!(allowed_reply_bytes(&addressed), usize::MAX);

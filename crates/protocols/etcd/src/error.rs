@@ -281,7 +281,8 @@ pub(crate) fn unconfirmed(code: Code, why: &node::Unconfirmed) -> Status {
 pub(crate) fn too_long(status: &Status, max_request_bytes: usize) -> Option<Status> {
     let (_, sizes) = status.message().split_once("decoded message length too large: ")?;
     let mut sizes = sizes.split(|letter: char| !letter.is_ascii_digit()).filter(|digits| !digits.is_empty());
-    let (found, limit) = (sizes.next().unwrap_or("?"), sizes.next().unwrap_or("?"));
+    let found = sizes.next().unwrap_or("?");
+    let limit = sizes.next().unwrap_or("?");
     let status = Status::resource_exhausted(format!("grpc: received message larger than max ({found} vs. {limit})"));
     Some(naming_limit(status, "etcd.max_request_bytes", max_request_bytes as u64))
 }

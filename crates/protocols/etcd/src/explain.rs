@@ -60,10 +60,12 @@ pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, Unkno
         return Ok(explain_alarm(state, kind.ok_or(UnknownSubject::Invalid)?));
     }
     let id = parse_lease(subject.strip_prefix("lease/").unwrap_or(subject)).ok_or(UnknownSubject::Invalid)?;
-    let (name, decisions) = (lease_name(id), DECISIONS.about(state, &lease_subject(id)));
+    let name = lease_name(id);
+    let decisions = DECISIONS.about(state, &lease_subject(id));
     let summary = match state.lease(id).filter(|lease| lease.owner == PROTOCOL.0) {
         Some(lease) if lease.ttl_milliseconds > 0 => {
-            let (ttl, keys) = (lease.ttl_milliseconds / 1000, describe_keys(state, id));
+            let ttl = lease.ttl_milliseconds / 1000;
+            let keys = describe_keys(state, id);
             let earlier = if decisions.is_empty() { "" } else { " An earlier lease with this ID has ended." };
             let mut explanation =
                 Explanation::new(format!("Lease {name} is alive: TTL {ttl} s, with {keys}.{earlier}"), decisions);
@@ -78,7 +80,8 @@ pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, Unkno
 }
 
 fn explain_alarm(state: &State, kind: AlarmType) -> Explanation {
-    let (name, is_active) = (kind.as_str_name(), alarms::is_activated(state, kind));
+    let name = kind.as_str_name();
+    let is_active = alarms::is_activated(state, kind);
     let summary = match kind {
         _ if is_active => format!("The alarm {name} is active until `etcdctl alarm disarm`."),
         AlarmType::Nospace => {

@@ -45,7 +45,8 @@ impl SampleClient for Client {
         match sample {
             Sample::Opening => self.calls.open(output),
             Sample::Write { key, bytes } => {
-                let (key, value) = (key.to_owned().into(), sample_value(self.requests, bytes).into());
+                let key = key.to_owned().into();
+                let value = sample_value(self.requests, bytes).into();
                 self.calls.call(PUT, &PutRequest { key, value, ..PutRequest::default() }.encode_to_vec(), true);
             }
             Sample::Read { key, .. } => {

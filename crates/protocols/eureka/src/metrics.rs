@@ -87,7 +87,8 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
         page.line("eureka_instances", &label("status", status.name()), instances);
     }
     write_requests(&shared.counters, page);
-    let (lists, traffic) = (shared.lists.figures(), &shared.traffic);
+    let lists = shared.lists.figures();
+    let traffic = &shared.traffic;
     page.gauge("eureka_list_cache_bytes", "Memory of the cached lists.", lists.cache_bytes);
     page.counter("eureka_renderings_total", "Renderings for lists that were not in the cache.", lists.renderings);
     page.counter("eureka_rendered_instances_total", "Instances in these renderings.", lists.rendered_instances);

@@ -12,7 +12,9 @@ use crate::serve::Shared;
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
-        let (view, scope, limit) = (self.member.view(), &self.scope, self.settings.listener.connections);
+        let view = self.member.view();
+        let scope = &self.scope;
+        let limit = self.settings.listener.connections;
         let (services, _) = registry::service_page(&view, &scope.namespace, &scope.group, 0, 0);
         let is_full = limit > 0 && self.member.connection_count(PROTOCOL) >= limit;
         let full = CONNECTION_LIMIT.warning();

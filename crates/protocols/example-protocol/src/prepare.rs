@@ -60,7 +60,8 @@ impl Protocol for Counter {
         let name = state.lease_rows(lease).next().map(|(_, key)| String::from_utf8_lossy(key).into_owned());
         if let (Some(name), Some(granted)) = (name, state.lease(lease)) {
             let evidence = format!("TTL {} ms, total {}", granted.ttl_milliseconds, tables::counter(state, &name).0);
-            let (action, cause) = ("expired", "no renew within the TTL");
+            let action = "expired";
+            let cause = "no renew within the TTL";
             let decision = Decision { subject: &name, action, cause, evidence: &evidence, is_routine: false };
             DECISIONS.record(context, transaction, decision);
         }

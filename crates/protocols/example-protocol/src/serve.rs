@@ -80,8 +80,8 @@ struct Client {
 impl Client {
     /// Charges the memory for one line before it reads any. A protocol with large requests charges each one once it knows the length.
     async fn run(shared: Arc<Shared>, connection: Connection) -> Result<(), Closed> {
-        let (member, line_bytes) =
-            (shared.member.client(PROTOCOL, &connection.meter), shared.settings.listener.max_request_bytes);
+        let member = shared.member.client(PROTOCOL, &connection.meter);
+        let line_bytes = shared.settings.listener.max_request_bytes;
         let framed =
             FramedConnection::new(connection, member.share().clone(), "counter", shared.settings.receive_timeout);
         let mut client = Client { framed, shared, mailbox: member.mailbox(), member, watched: Vec::new() };
@@ -131,7 +131,8 @@ impl Client {
         let words: Vec<&str> = line.split_whitespace().take(4).collect();
         let invalid = |number: &str| Ok(format!("error: invalid number {number}: use a whole number of 64 bits"));
         let Connection { id, port, .. } = self.framed.connection;
-        let (password, meter) = (&self.shared.password, &self.framed.connection.meter);
+        let password = &self.shared.password;
+        let meter = &self.framed.connection.meter;
         let answered = match words[..] {
             ["auth", user, sent] if password.log_in(meter, user.as_bytes(), sent.as_bytes()).await => {
                 return Ok("ok".to_owned());

@@ -132,7 +132,8 @@ impl Command {
         match self {
             Command::Request { principal, host, key, version, body, read_offset, options } => {
                 out.push(0);
-                let (principal, host) = (principal.clone(), host.clone());
+                let principal = principal.clone();
+                let host = host.clone();
                 let asked = RequestFields {
                     principal,
                     host,
@@ -197,7 +198,8 @@ impl Command {
                 Command::Begin { leader, voters, cluster_id, first_users }
             }
             kind @ (2 | 6) => {
-                let (broker, epoch) = (i32::read(input, 0)?, i64::read(input, 0)?);
+                let broker = i32::read(input, 0)?;
+                let epoch = i64::read(input, 0)?;
                 let evidence = match kind {
                     6 => Some(String::read(input, 0)?),
                     _ if u8::read(input, 0)? == PORTS_REFUSED => None,

@@ -123,7 +123,9 @@ fn explain_partition(tables: Tables<'_>, partition: &PartitionRecord, name: &str
 
 /// The newest changes of a partition, oldest first, and the time of its creation. That is 0 if the search ends before it.
 fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEvent>, u64) {
-    let (mut changes, mut created, mut searched) = (Vec::new(), 0, 0);
+    let mut changes = Vec::new();
+    let mut created = 0;
+    let mut searched = 0;
     // Both records about a partition begin with these fields. A batch without them is not decoded.
     let fields = [&partition.partition_id.to_be_bytes()[..], partition.topic_id.as_bytes()].concat();
     let finder = Finder::new(&fields);
@@ -150,7 +152,8 @@ fn reassignment(tables: Tables<'_>, partition: &PartitionRecord) -> Option<Strin
     if let Some(Move { from, to, cause, .. }) = tables.move_of(partition) {
         return Some(format!("A replica moves from broker {from} to broker {to}. Cause: {cause}."));
     }
-    let (adding, removing) = (&partition.adding_replicas, &partition.removing_replicas);
+    let adding = &partition.adding_replicas;
+    let removing = &partition.removing_replicas;
     (!adding.is_empty() || !removing.is_empty()).then(|| {
         format!("A client reassigns it. New replicas: {}. Leaving replicas: {}.", list(adding), list(removing))
     })

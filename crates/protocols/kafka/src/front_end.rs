@@ -116,7 +116,8 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
 /// The lines of a broker's properties that make the ensemble its controllers, and how its folder is formatted.
 fn example(ensemble: &Ensemble<'_>) -> String {
     let settings: &Settings = ensemble.settings.values();
-    let (listener, addresses) = (&settings.listener_name, ensemble.addresses);
+    let listener = &settings.listener_name;
+    let addresses = ensemble.addresses;
     let (security, authentication) =
         match (settings.listener.tls_policy() != frontend::TlsPolicy::Off, settings.has_sasl()) {
             (false, false) => ("PLAINTEXT", String::new()),

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn directory_ids_differ_and_are_none_of_the_reserved_ones() {
-        let (one, other) = (directory_id("production", 3001), directory_id("production", 3002));
+        let one = directory_id("production", 3001);
+        let other = directory_id("production", 3002);
         assert_ne!(one, other);
         assert!(one.as_u128() > 100, "Kafka reserves the lowest IDs");
     }

@@ -12,7 +12,9 @@ use crate::tables::{TOPICS, Tables};
 pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool) {
     let brokers = tables.brokers();
     let fenced = brokers.iter().filter(|broker| broker.fenced).count();
-    let (mut partitions, mut offline, mut misled) = (0, 0, 0);
+    let mut partitions = 0;
+    let mut offline = 0;
+    let mut misled = 0;
     for partition in tables.partitions_under(&[]) {
         partitions += 1;
         offline += usize::from(partition.leader == NO_LEADER);

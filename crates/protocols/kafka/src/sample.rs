@@ -61,7 +61,8 @@ impl SampleClient for Client {
 
     fn login(&self) -> Option<SampleLogin> {
         let request = |password: &str| {
-            let (mut client, mut output) = (Client::default(), Vec::new());
+            let mut client = Client::default();
+            let mut output = Vec::new();
             client.put(
                 ApiKey::SaslHandshake,
                 1,

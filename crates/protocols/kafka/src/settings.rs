@@ -84,8 +84,10 @@ settings::section! {
 impl BrokerClientSettings {
     /// A sentence for each key that has no effect without another one.
     pub(crate) fn check(&self) -> Vec<String> {
-        let (listener, authorities) = (("listener", &self.listener), ("tls_authorities", &self.tls_authorities));
-        let (certificate, key) = (("tls_certificate", &self.tls_certificate), ("tls_key", &self.tls_key));
+        let listener = ("listener", &self.listener);
+        let authorities = ("tls_authorities", &self.tls_authorities);
+        let certificate = ("tls_certificate", &self.tls_certificate);
+        let key = ("tls_key", &self.tls_key);
         let user = ("sasl_user_file", &self.sasl_user_file);
         let needs = [
             (authorities, listener),

@@ -86,9 +86,11 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
     let mut offline = OFFLINE_PARTITIONS.critical();
     let mut under_replicated = UNDER_REPLICATED_PARTITIONS.warning();
     let mut fenced = FENCED_BROKERS.warning();
-    let (mut under_min, is_below_min) = (UNDER_MIN_ISR_PARTITIONS.critical(), below_min_in_sync(tables, rules));
+    let mut under_min = UNDER_MIN_ISR_PARTITIONS.critical();
+    let is_below_min = below_min_in_sync(tables, rules);
     let brokers: BTreeMap<_, _> = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
-    let (mut without_directory, mut missed) = (BTreeSet::new(), BTreeSet::new());
+    let mut without_directory = BTreeSet::new();
+    let mut missed = BTreeSet::new();
     for partition in tables.partitions_under(&[]) {
         let name =
             || format!("{}-{}", tables.topic_name(partition.topic_id).unwrap_or_default(), partition.partition_id);
@@ -145,7 +147,8 @@ fn with_health(summary: Summary, tables: Tables<'_>, shared: &Shared) -> Summary
 
 /// Adds the number of moves while there are any, and the problems that only the active controller sees.
 pub(crate) fn with_balancing(mut summary: Summary, tables: Tables<'_>, observed: &Observed) -> Summary {
-    let (mut stalled, mut without_sizes) = (STALLED_MOVES.warning().local(), BROKERS_WITHOUT_SIZES.warning().local());
+    let mut stalled = STALLED_MOVES.warning().local();
+    let mut without_sizes = BROKERS_WITHOUT_SIZES.warning().local();
     let moves: Vec<_> = moves_under_way(tables).collect();
     for moving in moves.iter().filter(|one| observed.sizes.is_stalled(one.topic_id, one.partition, one.to)) {
         stalled.add(|| moving.name());

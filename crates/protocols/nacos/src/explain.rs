@@ -64,7 +64,8 @@ fn config_key(subject: &str) -> Option<ConfigKey> {
 
 fn of_config(state: &State, key: &ConfigKey) -> Result<Explanation, UnknownSubject> {
     let subject = key.subject();
-    let (name, decisions) = (subject.trim_start_matches("config/"), DECISIONS.about(state, &subject));
+    let name = subject.trim_start_matches("config/");
+    let decisions = DECISIONS.about(state, &subject);
     let mut variants = configs::checksums(state, key).variants;
     variants.retain(|checksum| !checksum.variant.is_empty());
     let summary = match configs::config(state, key, &Variant::Formal) {
@@ -83,7 +84,8 @@ fn of_config(state: &State, key: &ConfigKey) -> Result<Explanation, UnknownSubje
 }
 
 fn of_lock(state: &State, subject: &str, key: &str) -> Result<Explanation, UnknownSubject> {
-    let (decisions, name) = (DECISIONS.about(state, subject), printable(key));
+    let decisions = DECISIONS.about(state, subject);
+    let name = printable(key);
     let summary = match locks::get(state, key) {
         Some((lock, _)) => format!(
             "Lock {name} is held by the client {} at {}, for {} ms, with the fencing token {}.",

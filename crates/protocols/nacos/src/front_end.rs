@@ -95,8 +95,8 @@ fn example(ensemble: &Ensemble<'_>) -> String {
 
 fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     let Settings { listener, auth, .. } = section.values();
-    let (has_file, has_administrator) =
-        (auth.admin_password_file.is_some(), state.map(crate::tables::accounts::has_administrator));
+    let has_file = auth.admin_password_file.is_some();
+    let has_administrator = state.map(crate::tables::accounts::has_administrator);
     let rights = "read and change all configurations, services and users";
     vec![match (auth.authentication, has_administrator) {
         _ if listener.demands_certificates() => Exposure::CERTIFICATE,

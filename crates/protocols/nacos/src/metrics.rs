@@ -180,7 +180,9 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
 
 /// Nacos has one gauge for all of its figures, also for those that only rise.
 fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
-    let (view, status, counters) = (shared.member.view(), shared.member.status(), &shared.counters);
+    let view = shared.member.view();
+    let status = shared.member.status();
+    let counters = &shared.counters;
     let counts = registry::counts(&view);
     let waiting: usize = shared.sessions.all().iter().map(|session| session.waiting_pushes()).sum();
     let acknowledged = count(&counters.pushes).saturating_sub(count(&counters.failed_pushes));

@@ -15,7 +15,8 @@ use crate::tables::{CONFIGS, NAMESPACES};
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
         let view = self.member.view();
-        let (counts, limit) = (registry::counts(&view), self.settings.listener.connections);
+        let counts = registry::counts(&view);
+        let limit = self.settings.listener.connections;
         let full = CONNECTION_LIMIT.warning();
         let mut tokens = self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning());
         // `conclave status` offers `conclave why` for a subject, and that explains no address.

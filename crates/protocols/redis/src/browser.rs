@@ -89,7 +89,8 @@ impl Browser for RedisBrowser {
     }
 
     fn list_all(&self, kind: &str, query: &Query) -> Listing {
-        let (view, mut scan) = (self.member.view(), Scan::new(query));
+        let view = self.member.view();
+        let mut scan = Scan::new(query);
         if kind == SCRIPTS.name {
             scan.table(&view, tables::SCRIPTS, None, script_row);
             return scan.finish_of(view.len(tables::SCRIPTS));
@@ -152,7 +153,8 @@ impl RedisBrowser {
     async fn replace(&self, table: TableId, name: &[u8], value: Option<Bytes>, expected: &str) -> BrowseResult<()> {
         let conflict = || BrowseError::new(BrowseErrorKind::Conflict, "a client has changed or renewed the key");
         let (database, key) = Database::of_row(table, name).ok_or_else(|| BrowseError::not_found("database"))?;
-        let (key, view) = (Bytes::copy_from_slice(key), newest_state(&self.member).await?);
+        let key = Bytes::copy_from_slice(key);
+        let view = newest_state(&self.member).await?;
         let stored = view.get(table, name).filter(|row| row.modified().to_string() == expected);
         let is_string = matches!(tables::Entry::header_of(stored.ok_or_else(conflict)?).data, Data::String(_));
         let words = match value {

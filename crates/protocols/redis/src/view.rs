@@ -13,7 +13,8 @@ use crate::tables::{Entry, PROTOCOL, SCRIPTS, key_count};
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
-        let (view, limit) = (self.member.view(), self.settings.listener.connections);
+        let view = self.member.view();
+        let limit = self.settings.listener.connections;
         let is_full = limit > 0 && self.server.client_count() >= limit;
         Summary::default()
             .figure("keys", key_count(&view))

@@ -58,7 +58,8 @@ pub(crate) fn explain(state: &State, subject: &str) -> Result<Explanation, Unkno
 }
 
 fn of_set(state: &State, name: &str) -> Option<Explanation> {
-    let (decisions, action) = (DECISIONS.about(state, name), left_routes(name));
+    let decisions = DECISIONS.about(state, name);
+    let action = left_routes(name);
     let departures = DECISIONS.newest(state, DEPARTURES_MAX, |decision| decision.action == action);
     let Some(set) = tables::replica_set(state, name) else {
         let mut decisions = [decisions, departures].concat();
@@ -115,7 +116,9 @@ fn route(state: &State, name: &str) -> String {
     let with_role = |is_master: bool| {
         list(brokers.iter().filter(|(id, _)| (*id == MASTER) == is_master).map(|(_, broker)| &broker.address))
     };
-    let (master, slaves, topics) = (with_role(true), with_role(false), tables::topic_count(state, name));
+    let master = with_role(true);
+    let slaves = with_role(false);
+    let topics = tables::topic_count(state, name);
     format!("Routes of broker set {name}: master {master}; slaves {slaves}; topics {topics}.")
 }
 

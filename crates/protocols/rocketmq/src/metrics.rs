@@ -21,7 +21,8 @@ pub(crate) struct Counters {
 /// Writes all metrics.
 pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     let view = shared.member.view();
-    let (sets, replicas) = (tables::sets(&view), tables::replica_sets(&view));
+    let sets = tables::sets(&view);
+    let replicas = tables::replica_sets(&view);
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     page.counter(
         "rocketmq_requests_total",

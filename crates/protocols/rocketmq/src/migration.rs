@@ -131,7 +131,8 @@ impl<'a> MovedReplica<'a> {
     /// Whether the other's longer log may be that of a deposed master. A broker notes no new epoch after one without messages, so two
     /// masters can write different messages under one epoch.
     fn may_have_deposed(&self, other: &MovedReplica<'_>) -> bool {
-        let (own, theirs) = (self.position, other.position);
+        let own = self.position;
+        let theirs = other.position;
         let is_longer = theirs.epoch == own.epoch && theirs.offset > own.offset && own.offset > 0;
         is_longer && other.role != Role::Slave && (self.was_in_sync, other.was_in_sync) == (Some(true), Some(false))
     }
@@ -142,7 +143,9 @@ impl<'a> MovedReplica<'a> {
 
     /// Why this replica cannot be the master of that one; none if it can.
     fn conflict(&self, other: &MovedReplica<'_>) -> Option<String> {
-        let (id, own, theirs) = (self.id, self.position, other.position);
+        let id = self.id;
+        let own = self.position;
+        let theirs = other.position;
         // A slave's heartbeat may be later than its master's.
         let follows = self.role == Role::Master && other.role == Role::Slave && theirs.epoch <= own.epoch;
         // Epochs and messages are in separate files. After the loss of either, only the lengths of the logs can be compared.

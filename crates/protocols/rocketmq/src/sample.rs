@@ -38,7 +38,8 @@ impl SampleClient for Client {
             Sample::Read { key, .. } => (GET_KV_CONFIG, key, 0),
             Sample::Oversized => return output.put_u32(1 << 30),
         };
-        let (opaque, value) = (self.requests, sample_value(self.requests, bytes));
+        let opaque = self.requests;
+        let value = sample_value(self.requests, bytes);
         let fields = format!(r#"{{"namespace":"{key}","key":"sample","value":"{value}"}}"#);
         let mut frame = Vec::new();
         put_with_length(format!(r#"{{"code":{code},"opaque":{opaque},"extFields":{fields}}}"#).as_bytes(), &mut frame);

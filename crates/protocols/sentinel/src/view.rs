@@ -31,8 +31,9 @@ impl ProtocolView for Shared {
         ];
         let mut held = HELD_SERVERS.warning();
         let mut second_masters = SECOND_MASTERS.critical().local();
-        let (mut replicas, mut errors, mut unheard) =
-            (0, SERVER_ERRORS.warning().local(), UNHEARD_SETS.warning().local());
+        let mut replicas = 0;
+        let mut errors = SERVER_ERRORS.warning().local();
+        let mut unheard = UNHEARD_SETS.warning().local();
         for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
             replicas += topology.replicas.len();
             for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {

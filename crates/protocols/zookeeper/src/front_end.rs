@@ -211,7 +211,8 @@ impl OpenedFrontEnd for OpenPorts {
         let address = listeners.first().and_then(|listener| listener.local_addr().ok());
         let address = address.expect("the program opens a port at least, and an open port has an address");
         let service = ZooKeeperService::new(member, self.options, address);
-        let (view, pages) = (service.view(), pages::pages(&service.reports()));
+        let view = service.view();
+        let pages = pages::pages(&service.reports());
         Ok(Serving { work: Box::pin(service.serve(listeners, shutdown)), view, pages })
     }
 }

@@ -42,7 +42,8 @@ impl SampleClient for Client {
 
     fn login(&self) -> Option<SampleLogin> {
         let request = |password: &str| {
-            let (mut output, mut record) = (Vec::new(), Vec::new());
+            let mut output = Vec::new();
+            let mut record = Vec::new();
             Client::default().send(Sample::Opening, &mut output);
             // The xid of `auth`, its number, and a type without meaning.
             for number in [-4, 100, 0] {

@@ -53,12 +53,15 @@ impl ProtocolView for ZooKeeperView {
 
 fn reached_quotas(state: &State) -> u64 {
     let mut rows = state.range(QUOTAS, Bound::Unbounded, Bound::Unbounded);
-    let (mut reached, mut checked, mut bytes) = (0, 0, 0);
+    let mut reached = 0;
+    let mut checked = 0;
+    let mut bytes = 0;
     while checked < CHECKED_QUOTAS_MAX
         && bytes < CHECKED_PATH_BYTES_MAX
         && let Some((key, _)) = rows.next()
     {
-        (checked, bytes) = (checked + 1, bytes + key.len());
+        checked += 1;
+        bytes += key.len();
         reached += u64::from(Tree(state).has_reached_quota(&String::from_utf8_lossy(key)));
     }
     reached

@@ -60,7 +60,8 @@ fn headline(name: &str, status: Option<&Status>) -> String {
     let Some(Status { health, settled, counts, .. }) = status else {
         return format!("{name} has no status: the leader has not examined its spec.");
     };
-    let (shards, workers) = (counted(counts.shards, "shard"), counted(counts.workers, "worker"));
+    let shards = counted(counts.shards, "shard");
+    let workers = counted(counts.workers, "worker");
     format!("{name} is {health} and {}settled, with {shards} on {workers}.", if *settled { "" } else { "not " })
 }
 
@@ -115,7 +116,8 @@ fn progress(counts: &Counts) -> impl Iterator<Item = String> {
 /// A shard without a primary, or else one with the fewest replicas in sync.
 fn worst_shard(state: &State, group: &str) -> Option<String> {
     let prefix = Key::Shard("").path(group);
-    let (mut worst, mut left) = (None::<((bool, usize), String)>, READ_KEYS);
+    let mut worst = None::<((bool, usize), String)>;
+    let mut left = READ_KEYS;
     let _ = local::range(state, prefix.as_bytes(), b"", |key, row| {
         if let (Some((_, Key::Shard(name))), Some(shard)) = (Key::parse(key), decode::<Shard>(row.value())) {
             let rank = (shard.primary.is_some(), shard.in_sync.len());
@@ -134,7 +136,8 @@ fn shard(state: &State, group: &str, name: &str, now: u64) -> Result<Vec<String>
     /// Held while a large group is in memory, so that concurrent questions do not multiply it.
     static LOADING: Mutex<()> = Mutex::new(());
 
-    let (spec, unknown) = (accepted(state, group), || UnknownSubject::NotFound(format!("shard {name} of {group}")));
+    let spec = accepted(state, group);
+    let unknown = || UnknownSubject::NotFound(format!("shard {name} of {group}"));
     if !spec.as_ref().is_some_and(|spec| spec.has_shard(name)) && store::get(state, group, Key::Shard(name)).is_none() {
         return Err(unknown());
     }

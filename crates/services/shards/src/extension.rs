@@ -22,7 +22,8 @@ pub(crate) fn split(spec: &str) -> (String, Option<String>) {
 /// The accepted spec, from the value and the `mod_revision` of each key. It skips the fields of a newer release.
 pub(crate) fn join(accepted: (&[u8], u64), extension: Option<(&[u8], u64)>) -> Vec<u8> {
     let joined = extension.filter(|(_, revision)| *revision == accepted.1).and_then(|(extension, _)| {
-        let (mut object, mut extension) = (json::object(accepted.0).ok()?, json::object(extension).ok()?);
+        let mut object = json::object(accepted.0).ok()?;
+        let mut extension = json::object(extension).ok()?;
         object.extend(FIELDS.iter().filter_map(|field| extension.remove_entry(*field)));
         Some(values::encode(&object).into_bytes())
     });

@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn every_key_is_read_as_it_is_written() {
-        let (worker, shard) = ("a.1", "my-orders-7");
+        let worker = "a.1";
+        let shard = "my-orders-7";
         let pairs =
             [Key::Assignment { worker, shard }, Key::Report { worker, shard }, Key::Retry, Key::Evicted(worker)];
         for key in [Key::Spec, Key::Accepted, Key::Status, Key::Worker(worker), Key::Shard(shard)].iter().chain(&pairs)

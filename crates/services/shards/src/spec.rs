@@ -155,7 +155,8 @@ impl Spec {
             let count = self.replica_count();
             return Err(format!("`shards` times `replicas` is {count}, and the limit is {MAX_REPLICAS} for a group"));
         }
-        let (low, high) = (self.rules.disk_low_percent, self.rules.disk_high_percent);
+        let low = self.rules.disk_low_percent;
+        let high = self.rules.disk_high_percent;
         if low > high {
             let Rules { disk_low_percent, disk_high_percent, .. } = Rules::default();
             return Err(format!(
@@ -291,7 +292,8 @@ fn timeout(field: &Field<'_>) -> Result<u64, String> {
 /// Reads a time such as `90s`, or `1m30s` as Go prints it.
 fn milliseconds(field: &Field<'_>) -> Result<u64, String> {
     let read = |text: &str| {
-        let (mut rest, mut sum) = (text.trim(), None);
+        let mut rest = text.trim();
+        let mut sum = None;
         if rest == "0" {
             return Some(0);
         }

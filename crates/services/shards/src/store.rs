@@ -126,7 +126,8 @@ pub fn group_names_from<'a>(state: &'a State, start: &[u8]) -> impl Iterator<Ite
 
 /// A key with its row, as a group takes it.
 pub fn key_value<'a>(key: &'a [u8], row: &'a Row) -> KeyValue<'a> {
-    let (create_revision, mod_revision) = (row.created(), row.modified());
+    let create_revision = row.created();
+    let mod_revision = row.modified();
     KeyValue { key, value: row.value(), create_revision, mod_revision, has_lease: row.lease() != LeaseId::NONE }
 }
 

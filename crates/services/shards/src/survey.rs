@@ -88,7 +88,8 @@ impl<'a> Survey<'a> {
     pub(crate) fn moves(&self, shard: &Shard) -> Vec<GridMove> {
         let cause = || Some(shard.cause.clone()).filter(|cause| !cause.is_empty());
         if shard.releasing.is_some() {
-            let (from, to) = (shard.releasing.clone(), shard.successor.clone());
+            let from = shard.releasing.clone();
+            let to = shard.successor.clone();
             return vec![GridMove { from, to, is_hand_over: true, cause: cause() }];
         }
         if self.lacks_primary(shard) {

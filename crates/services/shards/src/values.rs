@@ -77,7 +77,8 @@ impl Worker {
             Ok(object) => object,
             Err(error) => return (self.clone(), Some(error)),
         };
-        let (mut worker, mut error) = (Worker::default(), None);
+        let mut worker = Worker::default();
+        let mut error = None;
         for field in json::fields(&object) {
             let refusal = match field.name() {
                 "zone" => set_field(&mut worker.zone, field.text(), &self.zone),

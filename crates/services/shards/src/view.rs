@@ -204,7 +204,8 @@ mod tests {
         ] {
             let mut state = State::new(etcd::FRONT_END.default_protocol().tables());
             let mut transaction = state.begin(0);
-            let (spec, status) = (r#"{"shards":{"s":1},"stateful":true}"#, r#"{"health":"green"}"#);
+            let spec = r#"{"shards":{"s":1},"stateful":true}"#;
+            let status = r#"{"health":"green"}"#;
             for (key, value) in [("accepted", spec), ("status", status), ("shards/s-0", shard), (key, value)] {
                 let key = crate::keys::prefix("a") + key;
                 transaction.put(etcd::KEYS, key.as_bytes(), value.as_bytes(), state::LeaseId::NONE);

@@ -44,7 +44,8 @@ pub fn status(address: &str) -> anyhow::Result<Value> {
 /// # Errors
 /// Fails after [`WAIT_TIMEOUT`], with the last standing heard.
 pub fn wait_until(address: &str, what: &str, mut wanted: impl FnMut(&Value) -> bool) -> anyhow::Result<Value> {
-    let (deadline, mut last) = (Instant::now() + WAIT_TIMEOUT, None);
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    let mut last = None;
     let report =
         Wait::new(what).interval(Duration::from_millis(20)).until(|| follow(address, deadline, &mut last, &mut wanted));
     report.with_context(|| format!("the last status of {address} is {last:?}"))

@@ -55,7 +55,8 @@ impl Reading {
     fn since(&self, start: &Reading) -> Duration {
         let threads = self.threads.iter();
         let each = threads.map(|(thread, now)| now.saturating_sub(start.threads.get(thread).copied().unwrap_or(0)));
-        let (exact, ticks) = (Duration::from_nanos(each.sum()), self.ticks.saturating_sub(start.ticks));
+        let exact = Duration::from_nanos(each.sum());
+        let ticks = self.ticks.saturating_sub(start.ticks);
         if ticks > exact + TICK_ERROR { ticks } else { exact }
     }
 }

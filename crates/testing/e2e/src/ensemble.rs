@@ -125,7 +125,8 @@ pub fn members(line: &str) -> anyhow::Result<Vec<Member>> {
     let read = |member: &Value| {
         let text = |field: &str| member[field].as_str().map(str::to_owned).with_context(|| format!("no {field}"));
         let pid = member["pid"].as_u64().and_then(|pid| u32::try_from(pid).ok()).context("no pid")?;
-        let (config, data) = (text("config")?.into(), text("data")?.into());
+        let config = text("config")?.into();
+        let data = text("data")?.into();
         Ok(Member {
             name: text("name")?,
             pid,
@@ -200,7 +201,9 @@ impl Ensemble {
             let errors = std::fs::read_to_string(data.with_extension("errors")).unwrap_or_default();
             error.context(errors)
         })?;
-        let (members, ready, program) = (members(&line)?, serde_json::from_str(&line)?, program.to_owned());
+        let members = members(&line)?;
+        let ready = serde_json::from_str(&line)?;
+        let program = program.to_owned();
         Ok(Ensemble { dev, members, ready, by_hand: BTreeMap::new(), program, folder })
     }
 
@@ -386,7 +389,8 @@ impl Ensemble {
     /// # Errors
     /// Fails if it is refused, or does not get its vote.
     pub fn add_with_all_protocols(&mut self, name: &str) -> anyhow::Result<()> {
-        let (ports, addresses) = (["kafka", "nacos", "eureka", "sentinel", "redis"], free_addresses::<5>());
+        let ports = ["kafka", "nacos", "eureka", "sentinel", "redis"];
+        let addresses = free_addresses::<5>();
         let settings: [String; 5] = std::array::from_fn(|at| format!("--set={}={}", ports[at], addresses[at]));
         let lines = format!("\n[listen]\nnacos_grpc = \"{}\"\n", test_kit::free_address());
         self.start_at(free_addresses(), name, &settings.each_ref().map(String::as_str), &lines)?;
@@ -454,7 +458,8 @@ impl Ensemble {
         let config = self.data().join(format!("{name}.toml"));
         std::fs::write(&config, text)?;
         let [_, etcd, zookeeper, rocketmq, admin] = addresses;
-        let (name, data) = (name.to_owned(), self.data().join(name));
+        let data = self.data().join(name);
+        let name = name.to_owned();
         let new = Member { name: name.clone(), zookeeper, etcd, rocketmq, admin, config, data, ..Member::default() };
         self.members.push(new);
         self.restart(&name)

@@ -328,7 +328,8 @@ impl Brokers {
 /// # Errors
 /// Fails if the client does not answer, or they are not within [`test_kit::WAIT_TIMEOUT`].
 pub fn wait_for_replicas(client: &mut Process, topic: &str) -> anyhow::Result<()> {
-    let (event, command) = (format!("all replicas of {topic} in sync"), format!("describe {topic}"));
+    let event = format!("all replicas of {topic} in sync");
+    let command = format!("describe {topic}");
     Wait::new(&event).interval(Duration::from_millis(100)).until(|| match ask(client, &command) {
         Ok(described) if !described.split(' ').all(|partition| partition.ends_with("[1,2,3]")) => Err(described),
         result => Ok(result.map(drop)),

@@ -181,11 +181,13 @@ impl WriterState {
 async fn write_etcd(client: etcd_client::Client, writer: usize, mut told: WriterState) -> anyhow::Result<Acknowledged> {
     let mut acknowledged = Acknowledged::new();
     for number in 0_u64.. {
-        let (key, value) = (format!("load/{writer}/{number:08}"), format!("{writer} wrote {number}"));
+        let key = format!("load/{writer}/{number:08}");
+        let value = format!("{writer} wrote {number}");
         // Whatever the error is, the write may have been applied or not: writing it again is right in both cases.
         let attempt = || {
             let mut client = client.kv_client();
-            let (key, value) = (key.clone(), value.clone());
+            let key = key.clone();
+            let value = value.clone();
             async move { Ok(client.put(key, value, None).await.is_ok()) }
         };
         let Some(()) = told.until_done(attempt).await? else { break };
@@ -202,9 +204,12 @@ async fn write_zookeeper(
 ) -> anyhow::Result<Acknowledged> {
     let mut acknowledged = Acknowledged::new();
     for number in 0_u64.. {
-        let (path, data) = (format!("{folder}/{number:08}"), format!("{folder} wrote {number}"));
+        let path = format!("{folder}/{number:08}");
+        let data = format!("{folder} wrote {number}");
         let attempt = || {
-            let (client, path, data) = (client.clone(), path.clone(), data.clone());
+            let client = client.clone();
+            let path = path.clone();
+            let data = data.clone();
             async move {
                 match client.create(&path, data.as_bytes(), &open(CreateMode::Persistent)).await {
                     // The node exists if an attempt was applied whose answer was lost: an answer like any other.

@@ -77,7 +77,8 @@ impl SteadyClient {
     #[must_use]
     pub fn start(client: &Client, pace: Duration, epoch: Instant) -> SteadyClient {
         let stop = watch::Sender::new(false);
-        let (reader, writer) = (client.clone(), client.clone());
+        let reader = client.clone();
+        let writer = client.clone();
         let get = move || {
             let mut client = reader.kv_client();
             async move { client.get(READ_KEY, Some(GetOptions::new())).await.map(|_| ()) }

@@ -26,7 +26,8 @@ impl CuttingProxy {
         let told = cut.clone();
         spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let (target, told) = (target.clone(), told.clone());
+                let target = target.clone();
+                let told = told.clone();
                 // Whoever cannot be reached is not reached: the dialler sees its connection closed.
                 spawn(move || pass(&stream, &target, after_bytes, &told));
             }
@@ -43,7 +44,8 @@ impl CuttingProxy {
 
 fn pass(dialler: &TcpStream, target: &str, after_bytes: u64, cut: &AtomicBool) -> io::Result<()> {
     let target = TcpStream::connect(target)?;
-    let (back_from, back_to) = (target.try_clone()?, dialler.try_clone()?);
+    let back_from = target.try_clone()?;
+    let back_to = dialler.try_clone()?;
     spawn(move || {
         let _ = io::copy(&mut &back_from, &mut &back_to);
         let _ = back_to.shutdown(Shutdown::Both);

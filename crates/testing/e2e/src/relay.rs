@@ -88,10 +88,12 @@ impl Relay {
     fn connect(&self, dialler: TcpStream) -> io::Result<()> {
         // The lock is held meanwhile, so no connection to the old target outlasts a switch.
         let mut connections = self.lock();
-        let (target, delay) = (TcpStream::connect(&connections.target)?, self.delay);
+        let target = TcpStream::connect(&connections.target)?;
+        let delay = self.delay;
         target.set_nodelay(true)?;
         dialler.set_nodelay(true)?;
-        let (back_from, back_to) = (target.try_clone()?, dialler.try_clone()?);
+        let back_from = target.try_clone()?;
+        let back_to = dialler.try_clone()?;
         connections.open.push(dialler.try_clone()?);
         spawn(move || pass(&dialler, &target, delay));
         let shared = Arc::clone(&self.shared);
@@ -118,7 +120,8 @@ fn pass(mut from: &TcpStream, mut to: &TcpStream, delay: Duration) {
 
 /// Writes each read `delay` later. A second thread reads on meanwhile, so the delay does not limit the throughput.
 fn copy_later(from: &TcpStream, mut to: &TcpStream, delay: Duration) -> io::Result<()> {
-    let (mut from, (delayed, reads)) = (from.try_clone()?, sync_channel(DELAYED_READS));
+    let mut from = from.try_clone()?;
+    let (delayed, reads) = sync_channel(DELAYED_READS);
     spawn(move || {
         let mut buffer = vec![0; READ_BYTES];
         while let Ok(read @ 1..) = from.read(&mut buffer)

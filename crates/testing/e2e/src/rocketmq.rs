@@ -59,7 +59,8 @@ pub const NAME_SERVER_CLASS: &str = "org.apache.rocketmq.namesrv.NamesrvStartup"
 /// The file of a broker in controller mode, with its store in `folder`. Its ports are those for clients and for slaves.
 #[must_use]
 pub fn broker_settings(folder: &Path, ip: &str, ports: (u16, u16), name_servers: &str, controllers: &str) -> String {
-    let (shown, (port, replication)) = (folder.display(), ports);
+    let shown = folder.display();
+    let (port, replication) = ports;
     format!(
         "brokerClusterName=C1\nbrokerName={SET}\nbrokerId=-1\nbrokerRole=SLAVE\nbrokerIP1={ip}\nbrokerIP2={ip}\n\
          listenPort={port}\nhaListenPort={replication}\nnamesrvAddr={name_servers}\nenableControllerMode=true\n\
@@ -331,7 +332,8 @@ pub fn exchange(stream: &mut TcpStream, frame: &[u8]) -> anyhow::Result<(Vec<u8>
     stream.read_exact(&mut lengths)?;
     let number = |at: usize| u32::from_be_bytes([lengths[at], lengths[at + 1], lengths[at + 2], lengths[at + 3]]);
     // The upper byte of the second number is the encoding of the header.
-    let (all, header) = (number(0) as usize, (number(4) & 0x00ff_ffff) as usize);
+    let all = number(0) as usize;
+    let header = (number(4) & 0x00ff_ffff) as usize;
     let mut answer = vec![0; all - 4];
     stream.read_exact(&mut answer)?;
     let body = answer.split_off(header);

@@ -72,9 +72,11 @@ impl S3Server {
         let port = || test_kit::free_address().replace("127.0.0.1:", "");
         let mut flags: Vec<String> = FLAGS.split_whitespace().map(str::to_owned).collect();
         flags.push(format!("-s3.ip.bind={host}"));
-        let (mut endpoint, mut sockets) = (String::new(), Vec::new());
+        let mut endpoint = String::new();
+        let mut sockets = Vec::new();
         for server in SERVERS {
-            let (http, grpc) = (port(), port());
+            let http = port();
+            let grpc = port();
             sockets.push(std::env::temp_dir().join(format!("seaweedfs-{server}-grpc-{grpc}.sock")));
             flags.extend([format!("-{server}.port={http}"), format!("-{server}.port.grpc={grpc}")]);
             endpoint = format!("{}://{host}:{http}", if certificates.is_some() { "https" } else { "http" });

@@ -59,14 +59,16 @@ impl RealServer {
     /// # Errors
     /// Fails if the server is not installed, or does not serve in time.
     pub(crate) fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
-        let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
+        let folder = tempfile::tempdir()?;
+        let address = test_kit::free_address();
         let class_path = compile(folder.path())?;
 
         let (options, properties): (&[&str], &[&str]) = match purpose {
             Purpose::Test => (&["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"], &PROMPT),
             Purpose::Benchmark => (&[], &[]),
         };
-        let (log, port) = (folder.path().join("log"), address.rsplit(':').next().context("an address has a port")?);
+        let log = folder.path().join("log");
+        let port = address.rsplit(':').next().context("an address has a port")?;
         let mut java = Command::new("java");
         java.args(options).args(further).arg(format!("-Djava.io.tmpdir={}", folder.path().display()));
         java.arg("-cp").arg(class_path).arg("trial.Server");

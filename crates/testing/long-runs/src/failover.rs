@@ -116,7 +116,8 @@ async fn measure(way: &LeaderFailure, rounds: usize, trace: bool) -> anyhow::Res
         if trace {
             let ended = gone.ended.duration_since(SystemTime::UNIX_EPOCH)?.as_secs_f64();
             let began = ended - gone.length.as_secs_f64();
-            let (began, ended) = (began % 60.0, ended % 60.0);
+            let began = began % 60.0;
+            let ended = ended % 60.0;
             let mut out = std::io::stdout();
             writeln!(out, "{leader} goes, {} writes: gap from {began:.6} to {ended:.6}", writer.name)?;
         }
@@ -211,9 +212,12 @@ async fn write(
     while !*stop.borrow() {
         pace.tick().await;
         number += 1;
-        let (mut client, book, told) = (client.clone(), book.clone(), told.clone());
+        let mut client = client.clone();
+        let book = book.clone();
+        let told = told.clone();
         under_way.spawn(async move {
-            let (key, value) = (format!("failover/{round}/{number}"), format!("{number}"));
+            let key = format!("failover/{round}/{number}");
+            let value = format!("{number}");
             // A write that failed was lost with the leader; the next ones show how long that went on.
             if client.put(key.as_str(), value.as_str(), None).await.is_ok() {
                 let mut book = book.lock().expect("no holder panics");

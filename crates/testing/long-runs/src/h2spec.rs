@@ -61,7 +61,8 @@ pub(crate) fn main() -> anyhow::Result<ExitCode> {
         .with_context(|| format!("h2spec wrote no report:\n{}{}", printed.output, printed.errors))?;
     let cases: Vec<Case<'_>> = report.split("<testcase ").skip(1).filter_map(Case::read).collect();
     ensure!(cases.len() == CASES, "h2spec ran {} of {CASES} cases:\n{}", cases.len(), printed.output);
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     for Case { section, title, failure } in cases {
         let difference = DIFFERENCES.iter().find(|difference| (difference.0, difference.1) == (section, title));
         match (difference, failure) {

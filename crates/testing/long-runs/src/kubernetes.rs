@@ -85,10 +85,13 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts the API server at `address`, and all controllers.
     pub(crate) fn start(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
-        let (folder, server) = (tempfile::tempdir()?, format!("https://{address}"));
+        let folder = tempfile::tempdir()?;
+        let server = format!("https://{address}");
         let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
         let path = |name: &str| cluster.folder.path().join(name).display().to_string();
-        let (key, tokens, certificates) = (path("accounts.key"), path("tokens"), path("certificates"));
+        let key = path("accounts.key");
+        let tokens = path("tokens");
+        let certificates = path("certificates");
         let plugins = path("volume-plugins");
         output_of(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
         std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n"))?;

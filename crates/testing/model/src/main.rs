@@ -68,7 +68,9 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
 
 /// Explores what is wished for. False if something is not as it must be.
 fn run(flags: &Flags) -> io::Result<bool> {
-    let (mut scenes, mut transitions, mut good) = (0, 0, true);
+    let mut scenes = 0;
+    let mut transitions = 0;
+    let mut good = true;
     let worlds = model::configurations(flags.deep).into_iter().filter(|world| world.name.contains(&flags.only));
     for world in worlds {
         let report = model::explore(&world, flags.transitions);

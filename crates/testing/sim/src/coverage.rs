@@ -190,7 +190,9 @@ impl fmt::Display for Coverage {
         writeln!(formatter, "faults: {kinds} of {all} kinds, {pairs} pairs of kind and situation")?;
         for (fault, count) in &self.faults {
             let by = |situation| self.situations.get(&(*fault, situation)).copied().unwrap_or(0);
-            let (none, idle, busy) = (by(Situation::NoLeader), by(Situation::Idle), by(Situation::Busy));
+            let none = by(Situation::NoLeader);
+            let idle = by(Situation::Idle);
+            let busy = by(Situation::Busy);
             let rivals = by(Situation::Rivals);
             let name = fault.name();
             writeln!(

@@ -351,7 +351,8 @@ fn recover(
 
 /// A log with its evicted entries.
 fn read_back(log: &Recovered<Batch>, index: &LogIndex, folder: &MemoryStorage) -> Result<Recovered<Batch>, String> {
-    let (mut entries, mut next) = (Vec::new(), log.base.last.index.next());
+    let mut entries = Vec::new();
+    let mut next = log.base.last.index.next();
     while let Some(end) = log.evicted.end_of_term(next) {
         let fetch =
             Fetch { reader: Reader::Driver, first: LogId::new(end.term, next), last: end.index, weight: usize::MAX };

@@ -81,7 +81,8 @@ fn machine(id: NodeId) -> Machine {
         MemberAddress { id, peer: format!("{name}:2380"), name, client: BTreeMap::new(), priority: 0 }
     };
     let mut limits = Limits { entry_bytes: 8 << 10, change_bytes: 8 << 10, ..Limits::default() };
-    (limits.segment_bytes, limits.upgrade_settle) = (limits.segment_bytes_min(), Duration::ZERO);
+    limits.segment_bytes = limits.segment_bytes_min();
+    limits.upgrade_settle = Duration::ZERO;
     let options = Options {
         ensemble: "simulated".into(),
         id,
@@ -145,7 +146,8 @@ impl Ensemble {
         let machine = self.machines.get_mut(&id).expect("it is a member");
         if machine.process.take().is_some() {
             machine.disk.die(Death::Killed, &mut self.rng);
-            (machine.life, machine.paused_until) = (machine.life + 1, self.now);
+            machine.life += 1;
+            machine.paused_until = self.now;
             others(id).for_each(|peer| self.disconnect(peer, id));
             self.at(self.now + time, id, Due::Start);
         }
@@ -208,15 +210,19 @@ impl Ensemble {
         let machine = self.machines.get_mut(&id).expect("it is a member");
         let salt = u32::try_from(self.rng.below(1 << 32)).expect("below 2^32");
         let found = machine.disk.recover(&machine.options, &self.protocols, salt).expect("a member starts again");
-        let (options, protocols) = (machine.options.of_member(false), self.protocols.clone());
+        let options = machine.options.of_member(false);
+        let protocols = self.protocols.clone();
         let member = Member::restore(options, protocols, found.restored, found.state, clock(self.now), self.rng.next());
-        let (published, inbox, peers) = (member.published(), Vec::new(), BTreeSet::new());
+        let published = member.published();
+        let inbox = Vec::new();
+        let peers = BTreeSet::new();
         machine.process = Some(Process { member, inbox, published, led_term: None, peers, deadline: self.now });
         self.connect(id);
     }
 
     fn turn(&mut self, id: NodeId) {
-        let (now, machine) = (self.now, self.machine(id));
+        let now = self.now;
+        let machine = self.machine(id);
         let Some(process) = machine.process.as_mut().filter(|_| machine.paused_until <= now) else { return };
         if process.inbox.is_empty() && now < process.deadline {
             return;

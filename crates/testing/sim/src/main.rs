@@ -124,7 +124,8 @@ fn recovery(arguments: &[String]) -> io::Result<bool> {
 fn joins(flags: Flags) -> io::Result<bool> {
     let begun = Instant::now();
     let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
-    let (mut next, mut all) = (flags.from, conclave_sim::joining::Counts::new());
+    let mut next = flags.from;
+    let mut all = conclave_sim::joining::Counts::new();
     while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
         match conclave_sim::joining::run(next) {
             Ok(counts) => counts.into_iter().for_each(|(event, count)| *all.entry(event).or_default() += count),
@@ -143,7 +144,10 @@ fn joins(flags: Flags) -> io::Result<bool> {
 fn neighbours(flags: Flags) -> io::Result<bool> {
     let begun = Instant::now();
     let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
-    let (mut writes, mut longest, mut unfinished, mut greed) = (0, 0, 0, node::ProtocolWork::default());
+    let mut writes = 0;
+    let mut longest = 0;
+    let mut unfinished = 0;
+    let mut greed = node::ProtocolWork::default();
     let mut next = flags.from;
     while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
         match conclave_sim::neighbours::run(next, true) {
@@ -175,7 +179,10 @@ fn neighbours(flags: Flags) -> io::Result<bool> {
 fn partitions(flags: Flags) -> io::Result<bool> {
     let begun = Instant::now();
     let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
-    let (mut acknowledged, mut elections, mut unclean, mut moved) = (0, 0, 0, 0);
+    let mut acknowledged = 0;
+    let mut elections = 0;
+    let mut unclean = 0;
+    let mut moved = 0;
     let mut next = flags.from;
     while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
         match kafka::testing::replication::run(next, PARTITION_STEPS) {
@@ -315,9 +322,11 @@ fn report(harvest: &CampaignResult, flags: Flags, took: Duration) -> io::Result<
 fn sum(harvest: &CampaignResult, from: u64, took: Duration) -> String {
     let CampaignResult { coverage, simulated, seeds, findings, next, digest } = harvest;
     let hours = simulated.as_secs_f64() / 3600.0;
-    let (faults, kinds) = (coverage.faults(), Fault::ALL.len());
+    let faults = coverage.faults();
+    let kinds = Fault::ALL.len();
     let steps = coverage.of("steps");
-    let ((looked_at, looks), all) = (coverage.looks(), Invariant::ALL.len());
+    let (looked_at, looks) = coverage.looks();
+    let all = Invariant::ALL.len();
     format!(
         "summary from={from} next={next} seeds={seeds} violations={} hours={hours:.2} steps={steps} \
          faults={faults} fault_kinds={}/{kinds} invariants={looked_at}/{all} looks={looks} digest={digest:016x} seconds={:.0}",

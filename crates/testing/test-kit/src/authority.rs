@@ -55,7 +55,8 @@ impl Authority {
             parameters.distinguished_name.push(DnType::OrganizationName, organization);
         }
         parameters.distinguished_name.push(DnType::CommonName, name);
-        let (key, files) = (KeyPair::generate().expect("a key"), self.files(name));
+        let key = KeyPair::generate().expect("a key");
+        let files = self.files(name);
         let certificate = parameters.signed_by(&key, &self.issuer).expect("a certificate");
         std::fs::write(&files[0], certificate.pem()).expect("it can be written");
         std::fs::write(&files[1], key.serialize_pem()).expect("it can be written");

@@ -46,7 +46,9 @@ impl Plan {
     pub fn start(&self) -> Boxed<'_, Member> {
         Box::pin(async move {
             capture_log();
-            let (base, encrypted_peers, mut opened) = (self.folder(), self.options.encryption.is_some(), Vec::new());
+            let base = self.folder();
+            let encrypted_peers = self.options.encryption.is_some();
+            let mut opened = Vec::new();
             for planned in &self.front_ends {
                 let mut ports = Vec::new();
                 for (port, address) in planned.front_end.ports.iter().zip(&planned.addresses) {

@@ -31,7 +31,8 @@ impl MemberProcess {
     pub fn dev(program: &mut Command, data: &Path, members: usize, settings: &[&str]) -> (MemberProcess, String) {
         program.args(["dev", "--json", "--fresh", "--members", &members.to_string(), "--data"]).arg(data);
         program.args(settings.iter().flat_map(|&setting| ["--set", setting])).stdout(Stdio::piped());
-        let (mut dev, mut line) = (MemberProcess::spawn_logged(program, data), String::new());
+        let mut dev = MemberProcess::spawn_logged(program, data);
+        let mut line = String::new();
         BufReader::new(dev.child.stdout.as_mut().expect("it is piped")).read_line(&mut line).expect("it prints text");
         assert!(!line.is_empty(), "the members did not start:\n{}", dev.log());
         (dev, line)

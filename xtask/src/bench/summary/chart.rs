@@ -33,7 +33,8 @@ pub(super) fn draw(summary: &Summary) -> anyhow::Result<String> {
     let end = *ticks.last().expect("a scale has a tick");
     let place = |ratio: f64| CENTER + REACH * ratio.log(end);
     let bottom = TOP + ROW * bars.len();
-    let (height, origin) = (bottom + MARGIN, escaped(&summary.origin));
+    let height = bottom + MARGIN;
+    let origin = escaped(&summary.origin);
 
     let mut lines = vec![
         format!(
@@ -62,9 +63,11 @@ pub(super) fn draw(summary: &Summary) -> anyhow::Result<String> {
 fn bar(measured: &Measured, ratio: f64, end: f64, top: usize) -> [String; 4] {
     let (class, x, anchor) =
         if ratio < 1.0 { ("worse", CENTER + 8.0, "start") } else { ("better", CENTER - 8.0, "end") };
-    let (original, title) = (measured.row.original, measured.row.title);
+    let original = measured.row.original;
+    let title = measured.row.title;
     let [ours, theirs] = [0, 1].map(|side| escaped(plain(&measured.cells[side])));
-    let (left, width) = (end.min(CENTER), (end - CENTER).abs());
+    let left = end.min(CENTER);
+    let width = (end - CENTER).abs();
     let name = original.split_once(',').map_or(original, |(name, _)| name);
     [
         format!(r#"<text class="title" x="{MARGIN}" y="{}">{name}: {title}</text>"#, top + 18),

@@ -48,7 +48,8 @@ pub(super) fn run(root: &Path, options: &Options) -> anyhow::Result<ExitCode> {
         measure(root, options, &outputs)?;
     }
     let summary = Summary::read(&outputs)?;
-    let (table, chart) = (summary.table()?, chart::draw(&summary)?);
+    let table = summary.table()?;
+    let chart = chart::draw(&summary)?;
     let page = fs::read_to_string(root.join(PAGE)).with_context(|| format!("cannot read {PAGE}"))?;
     let [before, _, after] = split(&page)?;
     let page = [before, MARKS[0], &table, MARKS[1], after].concat();
@@ -75,7 +76,8 @@ fn measure(root: &Path, options: &Options, outputs: &Path) -> anyhow::Result<()>
     let mut failed = Vec::new();
     for (run, mut command) in commands {
         say(&format!("{}: {} {}", run.name, run.program, run.arguments));
-        let (path, begin) = (run.output(outputs), Instant::now());
+        let path = run.output(outputs);
+        let begin = Instant::now();
         let origin = origin(&command)?;
         let mut file = File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
         writeln!(file, "{origin}")?;

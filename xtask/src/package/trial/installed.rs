@@ -77,7 +77,8 @@ fn save_backup() -> anyhow::Result<()> {
 fn unit() -> anyhow::Result<Command> {
     let unit = read(UNIT)?;
     let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).context(format!("no {key} in {UNIT}"));
-    let (user, command) = (value("User=")?, value("ExecStart=")?);
+    let user = value("User=")?;
+    let command = value("ExecStart=")?;
     say(&format!("as {user}: {command}"));
     let mut start = Command::new("setpriv");
     start.args(["--reuid", user, "--regid", user, "--init-groups"]);

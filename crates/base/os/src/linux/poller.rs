@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn unread_bytes_are_reported_again_only_after_a_rearm() {
-        let (poller, listener) = (Poller::new().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let poller = Poller::new().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut far = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (near, _) = listener.accept().unwrap();
         far.write_all(b"x").unwrap();

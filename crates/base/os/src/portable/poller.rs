@@ -69,7 +69,8 @@ impl Poller {
     pub fn rearm(&self, socket: &TcpStream, token: u64) -> io::Result<()> {
         self.change(|sources| {
             let watched = sources.sockets.get_mut(&socket.as_raw_fd()).ok_or(Errno::NOENT)?;
-            (watched.token, watched.is_armed) = (token, true);
+            watched.token = token;
+            watched.is_armed = true;
             Ok(())
         })
     }

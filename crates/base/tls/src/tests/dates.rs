@@ -83,7 +83,8 @@ fn the_dates_of_an_authority_count_at_each_handshake() {
 
 #[tokio::test]
 async fn an_expired_authority_beside_a_valid_one_of_the_same_name_locks_nobody_out() {
-    let (old, new) = (authority([2011, 2021]), authority([2020, 4000]));
+    let old = authority([2011, 2021]);
+    let new = authority([2020, 4000]);
     for (valid, pem) in [(&new, new.issuer.pem()), (&old, renewed(&old, [2020, 4000]))] {
         for file in [[old.issuer.pem(), pem.clone()], [pem.clone(), old.issuer.pem()]] {
             trust(valid, &file);
@@ -98,11 +99,13 @@ async fn an_expired_authority_beside_a_valid_one_of_the_same_name_locks_nobody_o
 
 #[tokio::test]
 async fn members_refuse_a_member_of_an_expired_authority_in_both_directions() {
-    let (old, new) = (authority([2011, 2021]), authority([2020, 4000]));
+    let old = authority([2011, 2021]);
+    let new = authority([2020, 4000]);
     for end in [&old, &new] {
         trust(end, &[old.issuer.pem(), new.issuer.pem()]);
     }
-    let ([dialling, _], [_, dialled]) = (members_meet(&new, &old).await, members_meet(&old, &new).await);
+    let [dialling, _] = members_meet(&new, &old).await;
+    let [_, dialled] = members_meet(&old, &new).await;
     for refused in [dialling.unwrap_err(), dialled.unwrap_err()] {
         assert!(refused.contains(OUT_OF_DATE), "{refused}");
     }
@@ -120,12 +123,14 @@ async fn sessions_are_resumed_only_where_no_certificate_is_asked_for() {
         let settings = authority.settings(clients);
         let mut config = settings.load_connecting(Arc::new(ring::default_provider()), &[version]).unwrap();
         config.resumption = tokio_rustls::rustls::client::Resumption::default();
-        let (connector, acceptor) = (TlsConnector::from(Arc::new(config)), Acceptor::new(settings).unwrap());
+        let connector = TlsConnector::from(Arc::new(config));
+        let acceptor = Acceptor::new(settings).unwrap();
         for expected in [HandshakeKind::Full, second] {
             let (near, far) = tokio::io::duplex(64 * 1024);
             let name = ServerName::try_from("localhost").unwrap();
             let (client, server) = tokio::join!(connector.connect(name, near), acceptor.accept(far));
-            let (mut client, mut server) = (client.unwrap(), server.unwrap());
+            let mut client = client.unwrap();
+            let mut server = server.unwrap();
             // Tickets arrive before this byte.
             server.write_all(b"!").await.unwrap();
             client.read_u8().await.unwrap();

@@ -42,7 +42,8 @@ impl Authority {
 
     pub(crate) fn issue_lasting(&self, name: &str, hosts: Vec<String>, days: i64) -> anyhow::Result<Pair> {
         let server = (!hosts.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
-        let (mut parameters, key) = (parameters(name, hosts, days)?, KeyPair::generate()?);
+        let mut parameters = parameters(name, hosts, days)?;
+        let key = KeyPair::generate()?;
         parameters.extended_key_usages = server.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Python's strict check demands it.

@@ -99,7 +99,9 @@ struct Plan {
 
 /// Writes nothing unless the files of all members pass their check.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let (hosts, protocols, output) = (hosts(&arguments.hosts)?, protocols(&arguments.protocols)?, &arguments.output);
+    let hosts = hosts(&arguments.hosts)?;
+    let protocols = protocols(&arguments.protocols)?;
+    let output = &arguments.output;
     let is_empty = std::fs::read_dir(output).map_or(true, |mut entries| entries.next().is_none());
     ensure!(
         is_empty,
@@ -137,8 +139,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     for (number, host) in (1..).zip(&hosts) {
         let name = format!("m{number}");
         plan.set("console.listen", &arguments.instance.address(host, CONSOLE_PORT));
-        let (file, text) =
-            (Path::new(&name).join("conclave.toml"), plan.configuration(arguments, &name, &hosts, &protocols));
+        let file = Path::new(&name).join("conclave.toml");
+        let text = plan.configuration(arguments, &name, &hosts, &protocols);
         warnings.extend(super::parse(&file, &text)?.warnings);
         plan.files.insert(file, text);
         plan.add_pair(&name, "member", authority.issue(&name, vec![host.trim_matches(['[', ']']).to_owned()])?);
@@ -269,7 +271,8 @@ impl Plan {
             .filter_map(|(path, text)| Some((path.strip_prefix(member).ok()?.display(), shell_word(text))));
         let files: String = files.map(|(name, text)| format!("put {name} {text}\n")).collect();
         let wait = if is_last { WAIT } else { "" };
-        let (folder, unit) = (instance.configuration_folder(), instance.unit());
+        let folder = instance.configuration_folder();
+        let unit = instance.unit();
         format!(
             "# Installs and starts the member {member}. Run it as root.\nfolder={folder}\n{INSTALL}{files}{START} {unit}\n{wait}"
         )

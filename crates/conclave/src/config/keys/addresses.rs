@@ -21,7 +21,8 @@ pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
         key("members.peer", address(PEER), Presence::Common, "Address for the other members."),
     ];
     keys.extend(FRONT_ENDS.iter().map(|front_end| {
-        let (name, title) = (front_end.name, front_end.title);
+        let name = front_end.name;
+        let title = front_end.title;
         let mut help = format!("Address for {title} clients. Without it, this member serves none.");
         for further in Port::of(front_end).offset_ports() {
             help.push_str(&format!(" The port `{}` has the offset {:+}.", further.name, further.offset));

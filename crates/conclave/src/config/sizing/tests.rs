@@ -29,7 +29,8 @@ fn the_derived_limits_fit_any_memory_and_use_it() {
 
 #[test]
 fn the_least_memory_is_of_use() {
-    let (configuration, usual) = (small("").configuration, Configuration::default());
+    let configuration = small("").configuration;
+    let usual = Configuration::default();
     let limits = configuration.node_options().limits;
     assert!(limits.quota_hard_bytes >= 20 * MIB && configuration.clients.connections >= 1000);
     assert_eq!((limits.quota_row_bytes, limits.total_history_bytes), (ROW_BYTES, limits.history_bytes));
@@ -55,7 +56,8 @@ fn the_routes_that_pass_the_quota_fit_into_their_reserve() {
 
 #[test]
 fn nothing_is_derived_without_the_key() {
-    let (configuration, usual) = (load("").configuration, Configuration::default());
+    let configuration = load("").configuration;
+    let usual = Configuration::default();
     assert_eq!(configuration.limits, usual.limits);
     assert!(common(&configuration).is_empty());
 }
@@ -119,7 +121,8 @@ fn the_kubernetes_manifest_has_room_for_its_configuration() {
         let words = members.split(name).skip(1).map(|rest| rest.split(' ').next().unwrap());
         words.map(|word| read_bytes(&format!("{word}B")).unwrap()).collect()
     };
-    let (need, memory) = (loaded.configuration.need(), loaded.configuration.limits.memory_bytes.unwrap());
+    let need = loaded.configuration.need();
+    let memory = loaded.configuration.limits.memory_bytes.unwrap();
     assert_eq!(quantities(" memory: "), [memory; 2], "the request and the limit");
     assert!(need.memory_bytes() <= memory && need.disk_bytes <= quantities(" storage: ")[0], "{need:?}");
 }

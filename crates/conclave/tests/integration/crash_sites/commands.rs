@@ -24,14 +24,16 @@ fn a_backup_is_restored_though_the_command_died_at_every_step() {
     let mut ensemble = Ensemble::plan(1);
     ensemble.restart(0);
     ensemble.leader();
-    let (endpoint, admin) = (ensemble.members()[0].etcd.clone(), ensemble.members()[0].admin.clone());
+    let endpoint = ensemble.members()[0].etcd.clone();
+    let admin = ensemble.members()[0].admin.clone();
     let mut load = Load::start(std::slice::from_ref(&endpoint));
     load.wait_for_writes();
     load.pause();
     let file = ensemble.folder().join("backup");
     works(&["snapshot", "save", "--admin", &admin, text(&file)], "no site");
     ensemble.kill(0);
-    let (config, data) = (ensemble.members()[0].config.clone(), ensemble.members()[0].data.clone());
+    let config = ensemble.members()[0].config.clone();
+    let data = ensemble.members()[0].data.clone();
     let restore = ["snapshot", "restore", text(&file), "--config", text(&config)];
     for site in FOUNDING {
         std::fs::remove_dir_all(&data).expect("it has a folder");
@@ -72,7 +74,8 @@ fn a_survivor_becomes_an_ensemble_though_the_command_died_at_every_step() {
     load.pause();
     ensemble.assert_equal("before the majority is lost");
     (0..3).for_each(|place| ensemble.kill(place));
-    let (config, data) = (ensemble.members()[0].config.clone(), ensemble.members()[0].data.clone());
+    let config = ensemble.members()[0].config.clone();
+    let data = ensemble.members()[0].data.clone();
     let saved = ensemble.folder().join("saved");
     copy(&data, &saved);
     let recover = ["member", "recover-majority", "--yes", "--config", text(&config)];

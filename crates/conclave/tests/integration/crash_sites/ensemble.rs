@@ -185,7 +185,8 @@ impl Ensemble {
 
     /// Somebody who follows, another one each turn; who leads, if nobody follows.
     pub(crate) fn follower(&self, turn: usize) -> usize {
-        let (leader, count) = (self.leader(), self.members.len());
+        let leader = self.leader();
+        let count = self.members.len();
         let behind = turn.checked_rem(count - 1).map_or(0, |behind| behind + 1);
         (leader + behind) % count
     }

@@ -72,7 +72,8 @@ impl Load {
             let (tell, idle) = watch::channel(false);
             load.idle.push(idle);
             let client = load.runtime.block_on(async { Client::new(endpoints) });
-            let (told, promises) = (load.at_work.subscribe(), load.promises.clone());
+            let told = load.at_work.subscribe();
+            let promises = load.promises.clone();
             let long = writer >= WRITERS;
             load.runtime.spawn(async move {
                 let writer = Writer { client, promises, name: format!("{writer}"), long };

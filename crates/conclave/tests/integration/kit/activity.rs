@@ -19,7 +19,8 @@ async fn talkers(member: &Member, protocol: &str) -> anyhow::Result<TalkersRepor
 async fn a_client_is_a_top_talker_and_its_slow_writes_have_stages() {
     // Every request is slow, so no test waits for one.
     for_each_protocol(Members::Shared, &["limits.slow_request=0ms"], async |member, protocol| {
-        let (name, client) = (protocol.name, connection(member, protocol).await?);
+        let name = protocol.name;
+        let client = connection(member, protocol).await?;
         // Counts leave the window after 40 s, so each attempt makes its own requests.
         let client = tokio::sync::Mutex::new(client);
         wait_until("the connection has its counts", async || {

@@ -69,7 +69,8 @@ async fn a_write_has_a_line_with_its_key_and_without_its_value() {
     const VALUE_BYTES: usize = 40;
     let audit = AuditFile(tempfile::tempdir().unwrap());
     for_each_protocol(Members::Shared, &[&audit.setting(), "audit.level=writes"], async |member, protocol| {
-        let (mut client, key) = (connection(member, protocol).await?, member.new_key());
+        let mut client = connection(member, protocol).await?;
+        let key = member.new_key();
         client.writes_and_reads(&key, VALUE_BYTES).await?;
         let line = audit.line_of(&client, protocol).await?;
         ensure!(line["kind"] == "write" && line["outcome"] == "ok" && line["revision"].is_u64(), "{line}");
@@ -99,7 +100,8 @@ async fn logins_have_lines_and_guesses_are_slowed_and_passwords_rotate() {
 
 async fn check_logins(protocol: &FrontEnd, login: &SampleLogin) -> anyhow::Result<()> {
     let audit = AuditFile(tempfile::tempdir()?);
-    let (file, (key, line_start)) = (audit.path("passwords"), login.file.unwrap_or_default());
+    let file = audit.path("passwords");
+    let (key, line_start) = login.file.unwrap_or_default();
     let store = |passwords: &[&str]| {
         std::fs::write(
             audit.path("next"),

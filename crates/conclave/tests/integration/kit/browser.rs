@@ -42,7 +42,8 @@ struct Served {
 
 /// The only member of an ensemble, which serves all protocols.
 async fn start() -> anyhow::Result<(Member, Vec<Served>)> {
-    let (mut cluster, timeouts) = (Cluster::of(1).limits(test_kit::long_timeouts()), long_timeouts());
+    let mut cluster = Cluster::of(1).limits(test_kit::long_timeouts());
+    let timeouts = long_timeouts();
     for &protocol in FRONT_ENDS {
         let keys = timeouts.iter().filter_map(|setting| setting.split_once('='));
         let own: Vec<_> = keys.filter(|(key, _)| key.split('.').next() == Some(protocol.name)).collect();
@@ -63,7 +64,8 @@ async fn write_samples(served: &Served) -> anyhow::Result<Vec<Connection>> {
     for shared in own.into_iter().chain(served.protocol.shared.map(|shared| Some(shared.name))) {
         let connect = async || Connection::connect_to(served.address, served.protocol, shared, 0).await;
         let takes_writes = async || {
-            let (mut client, done) = (connect().await?, Some(SampleAnswer::Done));
+            let mut client = connect().await?;
+            let done = Some(SampleAnswer::Done);
             let is_done = client.ask(Sample::Opening).await? == done && client.write("first", 1).await? == done;
             anyhow::Ok(is_done.then_some(()))
         };
@@ -92,7 +94,8 @@ fn has_labels(labels: &Labels, fields: &Fields) -> anyhow::Result<()> {
 
 /// The items of a collection at any depth, read in pages of `limit` rows.
 fn items(browser: &dyn Browser, collection: &Collection, limit: usize) -> anyhow::Result<Vec<Row>> {
-    let (mut items, mut pages) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut pages = 0;
     let mut queries = vec![Query { limit, ..Query::default() }];
     while let Some(query) = queries.pop() {
         let listing = browser.list(&CALLER, collection.name, &query)?;
@@ -158,8 +161,8 @@ async fn compares_and_sets(
 /// Bad input may get any refusal, but it finds no item and causes no panic.
 async fn refuses_bad_input(browser: &dyn Browser, collection: &str) -> anyhow::Result<()> {
     for bad in [&b"\xff\x00\xfe"[..], b"<b>\"'//../%", &[b'9'; 70_000]].map(<[u8]>::to_vec) {
-        let (text, query) =
-            (String::from_utf8_lossy(&bad).into_owned(), Query { limit: usize::MAX, ..Query::default() });
+        let text = String::from_utf8_lossy(&bad).into_owned();
+        let query = Query { limit: usize::MAX, ..Query::default() };
         let _ = browser.list(&CALLER, collection, &Query { start: bad.clone(), ..query.clone() });
         for query in [
             Query { folder: bad.clone(), ..query.clone() },
@@ -188,7 +191,8 @@ async fn refuses_bad_input(browser: &dyn Browser, collection: &str) -> anyhow::R
 /// Returns the number of items that were read.
 async fn check_collection(browser: &dyn Browser, collection: &Collection, labels: &Labels) -> anyhow::Result<usize> {
     // Items can expire meanwhile, so the second list may be shorter.
-    let (paged, whole) = (items(browser, collection, 1)?, items(browser, collection, ROWS_MAX)?);
+    let paged = items(browser, collection, 1)?;
+    let whole = items(browser, collection, ROWS_MAX)?;
     let mut read = 0;
     for row in &whole {
         let count =
@@ -213,13 +217,15 @@ async fn check_collection(browser: &dyn Browser, collection: &Collection, labels
 /// Returns the number of items that were read.
 async fn check(served: &Served) -> anyhow::Result<usize> {
     let Some(browser) = served.view.browser() else { return Ok(0) };
-    let (_clients, labels) = (write_samples(served).await?, served.protocol.labels);
+    let _clients = write_samples(served).await?;
+    let labels = served.protocol.labels;
     let summary = served.view.summary();
     has_labels(&labels, &summary.figures)?;
     for problem in &summary.problems {
         labels.problem(&problem.kind).with_context(|| format!("the problem {} has no label", problem.kind))?;
     }
-    let (list, read) = (browser.list(&CALLER, "unknown", &Query::default()), browser.read(&CALLER, "unknown", b"a"));
+    let list = browser.list(&CALLER, "unknown", &Query::default());
+    let read = browser.read(&CALLER, "unknown", b"a");
     ensure!([kind(&list), kind(&read)] == [Some(NotFound); 2], "an unknown collection gives {list:?} and {read:?}");
     let mut read = 0;
     for collection in browser.collections() {
@@ -231,7 +237,8 @@ async fn check(served: &Served) -> anyhow::Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_browser_lists_reads_and_changes_the_data_of_its_clients() -> anyhow::Result<()> {
     let (member, all) = start().await?;
-    let (mut read, mut failures) = (0, Vec::new());
+    let mut read = 0;
+    let mut failures = Vec::new();
     for served in &all {
         match check(served).await {
             Ok(items) => read += items,

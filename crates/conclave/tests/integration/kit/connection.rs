@@ -153,7 +153,8 @@ impl Connection {
 
     /// A new key is missing, is written, and is found.
     pub(crate) async fn writes_and_reads(&mut self, key: &str, bytes: usize) -> anyhow::Result<()> {
-        let (read, write) = (Sample::Read { key, bytes }, Sample::Write { key, bytes });
+        let read = Sample::Read { key, bytes };
+        let write = Sample::Write { key, bytes };
         for (sample, expected) in
             [(read, SampleAnswer::Missing), (write, SampleAnswer::Done), (read, SampleAnswer::Done)]
         {

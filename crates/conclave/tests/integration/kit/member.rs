@@ -109,7 +109,8 @@ impl Member {
 
     /// Several such sums of one moment.
     pub(crate) async fn metrics<const N: usize>(&self, starts: [&str; N]) -> anyhow::Result<[usize; N]> {
-        let (page, mut sums) = (self.ask("GET /metrics", "").await?, [0; N]);
+        let page = self.ask("GET /metrics", "").await?;
+        let mut sums = [0; N];
         for (start, sum) in starts.into_iter().zip(&mut sums) {
             ensure!(page.lines().any(|line| line.starts_with(start)), "the metric {start} is missing");
             for line in page.lines().filter(|line| line.starts_with(start)) {
@@ -121,7 +122,9 @@ impl Member {
 
     /// Sends a request to the admin address, and returns the whole answer. Any status but success is an error.
     pub(crate) async fn ask(&self, request: &str, body: &str) -> anyhow::Result<String> {
-        let (address, line, body) = (self.address("admin")?.to_string(), request.to_owned(), body.to_owned());
+        let address = self.address("admin")?.to_string();
+        let line = request.to_owned();
+        let body = body.to_owned();
         // The test's clients go on meanwhile.
         let answer = tokio::task::spawn_blocking(move || http_request(&address, &line, &body)).await?;
         let answer = answer.context("the member is gone")?;

@@ -56,7 +56,8 @@ async fn for_each_protocol(
     settings: &[&str],
     case: impl AsyncFn(&Member, &'static FrontEnd) -> anyhow::Result<()>,
 ) {
-    let (mut kept, mut failures) = (None, Vec::new());
+    let mut kept = None;
+    let mut failures = Vec::new();
     let shared = FRONT_ENDS.iter().filter_map(|&protocol| Some((protocol, Some(protocol.shared?.name))));
     let own = FRONT_ENDS.iter().filter(|protocol| has_tables(protocol)).map(|&protocol| (protocol, None));
     for (protocol, shared) in own.chain(shared) {
@@ -134,7 +135,8 @@ async fn garbage_ends_only_its_connection() {
 #[tokio::test]
 async fn an_oversized_request_is_refused_before_its_body_is_sent() {
     for_each_protocol(Members::Shared, &[], async |member, protocol| {
-        let (before, mut clients) = (member.peak_bytes()?, connections(member, protocol, 8).await?);
+        let before = member.peak_bytes()?;
+        let mut clients = connections(member, protocol, 8).await?;
         for client in &mut clients {
             let answer = client.ask(Sample::Oversized).await?;
             ensure!(matches!(answer, None | Some(Refused)), "the answer is {answer:?}");
@@ -147,7 +149,8 @@ async fn an_oversized_request_is_refused_before_its_body_is_sent() {
 #[tokio::test]
 async fn half_sent_requests_stay_within_the_budget() {
     for_each_protocol(Members::OneEach, &[], async |member, protocol| {
-        let (before, mut clients) = (member.peak_bytes()?, connections(member, protocol, 200).await?);
+        let before = member.peak_bytes()?;
+        let mut clients = connections(member, protocol, 200).await?;
         for client in &mut clients {
             // After an answer the client knows how much it may send.
             client.ask(Sample::Read { key: "half", bytes: 1 }).await?;
@@ -194,9 +197,11 @@ async fn silent_connections_and_half_sent_requests_time_out() {
 async fn answers_that_are_never_read_stay_within_the_budget() {
     for_each_protocol(Members::OneEach, &[], async |member, protocol| {
         let mut writer = connection(member, protocol).await?;
-        let (key, bytes) = ("unread", writer.largest_value().min(256 << 10));
+        let key = "unread";
+        let bytes = writer.largest_value().min(256 << 10);
         writer.writes_and_reads(key, bytes).await?;
-        let (before, mut clients) = (member.peak_bytes()?, connections(member, protocol, 4).await?);
+        let before = member.peak_bytes()?;
+        let mut clients = connections(member, protocol, 4).await?;
         for client in &mut clients {
             (0..256).for_each(|_| client.queue(Sample::Read { key, bytes }));
             client.push();
@@ -218,7 +223,8 @@ const FLOOD_BYTES: usize = 64 << 10;
 async fn flood(member: &Member, protocol: &FrontEnd, written: &Cell<usize>) -> anyhow::Result<()> {
     loop {
         // A member may close a connection in place of a refusal.
-        let (mut client, key) = (connection(member, protocol).await?, member.new_key());
+        let mut client = connection(member, protocol).await?;
+        let key = member.new_key();
         let write = Sample::Write { key: &key, bytes: client.largest_value().min(FLOOD_BYTES) };
         (0..512).for_each(|_| client.queue(write));
         while let Some(answer) = client.ask(write).await? {
@@ -231,7 +237,8 @@ async fn flood(member: &Member, protocol: &FrontEnd, written: &Cell<usize>) -> a
 #[tokio::test]
 async fn a_flood_of_writes_stops_no_other_client() {
     for_each_protocol(Members::OneEach, &[], async |member, protocol| {
-        let (before, written) = (member.peak_bytes()?, Cell::new(0));
+        let before = member.peak_bytes()?;
+        let written = Cell::new(0);
         let prepared = async || member.metric("conclave_requests_prepared_total ").await;
         let prepared_before = prepared().await?;
         let one = || flood(member, protocol, &written);
@@ -263,7 +270,8 @@ async fn a_full_quota_stops_only_the_protocol_that_filled_it() {
         let mut client = connection(member, protocol).await?;
         client.writes_and_reads("first", 100).await?;
         // Smaller and smaller values, until not even the smallest one fits.
-        let (mut bytes, mut stored) = (client.largest_value().min(64 << 10), 0);
+        let mut bytes = client.largest_value().min(64 << 10);
+        let mut stored = 0;
         // Values may end with their connection.
         let mut earlier = Vec::new();
         while bytes > 0 {
@@ -305,7 +313,8 @@ async fn a_panic_fails_only_its_request_or_connection() {
             let metric = format!("conclave_protocol_panics_total{{protocol=\"{name}\"}}");
             wait_until("the count of the panic", async || Ok(member.metric(&metric).await? == panics)).await
         };
-        let (mut client, mut bystander) = (connection(member, protocol).await?, connection(member, protocol).await?);
+        let mut client = connection(member, protocol).await?;
+        let mut bystander = connection(member, protocol).await?;
 
         arm_panic(member, decider, "decision").await?;
         let key = &member.new_key();

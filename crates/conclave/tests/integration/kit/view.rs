@@ -16,7 +16,8 @@ pub(crate) async fn json(member: &Member, path: &str) -> anyhow::Result<Value> {
 
 /// This field of all items of a list, read in pages of `limit` items.
 async fn list(member: &Member, path: &str, field: &str, limit: usize) -> anyhow::Result<Vec<Value>> {
-    let (mut all, mut start) = (Vec::new(), Some(String::new()));
+    let mut all = Vec::new();
+    let mut start = Some(String::new());
     while let Some(cursor) = start {
         let page = json(member, &format!("{path}?limit={limit}&start={cursor}")).await?;
         let items = page["items"].as_array().context("no items")?;
@@ -45,7 +46,8 @@ async fn the_view_lists_the_client_and_each_resource_once_for_any_size_of_page()
         for kind in kinds {
             let path = format!("{view}/resources/{}", kind["name"].as_str().context("a kind without a name")?);
             // Sessions can expire meanwhile, so the second list may be shorter.
-            let (paged, whole) = (list(member, &path, "name", 1).await?, list(member, &path, "name", ITEMS_MAX).await?);
+            let paged = list(member, &path, "name", 1).await?;
+            let whole = list(member, &path, "name", ITEMS_MAX).await?;
             let count = |list: &[Value], name: &Value| list.iter().filter(|other| *other == name).count();
             let is_listed_once = |name: &Value| count(&paged, name) == count(&whole, name);
             ensure!(whole.iter().all(is_listed_once), "{path} has {whole:?}, but in pages {paged:?}");

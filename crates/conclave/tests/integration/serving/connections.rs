@@ -25,7 +25,8 @@ fn until_closed(address: &str, bytes: &str) -> String {
 
 #[test]
 fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes() {
-    let (mut solo, pages) = (SingleMember::new(), test_kit::free_address());
+    let mut solo = SingleMember::new();
+    let pages = test_kit::free_address();
     solo.sections = format!(
         "[etcd]\nmetrics_listen = {pages:?}\n[limits]\nfirst_byte_timeout = \"1h\"\nsegment_bytes = \"1MiB\"\n\
          entry_bytes = \"64KiB\"\nchange_bytes = \"64KiB\"\n"
@@ -77,7 +78,8 @@ fn the_configured_limit_on_connections_applies_where_files_are_plenty() {
 
 #[test]
 fn silent_connections_and_half_sent_admin_requests_are_closed() {
-    let (mut solo, pages) = (SingleMember::new(), test_kit::free_address());
+    let mut solo = SingleMember::new();
+    let pages = test_kit::free_address();
     solo.sections = format!("[etcd]\nmetrics_listen = {pages:?}\n[limits]\nfirst_byte_timeout = \"100ms\"\n");
     solo.start("true");
     let admin = &solo.addresses[ADMIN];

@@ -106,8 +106,8 @@ impl SingleMember {
 
     /// The value of a metric for one protocol.
     fn metric(&self, name: &str, protocol: &str) -> u64 {
-        let (page, name) =
-            (self.get("/metrics").expect("it answers"), format!("conclave_{name}{{protocol={protocol:?}}} "));
+        let page = self.get("/metrics").expect("it answers");
+        let name = format!("conclave_{name}{{protocol={protocol:?}}} ");
         let value = page.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
         value.unwrap_or_else(|| panic!("{name} is not in\n{page}"))
     }
@@ -198,7 +198,8 @@ fn writes_that_are_under_way_when_a_member_is_stopped_are_answered() {
     let runtime = tokio::runtime::Runtime::new().expect("threads");
     let written = Arc::new(AtomicUsize::new(0));
     let write = |number: usize| {
-        let (address, written) = (solo.addresses[1].clone(), Arc::clone(&written));
+        let address = solo.addresses[1].clone();
+        let written = Arc::clone(&written);
         async move {
             let client = Client::new(&[address]);
             loop {

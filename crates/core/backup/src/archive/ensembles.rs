@@ -29,7 +29,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
     };
     // The folders below a member's own may be those of an unrelated one.
     if listings.len() > 1 && !listings[0].objects.is_empty() {
-        let (own, newest) = (ensembles(&listings[..1])?.last().map_or(0, |own| own.id), chosen.id);
+        let own = ensembles(&listings[..1])?.last().map_or(0, |own| own.id);
+        let newest = chosen.id;
         if own != newest {
             return Err(io::Error::other(format!(
                 "it holds the cluster {own:016x}, and a folder below it the newer cluster {newest:016x}. Select one by --ensemble"
@@ -55,7 +56,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
         if time >= began.unwrap_or(start) || (time >= start && before.changed <= start) {
             break;
         }
-        (chosen, earlier) = (before, rest);
+        chosen = before;
+        earlier = rest;
     }
     Ok((chosen.id, all.iter().filter(|other| *other != chosen).map(|other| (other.id, other.changed)).collect()))
 }
@@ -68,7 +70,8 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
             let known = found.entry(object.ensemble()).or_default();
             known.id = object.ensemble();
             if let Object::Snapshot { revision, time_milliseconds, .. } = *object {
-                (known.changed, known.revision) = (known.changed.max(time_milliseconds), known.revision.max(revision));
+                known.changed = known.changed.max(time_milliseconds);
+                known.revision = known.revision.max(revision);
             }
         }
         // It counts also if all objects of its ensemble are gone.

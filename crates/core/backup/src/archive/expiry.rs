@@ -37,11 +37,13 @@ pub(super) fn note_keys(store: &mut dyn ObjectStore, names: &[String], options: 
 
 /// Deletes these objects, and goes on after a refusal. Returns the first error.
 pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = String>) -> io::Result<()> {
-    let (mut result, mut refusals) = (Ok(()), 0);
+    let mut result = Ok(());
+    let mut refusals = 0;
     for name in names {
         match store.remove(&name) {
             Err(problem) if problem.kind() != io::ErrorKind::NotFound => {
-                (result, refusals) = (result.and(Err(named(&name, &problem))), refusals + 1);
+                result = result.and(Err(named(&name, &problem)));
+                refusals += 1;
             }
             _ => refusals = 0,
         }
@@ -88,7 +90,9 @@ pub(super) fn expiry(
 ) -> Option<impl Fn(&Object) -> bool + use<>> {
     let keep = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let oldest = now_milliseconds.checked_sub(keep).filter(|_| keep > 0)?;
-    let (mut begin, mut old_times, mut kept) = (None, BTreeSet::new(), BTreeSet::new());
+    let mut begin = None;
+    let mut old_times = BTreeSet::new();
+    let mut kept = BTreeSet::new();
     // Behind a recent snapshot, an old time is that of a clock that was set back.
     let mut is_behind_recent = false;
     for object in objects {

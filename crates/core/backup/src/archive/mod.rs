@@ -91,7 +91,9 @@ impl Object {
         let mut number = || numbers.next()?.parse::<u64>().ok();
         let object = match kind {
             "snapshot" => {
-                let (index, revision, time_milliseconds) = (number()?, number()?, number()?);
+                let index = number()?;
+                let revision = number()?;
+                let time_milliseconds = number()?;
                 Object::Snapshot { ensemble, index, revision, time_milliseconds }
             }
             "entries" => Object::Entries { ensemble, first: number()?, last: number()? },
@@ -114,7 +116,8 @@ fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
 /// Opens an object. An error has its name, and keeps its kind.
 fn open<'s>(store: &'s mut dyn ObjectStore, name: &str) -> io::Result<impl Read + use<'s>> {
     let failed = |problem: io::Error| io::Error::new(problem.kind(), format!("{name}: {problem}"));
-    let (mut source, mut head) = (store.open(name).map_err(failed)?, Vec::new());
+    let mut source = store.open(name).map_err(failed)?;
+    let mut head = Vec::new();
     source.by_ref().take(AGE_HEADER.len() as u64).read_to_end(&mut head).map_err(failed)?;
     if head == AGE_HEADER {
         return Err(named(name, &"it is encrypted. Give the secret key by --identity FILE"));

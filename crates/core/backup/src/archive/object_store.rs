@@ -124,7 +124,8 @@ impl<S: Storage> FolderStore<S> {
             created => created?,
         };
         crash_site("backup.after-create");
-        let (mut written, mut synced) = (0, 0);
+        let mut written = 0;
+        let mut synced = 0;
         for piece in pieces {
             self.folder().write_at(&file, written, &[IoSlice::new(&piece)])?;
             written += piece.len() as u64;

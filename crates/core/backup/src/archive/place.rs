@@ -28,7 +28,8 @@ impl Place {
     /// A folder of the file system. Its writers share its lock.
     #[must_use]
     pub fn folder(path: &Path) -> Place {
-        let (root, held) = (path.to_owned(), Mutex::new(Weak::new()));
+        let root = path.to_owned();
+        let held = Mutex::new(Weak::new());
         let open = move |folder: &str, writes: bool| {
             let path = if folder.is_empty() { root.clone() } else { root.join(folder) };
             let store = match writes {
@@ -37,7 +38,8 @@ impl Place {
             };
             Ok(Box::new(store) as Store)
         };
-        let (root, path) = (path.display().to_string(), Some(path.to_owned()));
+        let root = path.display().to_string();
+        let path = Some(path.to_owned());
         Place { root, path, folder: String::new(), keys: None, open: Arc::new(open) }
     }
 

@@ -25,7 +25,8 @@ pub(super) fn read_ahead(place: &Place, objects: Vec<Object>) -> io::Result<Box<
     }
     let mut readers = Vec::new();
     for reader in 0..READERS {
-        let (mut store, (sender, receiver)) = (place.read()?, sync_channel(0));
+        let mut store = place.read()?;
+        let (sender, receiver) = sync_channel(0);
         let own: Vec<Object> = objects.iter().copied().skip(reader).step_by(READERS).collect();
         let read =
             move || own.into_iter().all(|object| sender.send(read_bytes(&mut *store, object, LARGE_BYTES)).is_ok());

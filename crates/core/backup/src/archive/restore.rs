@@ -45,7 +45,8 @@ pub struct Restored {
 
 impl Restored {
     fn moment(&self) -> RestorePoint {
-        let (revision, unix_milliseconds) = (self.state.revision(), self.state.time_milliseconds());
+        let revision = self.state.revision();
+        let unix_milliseconds = self.state.time_milliseconds();
         RestorePoint { index: self.last.1, revision, unix_milliseconds }
     }
 }
@@ -175,10 +176,12 @@ fn replay(
     protocols: &[Arc<dyn Protocol>],
     until: Until,
 ) -> io::Result<(Restored, bool)> {
-    let (ensemble_id, from) = (start.ensemble(), listing.place.clone());
+    let ensemble_id = start.ensemble();
+    let from = listing.place.clone();
     let mut state = read_state(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
     let mut last = LogId::new(Term(0), Index(start.last()));
-    let (mut way, mut reached) = (Vec::new(), start.last());
+    let mut way = Vec::new();
+    let mut reached = start.last();
     for object in &listing.objects {
         // What lies behind a hole is reached from a later snapshot.
         if matches!(*object, Object::Entries { first, .. } if first <= reached.saturating_add(1))
@@ -223,7 +226,8 @@ fn read_state(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn 
 
 /// Whether the end of the entries of `own` is the wanted moment.
 fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) -> Result<(), RestoreError> {
-    let (ensemble, end) = (restored.ensemble_id, restored.moment());
+    let ensemble = restored.ensemble_id;
+    let end = restored.moment();
     for listing in std::iter::once(own).chain(all) {
         listing.refuse_renamed(ensemble, end.index)?;
         if let Some(missing) = listing.missing_behind(ensemble, end.index) {

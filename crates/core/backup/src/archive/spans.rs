@@ -60,7 +60,8 @@ pub fn spans(options: &BackupOptions, limit: usize) -> io::Result<ArchiveSpans> 
     // A restored ensemble has higher revisions than the one that it comes from.
     runs.sort_by_key(|run| (run.span.start.revision, run.span.start.unix_milliseconds));
     let left_out = runs.len().saturating_sub(limit);
-    let (listed_bytes, is_encrypted) = (store.listed_bytes(), options.place.keys().is_some());
+    let listed_bytes = store.listed_bytes();
+    let is_encrypted = options.place.keys().is_some();
     let runs = runs.into_iter().skip(left_out);
     let spans = runs.map(|run| if is_encrypted { run.ending_at(saved) } else { run.read_ends(&mut *store) }).collect();
     Ok(ArchiveSpans { spans, left_out, listed_bytes })
@@ -74,7 +75,8 @@ fn runs(objects: &[Object]) -> Vec<Run<'_>> {
         let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };
         let point = RestorePoint { index, revision, unix_milliseconds: time_milliseconds };
         if let Some(run) = runs.last_mut().filter(|run| run.span.ensemble_id == ensemble && index <= run.reach) {
-            (run.span.end, run.span.snapshots) = (point, run.span.snapshots + 1);
+            run.span.end = point;
+            run.span.snapshots += 1;
             continue;
         }
         let span = ArchiveSpan { ensemble_id: ensemble, start: point, end: point, snapshots: 1, problem: None };

@@ -132,7 +132,8 @@ impl ArchiveWorker {
     /// Waits this long for the next entry. True if the member has stopped, and no entry is left to take.
     fn take(&mut self, timeout: Duration) -> bool {
         let keeper = lock(&self.keeper);
-        let (is_blocked, taken) = (keeper.is_failing && keeper.writer.is_full(), keeper.writer.taken());
+        let is_blocked = keeper.is_failing && keeper.writer.is_full();
+        let taken = keeper.writer.taken();
         drop(keeper);
         if is_blocked {
             // Further entries wait in the log.
@@ -154,7 +155,8 @@ impl ArchiveWorker {
     /// Has the entries put there. False if the member has stopped, and the store is given up.
     fn flush(&self) -> bool {
         let patience = if lock(&self.keeper).is_failing { LOOK_AGAIN } else { STOP_TIMEOUT };
-        let (keeper, (working, done)) = (Arc::clone(&self.keeper), channel::<()>());
+        let keeper = Arc::clone(&self.keeper);
+        let (working, done) = channel::<()>();
         let thread = spawn("backup-put", move || {
             bring_up_to_date(&keeper);
             drop(working);
@@ -184,7 +186,8 @@ fn bring_up_to_date(shared: &Arc<Mutex<Keeper>>) {
     let view = keeper.member.view();
     keeper.notice_silence(&view);
     keeper.observe();
-    let (result, was_failing) = (keeper.put_entries(&view), keeper.is_failing);
+    let result = keeper.put_entries(&view);
+    let was_failing = keeper.is_failing;
     keeper.is_failing = result.is_err();
     keeper.report();
     if let Err(failure) = result {
@@ -201,7 +204,9 @@ fn bring_up_to_date(shared: &Arc<Mutex<Keeper>>) {
         }
     } else if Instant::now() >= keeper.states_from {
         let copy = keeper.writer.begin_copy(&view);
-        let (object, shared, options) = (copy.object, Arc::clone(shared), keeper.options.clone());
+        let object = copy.object;
+        let shared = Arc::clone(shared);
+        let options = keeper.options.clone();
         if let Err(error) = spawn("backup-copy", move || put_copy(&shared, &options, copy)) {
             keeper.finish_copy(object, &Err(error));
         }
@@ -210,7 +215,8 @@ fn bring_up_to_date(shared: &Arc<Mutex<Keeper>>) {
 
 /// Puts a full copy there, and deletes expired objects. It deletes also after a failure, for that may make room.
 fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
-    let (object, now_milliseconds) = (copy.object, copy.time_milliseconds);
+    let object = copy.object;
+    let now_milliseconds = copy.time_milliseconds;
     let mut store = match options.place.write() {
         Ok(store) => store,
         Err(error) => return lock(shared).finish_copy(object, &Err(error)),
@@ -291,7 +297,8 @@ impl Keeper {
         if view.members.ensemble_id == 0 {
             return;
         }
-        let (revision, unix_milliseconds) = (view.state.revision(), view.state.time_milliseconds());
+        let revision = view.state.revision();
+        let unix_milliseconds = view.state.time_milliseconds();
         let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
         let applied = RestorePoint { index: view.index, revision, unix_milliseconds };
         self.options.progress.observe(view.members.ensemble_id, applied, self.writer.saved(), now);

@@ -154,9 +154,11 @@ impl ArchiveWriter {
         let mut follows = self.taken == 0 || index == self.taken + 1;
         if let Some(progress) = self.progress.as_mut().filter(|_| self.waiting.is_empty() && index == self.saved + 1) {
             // A full copy has the entries that did not come.
-            (progress.reached, follows) = (self.saved, true);
+            progress.reached = self.saved;
+            follows = true;
         }
-        (self.taken, self.expects_no_entries) = (index, false);
+        self.taken = index;
+        self.expects_no_entries = false;
         if !follows || self.left_out || self.waiting_bytes >= WAITING_BYTES_MAX {
             self.left_out = true;
             return;
@@ -182,7 +184,8 @@ impl ArchiveWriter {
             self.compare(view);
         }
         if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
-            let (first, last) = (self.first, self.first + self.waiting.len() as u64 - 1);
+            let first = self.first;
+            let last = self.first + self.waiting.len() as u64 - 1;
             let object = Object::Entries { ensemble, first, last };
             let put = store.put(&object.name(), &mut std::iter::once(encode_entries(first - 1, &self.waiting)));
             let bytes = put.map_err(|problem| named(&object.name(), &problem))?;
@@ -215,7 +218,8 @@ impl ArchiveWriter {
             warn!(
                 "objects of the backup were deleted, writing a full copy. Check the lifecycle rules, and who else writes there"
             );
-            (self.saved, self.left_out) = (reached, true);
+            self.saved = reached;
+            self.left_out = true;
         }
         Ok(())
     }
@@ -307,11 +311,13 @@ impl ArchiveWriter {
     /// Begins a full copy of the present state. To be called behind [`put_entries`](ArchiveWriter::put_entries).
     pub(super) fn begin_copy(&mut self, view: &View) -> FullCopy {
         assert!(!self.is_copying, "one full copy is under way at a time");
-        let (ensemble, time_milliseconds) = (view.members.ensemble_id, view.state.time_milliseconds());
+        let ensemble = view.members.ensemble_id;
+        let time_milliseconds = view.state.time_milliseconds();
         // Otherwise it may be ahead of entries that are still to come. They are put there all the same: they are the way to
         // every moment between.
         if self.is_broken_off() {
-            let (reached, newest_snapshot) = (view.index, time_milliseconds);
+            let reached = view.index;
+            let newest_snapshot = time_milliseconds;
             self.progress = Some(Progress { ensemble, reached, newest_snapshot, is_restorable: false });
             self.forget_waiting();
             self.left_out = false;
@@ -339,7 +345,8 @@ impl ArchiveWriter {
         self.saved = self.saved.max(progress.reached).max(index);
         let reached = if std::mem::take(&mut self.expects_no_entries) { self.saved } else { progress.reached };
         self.newest.add(object);
-        (self.is_newest_due, self.has_other_keys) = (true, false);
+        self.is_newest_due = true;
+        self.has_other_keys = false;
         self.news.push(Archived::State { index, revision, reached, bytes: *bytes });
     }
 }

@@ -106,7 +106,8 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     }
     // The second one takes the place of the damaged one: only then is the disk whole again.
     wait_for_snapshots(&handle, 2).await;
-    let (hash, revision) = (handle.view().state.hash(), handle.view().state.revision());
+    let hash = handle.view().state.hash();
+    let revision = handle.view().state.revision();
     running.stop().await;
 
     let running = alone(&options, None).await;
@@ -209,13 +210,15 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
 async fn cut_once(listener: TcpListener, target: String, after: usize, cut: Arc<AtomicBool>) {
     loop {
         let (mut dialler, _) = listener.accept().await.unwrap();
-        let (target, cut) = (target.clone(), cut.clone());
+        let target = target.clone();
+        let cut = cut.clone();
         tokio::spawn(async move {
             let Ok(mut target) = TcpStream::connect(target).await else { return };
             let (mut from, mut to) = dialler.split();
             let (mut back_from, mut back_to) = target.split();
             let there = async {
-                let (mut passed, mut piece) = (0, vec![0; 64 * 1024]);
+                let mut passed = 0;
+                let mut piece = vec![0; 64 * 1024];
                 while let Ok(count @ 1..) = from.read(&mut piece).await {
                     if back_to.write_all(&piece[..count]).await.is_err() {
                         return;
@@ -265,7 +268,8 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
     let cut = Arc::new(AtomicBool::new(false));
     let proxying = tokio::spawn(cut_once(proxy, listens.clone(), CUT_AFTER, cut.clone()));
     let mut second = options(&folder.path().join("m2"), &[first.members[0].clone(), member_address(2, &through)]);
-    (second.join, second.listen_peer) = (true, Some(listens));
+    second.join = true;
+    second.listen_peer = Some(listens);
     let joining = start(second, protocols(), None).await.unwrap();
     let target = joining.handle();
     let added = MembershipChange::Add { member: member_address(2, &through), learner: false };
@@ -337,7 +341,8 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     }
     wait_for_status(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
     put(&handle, 1000, 10).await;
-    let (hash, anew) = (handle.view().state.hash(), handle.view().state.recompute_hash());
+    let hash = handle.view().state.hash();
+    let anew = handle.view().state.recompute_hash();
     assert_eq!(hash, anew, "every row is what was once put");
     wait_for_word(&handle, "memory error: data changed in RAM").await;
     wait_for_word(&handle, "serving again").await;

@@ -53,7 +53,8 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
         let log = Folder::open(&options.data.join("log")).unwrap();
         let snapshots = Folder::open(&options.data.join("snapshots")).unwrap();
         let found = recover_from(log, snapshots, &options, &format!("m{id}"), &protocols(), 1).unwrap();
-        let (state, consensus) = (found.state, found.consensus);
+        let state = found.state;
+        let consensus = found.consensus;
         assert_eq!(state.revision(), view.revision() + REVISIONS_AHEAD);
         assert_eq!(state.compacted(), state.revision());
         assert_eq!(state.get(TABLE, &7_u32.to_be_bytes()).unwrap().value(), 407_u32.to_le_bytes());

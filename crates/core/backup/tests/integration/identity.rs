@@ -36,7 +36,9 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     let folder = tempfile::tempdir().unwrap();
     let members: Vec<MemberAddress> = (1..=3).map(|id| member_address(id, &free_address())).collect();
     let all: Vec<Options> = (1..=3).map(|id| options(id, &folder.path().join(format!("m{id}")), &members)).collect();
-    let (first, second, third) = (run(&all[0]).await, run(&all[1]).await, run(&all[2]).await);
+    let first = run(&all[0]).await;
+    let second = run(&all[1]).await;
+    let third = run(&all[2]).await;
     let handle = first.handle();
     assert_eq!(voter(&handle, 2).await, NodeId(2));
     assert_eq!(voter(&handle, 3).await, NodeId(3));
@@ -105,7 +107,8 @@ async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_fo
     for founder in &founders {
         begin_at(REVISION, founder, &protocols()).unwrap();
         // As if the process had died before the last step.
-        let (log, unfinished) = (founder.data.join("log"), founder.data.join("founding.unfinished"));
+        let log = founder.data.join("log");
+        let unfinished = founder.data.join("founding.unfinished");
         std::fs::rename(&log, unfinished.join("log")).unwrap();
         begin_at(REVISION, founder, &protocols()).unwrap();
         assert!(log.exists());

@@ -54,7 +54,8 @@ impl Store {
     }
 
     fn options(&self) -> BackupOptions {
-        let (place, flush_interval) = (self.root().below("m1"), Duration::from_millis(20));
+        let place = self.root().below("m1");
+        let flush_interval = Duration::from_millis(20);
         BackupOptions { place, flush_interval, checked_before_bootstrap: Some(self.root()), ..BackupOptions::default() }
     }
 }
@@ -116,7 +117,8 @@ async fn wait_for_backup(handle: &Handle) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_pass_a_full_copy_that_hangs_and_a_store_that_hangs_delays_no_client_and_no_stop() {
-    let (folder, store) = (tempfile::tempdir().unwrap(), Store::default());
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::default();
     store.hang(Some(".snapshot"));
     let backup = store.options();
     let running = leading(&options(folder.path()), backup.clone()).await;
@@ -149,7 +151,9 @@ async fn entries_pass_a_full_copy_that_hangs_and_a_store_that_hangs_delays_no_cl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_delete_is_no_failure() {
-    let (folder, store, soon) = (tempfile::tempdir().unwrap(), Store::default(), Duration::from_millis(1));
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::default();
+    let soon = Duration::from_millis(1);
     let backup = BackupOptions { snapshot_interval: soon, keep: soon, ..store.options() };
     let running = leading(&options(folder.path()), backup).await;
     let handle = running.handle();
@@ -165,8 +169,10 @@ async fn a_refused_delete_is_no_failure() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_member_bootstraps_nothing_beside_a_backup_and_its_folder_takes_the_restore() {
-    let (folder, store) = (tempfile::tempdir().unwrap(), Store::default());
-    let (first, second) = (options(&folder.path().join("first")), options(&folder.path().join("second")));
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::default();
+    let first = options(&folder.path().join("first"));
+    let second = options(&folder.path().join("second"));
     let says = |words| move |status: &Status| status.obstacle.as_ref().is_some_and(|why: &String| why.contains(words));
     store.lock().is_absent = true;
     let running = start(first.clone(), protocols(), Some(store.options())).await.unwrap();

@@ -53,7 +53,8 @@ impl MemoryStorage {
     /// Nothing goes astray any more. What has shown stays.
     pub fn misdirect_nothing(&self) {
         let mut disk = self.locked();
-        (disk.stray, disk.late) = (None, None);
+        disk.stray = None;
+        disk.late = None;
     }
 
     /// Whether something is to go astray, or has and does not show yet.
@@ -147,7 +148,8 @@ impl Disk {
             let first = chance.below(sectors);
             (first, 1 + chance.below(sectors - first))
         };
-        let (begin, end) = (first * SECTOR, bytes.len().min((first + count) * SECTOR));
+        let begin = first * SECTOR;
+        let end = bytes.len().min((first + count) * SECTOR);
         let durable = &self.inodes.get(&inode)?.durable;
         let old = (offset + begin..offset + end).map(|at| durable.get(at).copied().unwrap_or(0)).collect();
         let new = bytes[begin..end].to_vec();
@@ -289,7 +291,8 @@ mod tests {
     #[test]
     fn of_a_file_that_was_a_spare_only_what_was_written_since_can_be_wrong() {
         let mut folder = folder();
-        let (spare, segment) = ("00000000000000000001.spare", "00000000000000000002.segment");
+        let spare = "00000000000000000001.spare";
+        let segment = "00000000000000000002.segment";
         assert!(folder.rot("a", 5, 1) && folder.rot("a", 700, 1));
         for (from, to) in [("a", spare), (spare, segment)] {
             folder.rename(from, to).expect("renames");

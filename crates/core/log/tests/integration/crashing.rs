@@ -217,7 +217,9 @@ fn a_record_that_was_cut_does_not_come_back_behind_its_predecessor_written_anew(
     let storage = MemoryStorage::new();
     let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
     let record = |body: &'static [&'static [u8]]| Append { group: GROUP, parts: body };
-    let (x, a, b) = (record(&[b"x"]), record(&[b"a"]), record(&[b"b"]));
+    let x = record(&[b"x"]);
+    let a = record(&[b"a"]);
+    let b = record(&[b"b"]);
     log.append(&[x]).unwrap();
     let position = usize::try_from(log.status().position).unwrap();
     storage.halt_after(1);

@@ -267,7 +267,11 @@ fn bytes_that_a_client_stored_never_pass_for_records() {
 fn the_inspector_shows_everything_there_is() {
     let (storage, records) = small_log();
     storage.edit("notes.txt", |bytes| bytes.push(1));
-    let (mut data, mut own, mut ends, mut spares, mut others) = (0, Vec::new(), Vec::new(), 0, 0);
+    let mut data = 0;
+    let mut own = Vec::new();
+    let mut ends = Vec::new();
+    let mut spares = 0;
+    let mut others = 0;
     let summary = inspect(&mut storage.kill(), |finding| match finding {
         Finding::Record { header, .. } if header.kind == RecordKind::Data => data += 1,
         Finding::Record { header, .. } => own.push(header.kind),

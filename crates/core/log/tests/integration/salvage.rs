@@ -117,7 +117,8 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
 fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
     let (storage, records, _) = sample(85);
     let (last_file, begin, end) = last_record(&storage);
-    let (mut read, mut noted) = (0, 0);
+    let mut read = 0;
+    let mut noted = 0;
     for file in segments(&storage) {
         let length = storage.content(&file).unwrap().len();
         for place in (0..length).step_by(5).chain(begin..end) {

@@ -109,7 +109,8 @@ fn a_log_that_goes_on_while_it_is_looked_at_is_found_whole() {
     for every in 4..60 {
         let mut busy = Busy::new(every);
         for _ in 0..20 {
-            let (durable, mut seen) = (busy.log.status().last, Sequence(0));
+            let durable = busy.log.status().last;
+            let mut seen = Sequence(0);
             let summary = inspect(&mut busy, |finding| match finding {
                 Finding::Record { header, .. } => seen = Sequence(header.sequence),
                 Finding::Unreadable { file, problem } => panic!("{file}: {problem:?}"),

@@ -86,8 +86,11 @@ impl MembershipChange {
     pub(crate) fn read(reader: &mut Reader) -> Option<MembershipChange> {
         Some(match reader.u8()? {
             1 => {
-                let (id, name, peer) = (reader.node()?, reader.text()?, reader.text()?);
-                let (client, priority) = (reader.texts()?, reader.u8()?);
+                let id = reader.node()?;
+                let name = reader.text()?;
+                let peer = reader.text()?;
+                let client = reader.texts()?;
+                let priority = reader.u8()?;
                 MembershipChange::Add {
                     member: MemberAddress { id, name, peer, client, priority },
                     learner: reader.flag()?,
@@ -102,9 +105,11 @@ impl MembershipChange {
                     let text = reader.text()?;
                     Some(given.then_some(text))
                 };
-                let (name, peer) = (optional(reader)?, optional(reader)?);
+                let name = optional(reader)?;
+                let peer = optional(reader)?;
                 let client = reader.texts()?;
-                let (given, priority) = (reader.flag()?, reader.u8()?);
+                let given = reader.flag()?;
+                let priority = reader.u8()?;
                 MembershipChange::Update { id, name, peer, client, priority: given.then_some(priority) }
             }
             _ => return None,

@@ -26,7 +26,8 @@ fn add(id: u64) -> MembershipChange {
 }
 
 fn rename(id: u64, name: &str) -> MembershipChange {
-    let (name, client) = (Some(name.to_owned()), BTreeMap::new());
+    let name = Some(name.to_owned());
+    let client = BTreeMap::new();
     MembershipChange::Update { id: NodeId(id), name, peer: None, client, priority: None }
 }
 

@@ -43,14 +43,18 @@ impl Member {
         let line = match archived {
             Archived::Checked { obstacle } => return self.backup_checked(obstacle),
             Archived::State { index, revision, reached, bytes } => {
-                (status.reached, status.bytes) = (reached, status.bytes + bytes);
-                (status.unix_milliseconds, status.failing) = (now.unix_milliseconds, None);
+                status.reached = reached;
+                status.bytes += bytes;
+                status.unix_milliseconds = now.unix_milliseconds;
+                status.failing = None;
                 status.snapshots += 1;
                 Some(format!("full copy at entry {index}, revision {revision}, written to the backup"))
             }
             Archived::Entries { last, bytes } => {
-                (status.reached, status.bytes) = (last, status.bytes + bytes);
-                (status.unix_milliseconds, status.failing) = (now.unix_milliseconds, None);
+                status.reached = last;
+                status.bytes += bytes;
+                status.unix_milliseconds = now.unix_milliseconds;
+                status.failing = None;
                 None
             }
             Archived::Failed { why } => {

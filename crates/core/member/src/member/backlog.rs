@@ -131,7 +131,8 @@ impl Backlog {
         if request.arrived >= self.sweep_at {
             self.sweep(request.arrived, timeout);
         }
-        let (source, is_urgent) = (request.source(), request.is_urgent);
+        let source = request.source();
+        let is_urgent = request.is_urgent;
         self.add(&request).push(source, request, is_urgent);
     }
 

@@ -99,7 +99,8 @@ impl Member {
             self.next_tag += 1;
             match leading.want(self.raft.accepts_proposals(), || tag) {
                 Some(RaftRequest::Propose(batch)) => {
-                    let (bytes, last) = (batch.bytes().len(), self.raft.last().index);
+                    let bytes = batch.bytes().len();
+                    let last = self.raft.last().index;
                     self.raft.step(Input::Propose(tag, batch));
                     let index = self.raft.last().index;
                     assert!(index == last.next(), "a core that accepts proposals appends them");
@@ -126,7 +127,8 @@ impl Member {
             return;
         }
         let scarce = self.scarce();
-        let (formats, may_reserve) = (self.level().formats(), self.level().version >= BACKGROUND_VERSION);
+        let formats = self.level().formats();
+        let may_reserve = self.level().version >= BACKGROUND_VERSION;
         let Some(leading) = &mut self.leading else { return };
         leading.mark_formats(formats, now.unix_milliseconds);
         leading.newest_mut().enable_tables(|table| self.membership.level().tables.contains(&table));

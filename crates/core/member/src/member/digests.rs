@@ -129,7 +129,8 @@ impl Member {
         if self.leading.is_none() || (self.integrity.digests.told == telling && !again) {
             return;
         }
-        (self.integrity.digests.told, self.integrity.digests.told_at) = (telling, now.nanoseconds);
+        self.integrity.digests.told = telling;
+        self.integrity.digests.told_at = now.nanoseconds;
         let (index, hash) = telling;
         for &peer in &self.ensemble.connected {
             self.effects.send.push((peer, PeerMessage::Digest { index, hash }));
@@ -228,7 +229,8 @@ impl Member {
         if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
             return;
         }
-        let (index, own) = (dispute.index, dispute.own);
+        let index = dispute.index;
+        let own = dispute.own;
         let leaders = self.soft_state.leader.and_then(|leader| dispute.said.get(&leader));
         if let Some(&others) = leaders.filter(|&&hash| hash != own) {
             self.suspend_serving(now, Divergence { index, own, others });

@@ -88,7 +88,9 @@ fn least_history_bytes(limits: &Limits) -> u64 {
 impl Member {
     pub(super) fn disk_measured(&mut self, usage: DiskUsage) {
         let peers_understand = self.membership.level().version >= HISTORY_ROOM_VERSION;
-        let (disks, limits, state) = (&mut self.storage.space.disks, &self.options.limits, &self.committed);
+        let disks = &mut self.storage.space.disks;
+        let limits = &self.options.limits;
+        let state = &self.committed;
         if disks.rooms.len() == MEASUREMENTS {
             disks.rooms.pop_front();
         }
@@ -124,7 +126,8 @@ impl Member {
 
     /// Bytes of history of all protocols that the disks of all voters take. No write needs a learner.
     pub(super) fn room_for_history(&self) -> u64 {
-        let (space, membership) = (&self.storage.space, self.raft.membership());
+        let space = &self.storage.space;
+        let membership = self.raft.membership();
         if !space.is_any_voter_short(membership) {
             let voters = space.disks.peers.iter().filter(|(id, _)| membership.is_voter(**id));
             return voters.map(|(_, bytes)| *bytes).fold(space.disks.budget.history_bytes, u64::min);

@@ -160,7 +160,8 @@ impl Member {
             self.judge_peer(peer);
         }
         if is_short && !was_short && self.leading.is_some() && self.raft.membership().is_voter(peer) {
-            let (bytes, name) = (self.room_for_history(), self.diary.name(peer));
+            let bytes = self.room_for_history();
+            let name = self.diary.name(peer);
             let line = format!("limits the history to {bytes} bytes, because the disk of {name} is full");
             self.diary.note(DiaryKind::Space, line);
         }

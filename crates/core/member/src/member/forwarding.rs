@@ -126,7 +126,8 @@ impl Forwarder {
             shared.joined.push(tag);
             return;
         }
-        let (deadline, trace) = (now + self.timeout, RequestTrace { posted: now, ..RequestTrace::default() });
+        let deadline = now + self.timeout;
+        let trace = RequestTrace { posted: now, ..RequestTrace::default() };
         self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent, trace });
     }
 
@@ -145,7 +146,9 @@ impl Forwarder {
 
     /// Asks something of this member's own, whose answer nobody waits for.
     pub(super) fn mention(&mut self, now: u64, question: LeaderRequest) {
-        let (stream, deadline, trace) = (StreamId::NONE, now + self.timeout, RequestTrace::default());
+        let stream = StreamId::NONE;
+        let deadline = now + self.timeout;
+        let trace = RequestTrace::default();
         self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false, trace });
     }
 

@@ -122,7 +122,8 @@ impl Member {
             return JoinAnswer::Waiting(format!("the address belongs to ensemble {own:?}: check members.admin"));
         }
         if self.leading.is_none() {
-            let (members, leader) = (self.membership.members(), self.soft_state.leader);
+            let members = self.membership.members();
+            let leader = self.soft_state.leader;
             return JoinAnswer::NotLeader(leader.and_then(|id| members.get(id)).map(|entry| entry.address.clone()));
         }
         let (membership, answer) = match self.plan_join(now, request) {
@@ -143,14 +144,16 @@ impl Member {
 
     /// The next membership, or the reason for none.
     fn plan_join(&mut self, now: Now, request: &JoinRequest) -> Result<(Membership, JoinAnswer), String> {
-        let (number, id) = (request.member.id, id_of(request.member.id));
+        let number = request.member.id;
+        let id = id_of(request.member.id);
         if id == 0 || number.0 > NUMBER_MAX {
             return Err(format!("invalid member number {}", number.0));
         }
         if !self.may_change_members() {
             return Err(Refused::ChangeInFlight.to_string());
         }
-        let (present, context) = (self.raft.membership().clone(), self.change_context(now));
+        let present = self.raft.membership().clone();
+        let context = self.change_context(now);
         if !context.reuses_ids {
             return Err("a member runs a version that is too old: upgrade it, or use `conclave member add`".into());
         }
@@ -181,7 +184,9 @@ impl Member {
 
     /// Whether the member that holds the ID may be removed for this request. The first request starts the time of its silence.
     fn check_replacement(&mut self, holder: NodeId, request: &JoinRequest) -> Result<(), String> {
-        let (id, number, members) = (id_of(holder), request.member.id, self.membership.members());
+        let id = id_of(holder);
+        let number = request.member.id;
+        let members = self.membership.members();
         let peer = members.get(holder).map(|entry| entry.address.peer.as_str()).unwrap_or_default();
         if peer != request.member.peer {
             return Err(format!(
@@ -197,7 +202,8 @@ impl Member {
         if voters.contains(&holder) && voters.len() < VOTERS_MIN {
             return Err(format!("ID {id} belongs to a voter, and a replacement needs at least {VOTERS_MIN} voters"));
         }
-        let (awake, limit) = (self.clock.awake(), self.options.limits.replace_after);
+        let awake = self.clock.awake();
+        let limit = self.options.limits.replace_after;
         let silent = &mut self.membership.joining.silent_since;
         silent.retain(|member, _| members.get(*member).is_some());
         let since = *silent.entry(holder).or_insert(awake);

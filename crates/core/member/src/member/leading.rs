@@ -263,7 +263,8 @@ impl LeaderState {
 
     /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.
     pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
-        let (revision, changed) = (self.working.revision(), self.working.time_milliseconds());
+        let revision = self.working.revision();
+        let changed = self.working.time_milliseconds();
         let first = crate::restored::first_revision(revision, changed, now.unix_milliseconds);
         self.mark_formats(formats, now.unix_milliseconds);
         let mut transaction = self.working.begin(now.unix_milliseconds);
@@ -290,7 +291,8 @@ impl LeaderState {
 
     /// Decides requests in their turns: all of them, or only the urgent ones.
     fn decide_some(&mut self, context: &mut DecisionContext<'_>, urgent_only: bool) {
-        let (protocols, limits) = (context.protocols, context.limits);
+        let protocols = context.protocols;
+        let limits = context.limits;
         let steps = self.working.history_steps();
         while self.takes_more(limits)
             && self.working.history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY

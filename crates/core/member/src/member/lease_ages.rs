@@ -52,7 +52,8 @@ impl LeaseAges {
     pub(super) fn new(protocols: &Protocols) -> LeaseAges {
         let mut renewals = [LeaseRenewal::Unconfirmed; 256];
         protocols.iter().for_each(|protocol| renewals[usize::from(protocol.id().0)] = protocol.lease_renewal());
-        let (written, unapplied) = (BTreeMap::new(), BTreeSet::new());
+        let written = BTreeMap::new();
+        let unapplied = BTreeSet::new();
         LeaseAges { renewals, led: 0, seen: None, loaded: 0, written, elected: 0, unapplied }
     }
 
@@ -85,7 +86,8 @@ impl LeaseAges {
     /// A snapshot replaced the state. It may hold any renewal up to now.
     pub(super) fn state_replaced(&mut self) {
         self.written.clear();
-        (self.loaded, self.seen) = (self.led, None);
+        self.loaded = self.led;
+        self.seen = None;
     }
 
     /// This member begins to lead, with these entries behind its committed state.

@@ -34,7 +34,8 @@ impl Member {
     /// Followers commit without the leader's disk. If that disk is the slowest, its entries would fill the memory.
     pub(super) fn check_unwritten(&mut self) {
         let Some(leading) = &mut self.leading else { return };
-        let (raft, most) = (&self.raft, window_bytes(&self.options.limits));
+        let raft = &self.raft;
+        let most = window_bytes(&self.options.limits);
         let unwritten = raft.entries_after(raft.durable_to()).take_while(|(index, _)| *index <= raft.applied());
         leading.waits_for_disk =
             raft.held_weight() >= most && unwritten.map(|(_, entry)| entry.weight()).sum::<usize>() >= most;

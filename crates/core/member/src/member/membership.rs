@@ -328,8 +328,8 @@ impl Member {
     /// A joining member names no ensemble by its number yet, so the peer may be of another one, such as a drill. That must not keep
     /// it from following its leader.
     pub(super) fn expelled(&mut self, now: Now, by: NodeId) {
-        let (is_joining, auto_join) =
-            (self.options.join && self.membership.roster.identity == 0, self.options.limits.auto_join);
+        let is_joining = self.options.join && self.membership.roster.identity == 0;
+        let auto_join = self.options.limits.auto_join;
         if self.is_blank() {
             // Its folder is new, and only its id is that of a removed member: it waits until it is added.
             self.membership.waits |= auto_join || !is_joining;

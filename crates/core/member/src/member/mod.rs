@@ -335,7 +335,8 @@ impl Member {
     pub fn drain(&mut self, now: Now) -> MemberEffects {
         // Whatever one part does may give another something to do: an election lets questions go, a question
         // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
-        (self.schedule.hurried, self.schedule.gathers_until) = (false, None);
+        self.schedule.hurried = false;
+        self.schedule.gathers_until = None;
         self.forwarder.tracer.now = now.nanoseconds;
         // Signs of life that came in this turn count before any lease is found to have run out.
         if std::mem::take(&mut self.schedule.has_sign_of_life) {

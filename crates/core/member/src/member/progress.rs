@@ -75,7 +75,8 @@ impl Member {
 
     /// The term or the leader has changed.
     pub(super) fn restart_progress(&mut self) {
-        let (awake, progress) = (self.clock.awake(), &mut self.progress);
+        let awake = self.clock.awake();
+        let progress = &mut self.progress;
         progress.contact = LeaderContact::new(awake);
         progress.replication = Replication::new(awake);
         if self.soft_state.role != Role::Leader {
@@ -158,7 +159,8 @@ impl Member {
     }
 
     fn send_progress(&mut self, now: Now) {
-        let (awake, leads) = (self.clock.awake(), self.soft_state.role == Role::Leader);
+        let awake = self.clock.awake();
+        let leads = self.soft_state.role == Role::Leader;
         for &peer in &self.ensemble.connected {
             if !(leads || self.soft_state.leader == Some(peer)) || !self.exchanges_progress(peer) {
                 continue;

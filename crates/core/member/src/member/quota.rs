@@ -99,8 +99,9 @@ fn admit_growth(
     {
         return Err(OverQuota { bytes: own, limit });
     }
-    let (bytes, limit, reserve) =
-        (context.limits.counted_bytes(after), context.limits.quota_hard_bytes, context.limits.quota_reserve_bytes());
+    let bytes = context.limits.counted_bytes(after);
+    let limit = context.limits.quota_hard_bytes;
+    let reserve = context.limits.quota_reserve_bytes();
     if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.limits.counted_bytes(before) {
         return Ok(());
     }
@@ -149,7 +150,8 @@ impl Member {
             let Err(Failure::NotApplied(reason) | Failure::Unknown(reason)) = answer else { continue };
             let Reason::OverQuota { limit, details, .. } = reason else { continue };
             details.usage = Usage::of(&self.committed, &self.protocols, &self.options.limits);
-            let (protocol, all) = (details.protocol, &details.usage.0);
+            let protocol = details.protocol;
+            let all = &details.usage.0;
             let own = all.iter().find(|usage| Some(usage.protocol) == protocol);
             // The leader names only the value. An import reaches the limit of a protocol other than its own.
             let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
@@ -199,7 +201,8 @@ impl QuotaState {
     /// Looks again; what is to be written in the diary if that changed. A mark counts as left only a little below it, so
     /// that a state that stays near it does not fill the diary.
     pub(super) fn look(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
-        let (soft, hard) = (limits.quota_soft_bytes, limits.quota_hard_bytes);
+        let soft = limits.quota_soft_bytes;
+        let hard = limits.quota_hard_bytes;
         let left = |mark: u64| bytes < mark - mark / 32;
         let now = match *self {
             _ if bytes >= hard => QuotaState::Full,

@@ -166,7 +166,8 @@ impl Member {
         let timeout = self.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
         let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
         if let (Some(leader), Some(number)) = (leader, probe) {
-            let (term, question) = (former.term.0, LeaderRequest::Barrier);
+            let term = former.term.0;
+            let question = LeaderRequest::Barrier;
             self.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
         }
     }

@@ -55,7 +55,8 @@ impl SnapshotPlan {
 
     /// Orders a snapshot if a start would load far more than this state has. The usual compaction by half orders none.
     fn follow_size(&mut self, state: &State, limits: &Limits) {
-        let (data, history) = (limits.counted_bytes(state), state.history_bytes());
+        let data = limits.counted_bytes(state);
+        let history = state.history_bytes();
         self.peak_bytes = self.peak_bytes.max(data + history);
         if self.peak_bytes > 2 * data + 3 * history + START_SURPLUS_BYTES {
             self.peak_bytes = data + history;
@@ -125,7 +126,8 @@ impl Member {
         }
         let plan = &mut self.storage.snapshots;
         let limits = &self.options.limits;
-        let (is_short, budget) = (self.storage.space.is_short(), self.storage.space.disks.budget);
+        let is_short = self.storage.space.is_short();
+        let budget = self.storage.space.disks.budget;
         // On a full disk the log goes on in few segments, and is to be let go before they are full.
         let at = limits.snapshot_log_bytes.min(if is_short { limits.segment_bytes / 2 } else { budget.log_bytes });
         let needed = plan.needed_from.is_some_and(|from| from <= now.nanoseconds);

@@ -112,7 +112,8 @@ impl Member {
         } else if allowance > self.ensemble.stalls.told.saturating_add(self.ensemble.stalls.told / 4) {
             self.ensemble.stalls.told = allowance;
             self.schedule.status_due = true;
-            let (longer, stood) = (allowance / MILLISECOND, stall / MILLISECOND);
+            let longer = allowance / MILLISECOND;
+            let stood = stall / MILLISECOND;
             let name = self.diary.name(of);
             let text = format!("election timeout extended by {longer} ms: {name} paused for {stood} ms");
             self.diary.note(DiaryKind::Patience, text);

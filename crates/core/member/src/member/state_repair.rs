@@ -154,7 +154,8 @@ impl Member {
     /// The snapshot that showed a memory error has ended, so the disk has given back all that it could. If the log does not
     /// go on from there, only a leader can help.
     pub(super) fn check_repair_from_disk(&mut self, now: Now) {
-        let (repair, base) = (&self.integrity.repair, self.raft.positions().base.index);
+        let repair = &self.integrity.repair;
+        let base = self.raft.positions().base.index;
         if !repair.replaces_state() || repair.received.as_ref().is_some_and(|received| received.reached >= base) {
             return;
         }
@@ -319,7 +320,9 @@ impl Member {
     /// Applies the next entries that are in memory. False if one of them does not fit.
     fn replay_on(&mut self, received: &mut Received) -> bool {
         let Received { reached, fetched, state, .. } = received;
-        let (mut weight, mut count, steps) = (0, 0, state.history_steps());
+        let mut weight = 0;
+        let mut count = 0;
+        let steps = state.history_steps();
         let held = self.raft.entries_after(*reached);
         for (index, entry) in (reached.0 + 1..).map(Index).zip(&*fetched).chain(held) {
             if index != reached.next() || index > self.applied || weight >= self.applied_per_turn() {
@@ -328,7 +331,9 @@ impl Member {
             if matches!(&entry.body, Body::Command(batch) if apply_batch(state, batch).is_err()) {
                 return false;
             }
-            (*reached, weight, count) = (index, weight + entry.weight(), count + 1);
+            *reached = index;
+            weight += entry.weight();
+            count += 1;
         }
         *fetched = fetched.part(fetched.len().min(count)..);
         // Otherwise the state would keep every old row of the whole log.

@@ -90,7 +90,8 @@ impl Member {
     }
 
     fn stall_in_words(&self, diverged: bool) -> Option<String> {
-        let (why, leader) = (self.stall()?, self.leader_in_reach(diverged)?);
+        let why = self.stall()?;
+        let leader = self.leader_in_reach(diverged)?;
         Some(format!("{} leads in term {}, but {why}", self.diary.name(leader), self.soft_state.term.0))
     }
 

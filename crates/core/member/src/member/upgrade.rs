@@ -109,7 +109,8 @@ impl Member {
         let mut common = FeatureLevel { version: own.newest, tables: own.tables.clone() };
         let mut unknown = Vec::new();
         for id in self.raft.membership().members().into_iter().filter(|id| *id != self.options.id) {
-            let (releases, is_connected) = (&self.ensemble.releases, self.ensemble.connected.contains(&id));
+            let releases = &self.ensemble.releases;
+            let is_connected = self.ensemble.connected.contains(&id);
             let last = releases.of(id).or_else(|| releases.absent.get(&id));
             let Some(release) = last.filter(|_| is_connected || absent != Absent::Unknown) else {
                 if is_connected || absent != Absent::Optional {

@@ -58,7 +58,8 @@ impl Member {
         let Some((tail, weight)) = self.short_tail() else {
             if self.warm_up.since.is_none() {
                 self.warm_up.since = Some(now.nanoseconds);
-                let (first, last) = (self.applied.next(), self.raft.last().index);
+                let first = self.applied.next();
+                let last = self.raft.last().index;
                 let line = format!("elected, applying log entries {first} to {last} before it serves");
                 self.diary.note(DiaryKind::Readiness, line);
             }

@@ -99,7 +99,8 @@ fn samples() -> Vec<PeerMessage> {
 }
 
 fn samples_of_front_ends() -> Vec<PeerMessage> {
-    let (topic, bytes) = (Topic { protocol: ProtocolId(3), number: 128 }, Bytes::from_static(b"seven"));
+    let topic = Topic { protocol: ProtocolId(3), number: 128 };
+    let bytes = Bytes::from_static(b"seven");
     let answer = |answer| PeerMessage::Answer { topic, number: 9, answer };
     vec![
         PeerMessage::Question { topic, number: 9, question: bytes.clone() },

@@ -50,7 +50,8 @@ fn main() {
     );
 
     let all: Vec<LeaseId> = in_disorder(leases);
-    let (entries, expired) = (member.entries, member.expired());
+    let entries = member.entries;
+    let expired = member.expired();
     let cost = keep(&mut member, &all, 3);
     tell("all are kept alive", &cost);
     println!("  entries made: {}; expired: {}", member.entries - entries, member.expired() - expired);

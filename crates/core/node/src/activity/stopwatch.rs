@@ -156,7 +156,9 @@ pub(crate) struct Stopwatch {
 
 impl Stopwatch {
     pub(crate) fn start(meter: &Arc<Meter>, name: &'static str, is_write: bool) -> Box<Stopwatch> {
-        let (meter, began, operation) = (Arc::clone(meter), Instant::now(), Operation::new(name));
+        let meter = Arc::clone(meter);
+        let began = Instant::now();
+        let operation = Operation::new(name);
         Box::new(Stopwatch { meter, began, is_write, operation })
     }
 
@@ -267,7 +269,8 @@ mod tests {
     #[test]
     fn only_requests_from_the_threshold_on_are_listed_with_their_client() {
         for (threshold, expected) in [(Duration::MAX, 0), (Duration::ZERO, 2)] {
-            let (activity, meter) = (Activity::new(threshold), Meter::new(1, SocketAddr::from(([127, 0, 0, 1], 9))));
+            let activity = Activity::new(threshold);
+            let meter = Meter::new(1, SocketAddr::from(([127, 0, 0, 1], 9)));
             meter.attach(ProtocolId(3), &activity);
             meter.note_user("reader");
             Stopwatch::start(&meter, "write", true).stop(None, None);

@@ -146,7 +146,8 @@ fn deliver(
     large: LargeRevision,
     work: &mut usize,
 ) -> Option<u64> {
-    let (mut due, mut work_before) = (Due::default(), *work);
+    let mut due = Due::default();
+    let mut work_before = *work;
     while registry.has_watches()
         && let Some((revision, change)) = changes.look()
     {

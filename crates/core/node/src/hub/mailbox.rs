@@ -144,11 +144,13 @@ impl Queue {
         capacity: Capacity,
     ) -> Result<Option<Waker>, Batch> {
         let mut content = self.lock();
-        let (changes, bytes) = (content.changes + batch.changes.len(), content.bytes + batch.bytes());
+        let changes = content.changes + batch.changes.len();
+        let bytes = content.bytes + batch.bytes();
         if bytes > capacity.bytes || (content.changes > 0 && changes > capacity.changes) {
             return Err(batch);
         }
-        (content.changes, content.bytes) = (changes, bytes);
+        content.changes = changes;
+        content.bytes = bytes;
         content.items.push_back(Item::Changes { group, revision, batch });
         Ok(content.reader.take())
     }
@@ -163,7 +165,8 @@ impl Queue {
     /// Takes back all changes of a protocol. Their watches are added to `places`, and all of those are told that they lost their
     /// places. That is one step for the reader, who must not find the queue empty in between. Gives the freed list bytes.
     pub(super) fn withdraw(&self, of_group: usize, places: &mut BTreeMap<u64, u64>) -> usize {
-        let (mut content, mut freed) = (self.lock(), 0);
+        let mut content = self.lock();
+        let mut freed = 0;
         for item in std::mem::take(&mut content.items) {
             match item {
                 Item::Changes { group, revision, batch } if group == of_group => {

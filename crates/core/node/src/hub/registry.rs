@@ -75,7 +75,8 @@ impl Due {
 
 impl Registry {
     pub(super) fn new(group: usize, capacity: Capacity, held: Held) -> Registry {
-        let (index, mailboxes) = (InterestIndex::new(), HashMap::new());
+        let index = InterestIndex::new();
+        let mailboxes = HashMap::new();
         Registry {
             dispatched: 0,
             group,
@@ -161,7 +162,9 @@ impl Registry {
     /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
     pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due, unguarded: &mut Unguarded<'_>) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
-        let (mut notices, mut full, mut watches) = ([None, None], BTreeSet::new(), 0);
+        let mut notices = [None, None];
+        let mut full = BTreeSet::new();
+        let mut watches = 0;
         let mut tell = |mailbox: MailboxId, token: u64| {
             let is_cut = !mailbox.takes_large_values() && change.before.into_iter().chain(change.after).any(is_large);
             let notice = notices[usize::from(is_cut)].get_or_insert_with(|| {

@@ -215,7 +215,8 @@ fn two_protocols() -> State {
 
 /// Puts rows with numbers behind a prefix as their keys, in one revision. Gives that revision.
 fn fill(state: &mut State, table: TableId, prefix: &str, rows: usize, value_bytes: usize) -> u64 {
-    let (mut transaction, value) = (state.begin(1), vec![7; value_bytes]);
+    let mut transaction = state.begin(1);
+    let value = vec![7; value_bytes];
     (0..rows).for_each(|row| transaction.put(table, format!("{prefix}{row}").as_bytes(), &value, LeaseId::NONE));
     transaction.finish().expect("a row changed");
     state.revision()
@@ -261,7 +262,8 @@ fn a_mailbox_is_bounded_by_bytes() {
 fn a_huge_revision_is_not_copied_into_a_mailbox() {
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), 1_000, BYTES));
-    let (greedy, modest) = (hub.mailbox(), watching(hub.mailbox(), TABLE, "key/199"));
+    let greedy = hub.mailbox();
+    let modest = watching(hub.mailbox(), TABLE, "key/199");
     for token in 0..40 {
         greedy.watch(TABLE, Interest::Prefix(Bytes::new()), token);
     }
@@ -276,7 +278,8 @@ fn a_huge_revision_is_not_copied_into_a_mailbox() {
 fn the_fullest_mailboxes_are_emptied_when_all_together_hold_too_much() {
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), 4, BYTES));
-    let (quiet, neighbour) = (watching(hub.mailbox(), TABLE, "quiet"), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let quiet = watching(hub.mailbox(), TABLE, "quiet");
+    let neighbour = watching(hub.mailbox(), NEIGHBOUR, "");
     let first = fill(&mut state, TABLE, "quiet", 1, 10);
     fill(&mut state, NEIGHBOUR, "key", 1, 40_000);
     let mut slow = Vec::new();
@@ -303,7 +306,8 @@ fn the_fullest_mailboxes_are_emptied_when_all_together_hold_too_much() {
 fn a_compaction_takes_no_place_in_another_protocol() {
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
-    let (own, neighbour) = (watching(hub.mailbox(), TABLE, ""), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let own = watching(hub.mailbox(), TABLE, "");
+    let neighbour = watching(hub.mailbox(), NEIGHBOUR, "");
     let first = fill(&mut state, NEIGHBOUR, "key", 1, 0);
     let last = fill(&mut state, TABLE, "key", 1, 0);
     let mut transaction = state.begin(1);
@@ -319,7 +323,8 @@ fn a_huge_revision_delays_no_other_protocol() {
     const ROWS: usize = STEP_WORK + 1;
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), CAPACITY, usize::MAX));
-    let (own, neighbour) = (watching(hub.mailbox(), TABLE, ""), watching(hub.mailbox(), NEIGHBOUR, ""));
+    let own = watching(hub.mailbox(), TABLE, "");
+    let neighbour = watching(hub.mailbox(), NEIGHBOUR, "");
     let (publish, published) = tokio::sync::watch::channel(Arc::new(Box::new(state.clone())));
     let huge = fill(&mut state, TABLE, "key/", ROWS, 0);
 

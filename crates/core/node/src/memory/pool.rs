@@ -30,7 +30,8 @@ struct Waiter<'a>(&'a Pool);
 
 impl Pool {
     pub(super) fn new(size: usize) -> Pool {
-        let (held, waiters) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let held = AtomicUsize::new(0);
+        let waiters = AtomicUsize::new(0);
         Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), freed: Notify::new() }
     }
 

@@ -78,7 +78,8 @@ fn a_small_message_goes_on_when_another_small_one_is_freed() {
 #[test]
 fn a_message_beyond_the_budget_overdraws_it_beside_memory_that_stays_and_is_not_overtaken() {
     let memory = memory();
-    let (share, other) = (memory.share(GREEDY), memory.share(GREEDY));
+    let share = memory.share(GREEDY);
+    let other = memory.share(GREEDY);
     let _stays = memory.share(QUIET).try_reserve(6 * MIB).unwrap();
     let held = other.try_reserve(2 * MIB).unwrap();
     let mut huge = pin!(share.reserve(20 * MIB));
@@ -143,7 +144,8 @@ async fn tasks_on_several_threads_are_all_woken_and_stay_within_the_budget() {
     let memory = memory();
     let mut tasks = tokio::task::JoinSet::new();
     for number in 0..32 {
-        let (memory, share) = (Arc::clone(&memory), memory.share(GREEDY));
+        let memory = Arc::clone(&memory);
+        let share = memory.share(GREEDY);
         tasks.spawn(async move {
             for round in 0..200 {
                 let _charge = share.reserve([100, MIB / 2, 2 * MIB][(number + round) % 3]).await;

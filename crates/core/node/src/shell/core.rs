@@ -247,7 +247,9 @@ impl Core {
         for peer in effects.send_snapshot {
             self.runtime.spawn(self.store.clone().send(self.transport.clone(), peer));
         }
-        let (mut published, mut before, mut passed_on) = (None, None, None);
+        let mut published = None;
+        let mut before = None;
+        let mut passed_on = None;
         if let Some(Published { state, index, term, members }) = effects.publish {
             self.reading_in.take_if(|(newest, _)| *newest <= index);
             if let Some((_, pages @ None)) = &mut self.reading_in {

@@ -66,7 +66,8 @@ impl<S: Storage> EventLoop<S> {
     /// One of the [`THREADS`]. It runs until the member stops. The last one closes the log.
     pub(super) fn run(self: Arc<Self>) {
         let stop_on_exit = StopOnExit(&self);
-        let (mut events, mut buffer) = (Events::default(), vec![0; READ_BYTES]);
+        let mut events = Events::default();
+        let mut buffer = vec![0; READ_BYTES];
         loop {
             let mut is_due = self.turn();
             while let Some(took) = self.write() {

@@ -13,7 +13,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Opens a folder, and waits while this process holds its lock. The caller has locked the log, so no other member runs on it.
 pub(super) fn once_unlocked(mut open: impl FnMut() -> Result<Folder, FolderError>) -> Result<Folder, FolderError> {
-    let (own, begin) = (format!("process {}", std::process::id()), Instant::now());
+    let own = format!("process {}", std::process::id());
+    let begin = Instant::now();
     loop {
         match open() {
             Err(FolderError::Locked { holder: Some(holder), .. })

@@ -249,7 +249,8 @@ impl Handshake {
         let folder = stream.read_u64_le().await?;
         let ensemble_id = stream.read_u64_le().await?;
         let ensemble = get_text(stream).await?;
-        let (name, address) = (get_text(stream).await?, get_text(stream).await?);
+        let name = get_text(stream).await?;
+        let address = get_text(stream).await?;
         let release = Release::first();
         Ok(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
     }
@@ -257,9 +258,13 @@ impl Handshake {
     /// What stands behind the release is of later ones, and not for this one.
     fn read(reader: &mut Reader) -> Option<Handshake> {
         let purpose = Purpose::of(reader.u8()?)?;
-        let (from, to) = (reader.node()?, reader.node()?);
-        let (folder, ensemble_id) = (reader.u64()?, reader.u64()?);
-        let (ensemble, name, address) = (reader.text()?, reader.text()?, reader.text()?);
+        let from = reader.node()?;
+        let to = reader.node()?;
+        let folder = reader.u64()?;
+        let ensemble_id = reader.u64()?;
+        let ensemble = reader.text()?;
+        let name = reader.text()?;
+        let address = reader.text()?;
         let release = Release::read(reader)?;
         Some(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
     }

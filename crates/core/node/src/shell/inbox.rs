@@ -206,7 +206,8 @@ impl Inbox {
         if self.is_full(&queue) {
             self.turn_ended.notify_all();
         }
-        (queue.peer_bytes, queue.is_turn_due) = (0, false);
+        queue.peer_bytes = 0;
+        queue.is_turn_due = false;
     }
 
     /// Says whether another turn is due, for new events or because of `is_due`. The caller then begins it, or hands it over.
@@ -335,7 +336,9 @@ mod tests {
             let inbox = Inbox::new(Limits { queue_items, queue_bytes, ..Limits::default() }).unwrap();
             inbox.serve(&Protocols::new(vec![Arc::new(Brokers)]));
             let post = |request: &'static [u8]| {
-                let (tag, weight, request) = (RequestTag(1), request.len().max(1), Bytes::from_static(request));
+                let tag = RequestTag(1);
+                let weight = request.len().max(1);
+                let request = Bytes::from_static(request);
                 let event = Event::Submit { tag, protocol, client: 0, stream: StreamId::NONE, request };
                 inbox.post_request(QueuedEvent { event, completion: None, weight, class: Class::of(protocol, false) })
             };
@@ -388,7 +391,8 @@ mod tests {
             let inbox = Arc::new(Inbox::new(Limits::default()).unwrap());
             let generation = Arc::new(watch::Sender::new(0));
             let reading = std::thread::spawn({
-                let (inbox, generation) = (inbox.clone(), generation.clone());
+                let inbox = inbox.clone();
+                let generation = generation.clone();
                 move || {
                     for number in 0..200 {
                         let event = Event::Peer { from: PEER, message: PeerMessage::Ping { number } };

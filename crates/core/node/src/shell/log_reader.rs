@@ -62,7 +62,8 @@ impl Collector<'_> {
         if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
             for (index, entry) in (write.previous.index.0 + 1..=fetch.last.0).zip(&write.append) {
                 if index == next.0 && entry.term == fetch.first.term {
-                    (*weight, *next) = (*weight + entry.weight(), next.next());
+                    *weight += entry.weight();
+                    *next = next.next();
                     entries.push(entry.clone());
                 }
             }

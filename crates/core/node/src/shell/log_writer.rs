@@ -166,7 +166,8 @@ impl<S: Storage> LogWriter<S> {
         if self.lacks_commit() {
             let note = self.note_after(0);
             self.log.replace_note(&note.encode())?;
-            (self.layout.promise.committed, self.noted) = (note.committed, Instant::now());
+            self.layout.promise.committed = note.committed;
+            self.noted = Instant::now();
         }
         Ok(())
     }
@@ -328,7 +329,8 @@ impl<S: Storage> LogWriter<S> {
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         let began = Instant::now();
         self.log.append_noted(&appends, &note.encode())?;
-        (self.layout.promise.committed, self.noted) = (note.committed, began);
+        self.layout.promise.committed = note.committed;
+        self.noted = began;
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.bytes_written += bytes;
         for (place, piece) in self.log.places_of(&appends).zip(&self.queue) {
@@ -352,7 +354,8 @@ impl<S: Storage> LogWriter<S> {
             return Ok(false);
         }
         let promise = self.layout.promise;
-        let (ballot, previous) = (Some(promise.ballot), promise.last);
+        let ballot = Some(promise.ballot);
+        let previous = promise.last;
         let said =
             Write { ticket: Ticket::NONE, ballot, cut: None, base: Some(base), previous, append: Entries::none() };
         let (said, record) = encode_records(said, usize::MAX).pop().expect("a write is one record or several");

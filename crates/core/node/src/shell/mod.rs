@@ -220,7 +220,8 @@ pub async fn start_with(
     let transport = Transport::new(&options, own.clone(), folder, release, identities, store.clone(), shared.clone());
 
     let listener = port.listen().map_err(cannot_listen)?;
-    let (handle, mut tasks) = (Handle::new(shared.clone()), JoinSet::new());
+    let handle = Handle::new(shared.clone());
+    let mut tasks = JoinSet::new();
     // Also if no client asks: the quorum may be gone again when one does.
     tasks.spawn(handle.clone().until_caught_up());
     transport.follow(&tokio::runtime::Handle::current(), &member.peers());

@@ -144,7 +144,8 @@ impl Peer {
 
     /// The peer is dialled where it says it is, until the ensemble's log tells.
     pub(super) fn locate(&self, handshake: &Handshake) {
-        let (name, peer) = (handshake.name.clone(), handshake.address.clone());
+        let name = handshake.name.clone();
+        let peer = handshake.address.clone();
         self.address.store(Arc::new(MemberAddress { name, peer, ..(*self.address()).clone() }));
     }
 

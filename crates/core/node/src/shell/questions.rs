@@ -136,7 +136,8 @@ impl Drop for Answers {
 impl Handle {
     /// Sends a question to all other members, learners too. It needs no leader.
     pub fn ask_members(&self, topic: Topic, question: Bytes, timeout: Duration) -> Answers {
-        let (questions, status) = (Arc::clone(&self.shared.questions), self.status());
+        let questions = Arc::clone(&self.shared.questions);
+        let status = self.status();
         let left: BTreeSet<_> = status.members.iter().map(|member| member.id).filter(|id| *id != status.id).collect();
         // Random, because an answer can arrive after a restart.
         let number = super::random();
@@ -175,7 +176,8 @@ impl Handle {
                     questions.answer(from, topic, number, PeerAnswer::Silent);
                     continue;
                 }
-                let (questions, answer) = (Arc::clone(&questions), answer(from, question));
+                let questions = Arc::clone(&questions);
+                let answer = answer(from, question);
                 tasks.spawn(async move {
                     let answer = answer.await.filter(|bytes| bytes.len() <= QUESTION_BYTES_MAX);
                     questions.answer(from, topic, number, answer.map_or(PeerAnswer::Silent, PeerAnswer::Answered));

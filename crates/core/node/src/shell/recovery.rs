@@ -187,7 +187,8 @@ pub fn recover_from<S: Storage>(
 ) -> Result<Recovery<S>, RecoveryError> {
     let folder = options.data.join(LOG_FOLDER);
     let specs: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
-    let (segment_size, reserve) = (options.limits.segment_bytes, options.limits.reserve_segments);
+    let segment_size = options.limits.segment_bytes;
+    let reserve = options.limits.reserve_segments;
     let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
     let start = Start { folder: &folder, options, name, log_options };
     start.check_log_exists(&mut log, &mut snapshots)?;
@@ -387,7 +388,8 @@ impl Start<'_> {
     /// Folds the records into what consensus begins with, and remembers where they stand. Only the newest entries stay in memory.
     fn fold<S: Storage>(&self, mut log: Log<S>) -> Result<Folded<S>, RecoveryError> {
         let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
-        let (mut layout, mut sequence) = (Layout::default(), Sequence(0));
+        let mut layout = Layout::default();
+        let mut sequence = Sequence(0);
         let set_aside = self.repair().index(log.storage(), |file| file.is_aside)?;
         let spans = set_aside.spans.clone();
         let membership = set_aside.membership.clone();
@@ -424,7 +426,9 @@ impl Start<'_> {
 
 fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
     if let Some(cut) = &report.cut {
-        let (file, offset, records) = (&cut.file, cut.offset, cut.records);
+        let file = &cut.file;
+        let offset = cut.offset;
+        let records = cut.records;
         info!("truncated the log after a crash: {records} unacknowledged records, {file} from byte {offset}");
     }
     if report.identity_mended {

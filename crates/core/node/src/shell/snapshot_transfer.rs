@@ -72,13 +72,16 @@ pub(super) struct Store {
 impl Store {
     pub(super) fn new(snapshots: Snapshots<Folder>, shared: Arc<Shared>) -> Store {
         let snapshots = Arc::new(Mutex::new(snapshots));
-        let (received, saving, sending) = (Arc::default(), Arc::default(), Arc::default());
+        let received = Arc::default();
+        let saving = Arc::default();
+        let sending = Arc::default();
         Store { snapshots, received, saving, sending, believed: Arc::default(), shared }
     }
 
     /// Writes a state into a file, on a thread that stands back behind all others, and reports.
     pub(super) fn save(self, order: SnapshotRequest) {
-        let (shared, saving) = (self.shared.clone(), self.saving.clone());
+        let shared = self.shared.clone();
+        let saving = self.saving.clone();
         let work = move || {
             lower_priority();
             self.shared.inbox.post(match self.save_all(&order) {
@@ -220,7 +223,8 @@ impl Store {
         at: &mut u64,
     ) -> Result<(), HandshakeError> {
         let mut pace = RateLimiter::new(self.shared.limits.transfer_bytes_per_second);
-        let (began, mut told) = (Instant::now(), Instant::now());
+        let began = Instant::now();
+        let mut told = Instant::now();
         let read = async |at: u64| {
             let source = file.clone();
             spawn_blocking(move || source.read(at, PIECE_BYTES)).await.map_err(io::Error::other)?
@@ -326,7 +330,8 @@ impl Store {
         let mut spare = Vec::new();
         let mut refused = false;
         while !piece.is_empty() && !refused {
-            let (at, count) = (partial.at(), piece.len() as u64);
+            let at = partial.at();
+            let count = piece.len() as u64;
             let next = next_piece(stream, std::mem::take(&mut spare), partial.left() - count);
             let (written, read, next) = tokio::join!(intake.write(piece, at), self.read_received(partial), next);
             spare = written?;
@@ -342,7 +347,8 @@ impl Store {
 
     /// Reads on in what is written down. True if that is no part of a snapshot.
     async fn read_received(&self, partial: &Received) -> io::Result<bool> {
-        let (file, written) = (partial.file().clone(), partial.at());
+        let file = partial.file().clone();
+        let written = partial.at();
         self.with(move |snapshots| {
             let mut file = locked(&file);
             snapshots.read_written(&mut file, written);
@@ -355,7 +361,8 @@ impl Store {
     async fn finish_receiving(&self, partial: Received) -> io::Result<(SnapshotMeta, State)> {
         let store = self.clone();
         let work = move || {
-            let (length, file) = (partial.length(), partial.into_file());
+            let length = partial.length();
+            let file = partial.into_file();
             locked(&file).alone = store.shared.status.borrow().shortage.is_some();
             loop {
                 let kept = store.with_snapshots(|snapshots| snapshots.finish_a_piece(&mut locked(&file), length))?;

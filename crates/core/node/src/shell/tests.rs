@@ -51,7 +51,8 @@ fn neither_channel_shows_an_older_status_than_the_other_one_has_shown() {
     const TERMS: u64 = 20_000;
     let folder = tempfile::tempdir().unwrap();
     let handle = Handle::new(shared(folder.path()));
-    let (first, channels) = (handle.status(), [handle.status_changes(), handle.leadership_changes()]);
+    let first = handle.status();
+    let channels = [handle.status_changes(), handle.leadership_changes()];
     let publisher = std::thread::spawn(move || {
         (1..=TERMS)
             .for_each(|term| handle.shared.publish_status(Status { term: first.term + term, ..(*first).clone() }));
@@ -63,7 +64,8 @@ fn neither_channel_shows_an_older_status_than_the_other_one_has_shown() {
 
 #[test]
 fn turns_go_on_while_a_write_of_the_log_is_stalled() {
-    let (folder, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     let (queue, entries) = applied_queue();
     let running = runtime.block_on(super::start_with(options(folder.path()), protocols(), Some(queue))).unwrap();
     let handle = running.handle();
@@ -75,7 +77,8 @@ fn turns_go_on_while_a_write_of_the_log_is_stalled() {
     // Each write needs this lock before it counts as durable.
     let index = entries.log_index();
     let stall = index.lock();
-    let (revision, _stalled) = (handle.view().revision(), put(2));
+    let revision = handle.view().revision();
+    let _stalled = put(2);
     let turns = handle.turns().count();
     runtime.block_on(eventually("turns of the timer", async || handle.turns().count() >= turns + 5));
     assert_eq!(handle.view().revision(), revision);

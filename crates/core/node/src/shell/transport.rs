@@ -146,7 +146,8 @@ impl Transport {
         let before = self.peer_set.swap(Arc::new(peer_set));
         let present = self.peer_set.load();
         for peer in before.without(&present) {
-            let (transport, peer) = (self.clone(), peer.clone());
+            let transport = self.clone();
+            let peer = peer.clone();
             let farewell = async move {
                 sleep(CLOSE_TIMEOUT).await;
                 transport.disconnect(&peer);
@@ -210,7 +211,8 @@ impl Transport {
     /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never breaks a connection.
     pub(super) fn offer(&self, to: NodeId, message: &PeerMessage) -> Result<(), PeerAnswer> {
         let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
-        let (outbox, parts) = (&peer.lanes[&message.lane()], encode_frame(message));
+        let outbox = &peer.lanes[&message.lane()];
+        let parts = encode_frame(message);
         // Under this lock, no older release can connect in between.
         let connections = peer.lock();
         if !outbox.has_room(self.shared.limits.peer_queue_bytes / 8) {
@@ -260,7 +262,8 @@ impl Transport {
         loop {
             match listener.accept().await {
                 Ok((stream, address)) => {
-                    let (transport, slot) = (self.clone(), self.handshakes.take(address.ip()).await);
+                    let transport = self.clone();
+                    let slot = self.handshakes.take(address.ip()).await;
                     self.tasks().spawn(async move {
                         if let Err(problem) = transport.hear(stream, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
@@ -336,7 +339,8 @@ impl Transport {
             attempt += 1;
             match self.greet(&peer, route, Purpose::Lane(lane)).await {
                 Ok((stream, release)) => {
-                    (attempt, pause) = (0, PAUSE_MIN);
+                    attempt = 0;
+                    pause = PAUSE_MIN;
                     last_problem.clear();
                     self.say(&peer, lane, stream, release).await;
                 }

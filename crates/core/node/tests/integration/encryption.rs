@@ -44,10 +44,13 @@ fn connected(status: &Status) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
-    let (members, authority, stranger) = (three(), Authority::default(), Authority::default());
+    let members = three();
+    let authority = Authority::default();
+    let stranger = Authority::default();
     let first = run(&members, 1, encryption(&authority, "m1", "127.0.0.1", false)).await;
     let second = run(&members, 2, encryption(&authority, "m2", "127.0.0.1", false)).await;
-    let (one, two) = (first.handle(), second.handle());
+    let one = first.handle();
+    let two = second.handle();
     wait_for_status(&one, "a leader", |status| status.can_commit).await;
     // More than a socket takes at once, in both directions, whoever leads.
     for number in 0..64 {
@@ -68,7 +71,8 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
         for number in 0..200 {
             put(&one, number, 10).await;
         }
-        let (seen_here, seen_there) = (connected(&one.status()), connected(&heard.status()));
+        let seen_here = connected(&one.status());
+        let seen_there = connected(&heard.status());
         assert_eq!((seen_here, seen_there), (1, 0), "a certificate {name}");
         third.stop().await;
     }
@@ -98,7 +102,8 @@ async fn an_entry_that_takes_several_rounds_of_reads_arrives_with_and_without_tl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ensemble_learns_to_encrypt_one_member_after_the_other() {
-    let (members, authority) = (three(), Authority::default());
+    let members = three();
+    let authority = Authority::default();
     let certified = |id: usize, optional| encryption(&authority, &format!("m{id}"), "127.0.0.1", optional);
     let mut running = Vec::new();
     for id in 1..=3 {

@@ -60,7 +60,9 @@ fn entries_must_be_such_as_a_leader_appends() {
 
 #[test]
 fn the_ballot_never_goes_back_and_a_vote_never_changes() {
-    let (from, back, other) = (ballot(2, Some(1)), ballot(1, None), ballot(2, Some(3)));
+    let from = ballot(2, Some(1));
+    let back = ballot(1, None);
+    let other = ballot(2, Some(3));
     for to in [back, other, ballot(2, None)] {
         let write = Write { ballot: Some(to), ..nothing(id(3, 2)) };
         assert_eq!(refused(write), Inconsistent::BallotWentBack { from, to });

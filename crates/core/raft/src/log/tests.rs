@@ -47,7 +47,8 @@ fn body(membership: bool, seed: u64) -> Body<u8> {
 }
 
 fn change(log: &mut Log<u8>, change: &Change, seed: u64) {
-    let (base, last) = (log.base(), log.last());
+    let base = log.base();
+    let last = log.last();
     let newer = Term(last.term.0 + 1);
     match *change {
         Change::Append { newer: is_newer, membership } => {

@@ -6,7 +6,8 @@ use crate::types::{Index, LogId, Term};
 
 #[test]
 fn only_entries_travel_in_the_lane_of_bulk_data() {
-    let (place, term) = (LogId::default(), Term(1));
+    let place = LogId::default();
+    let term = Term(1);
     let urgent: [Message<u8>; 11] = [
         Message::PreVote { last: place },
         Message::PreVoteResponse { asked: term, refusal: None },

@@ -92,7 +92,8 @@ proptest! {
 #[test]
 fn who_denies_what_it_acknowledged_is_not_asked_for_it_again() {
     // The leader's log begins behind the very place, so that it knows none before it where the two may agree.
-    let (acknowledged, agree) = (Index(15), Index(15));
+    let acknowledged = Index(15);
+    let agree = Index(15);
     let mut peer = Progress::new(Index(LAST));
     peer.appended(acknowledged, Index::ZERO);
     peer.interrupt();

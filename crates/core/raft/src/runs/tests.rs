@@ -85,6 +85,7 @@ fn a_closed_run_is_lent_and_not_copied() {
     let mut runs: Runs<u8> = Runs::behind_base(Index(0));
     (0..5).for_each(|number| runs.push(entry(number)));
     runs.seal();
-    let (one, other) = (runs.lend(Index(1), 5), runs.lend(Index(2), 3));
+    let one = runs.lend(Index(1), 5);
+    let other = runs.lend(Index(2), 3);
     assert!(std::ptr::eq(&raw const one[1], &raw const other[0]));
 }

@@ -77,7 +77,9 @@ impl<P: Payload> Disk<P> {
             let absorbed = future.absorb(write.clone());
             assert!(absorbed.is_ok(), "{promise}: writes follow each other, but {absorbed:?}");
         }
-        let (ballot, base, last) = (future.ballot, future.base.last, future.last());
+        let ballot = future.ballot;
+        let base = future.base.last;
+        let last = future.last();
         assert!(ballot == raft.ballot, "{promise}: it will hold the ballot {ballot}, not {}", raft.ballot);
         assert!(base == raft.log.base(), "{promise}: it will start behind {base}, not {}", raft.log.base());
         assert!(last == raft.log.last(), "{promise}: it will end at {last}, not {}", raft.log.last());
@@ -94,7 +96,9 @@ impl<P: Payload> Disk<P> {
     /// What the core believes to be durable is.
     pub(super) fn check_mirror(&self, raft: &Raft<P>) {
         let promise = SafetyProperty::MirrorEqualsDisk;
-        let (start, to, last) = (self.durable.base.last.index, raft.durable.to(), self.durable.last());
+        let start = self.durable.base.last.index;
+        let to = raft.durable.to();
+        let last = self.durable.last();
         assert!(raft.durable.ballot() == self.durable.ballot, "{promise}: the mirror holds another ballot");
         assert!(to <= last.index, "{promise}: the mirror believes in {to}, the disk ends at {last}");
         for (place, entry) in (start.0 + 1..=to.0).zip(&self.durable.entries) {

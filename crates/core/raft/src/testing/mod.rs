@@ -351,7 +351,8 @@ impl<P: Payload> Cluster<P> {
     /// What a leader calls committed is on the disks of a majority, by a membership that is in force in its log
     /// where the entry stands or behind it. (By which of them it counted, nobody can tell afterwards.)
     fn check_committed(&self, raft: &Raft<P>, id: LogId) {
-        let (promise, holders) = (SafetyProperty::CommittedIsDurable, self.holders(id));
+        let promise = SafetyProperty::CommittedIsDurable;
+        let holders = self.holders(id);
         let held = |membership: &Membership| quorum::is_majority(membership, |id| holders.contains(&id));
         let behind = (id.index.0 + 1..=raft.last().index.0).map(|place| raft.log.membership_at(Index(place)));
         let is_held = held(raft.log.membership_at(id.index)) || behind.into_iter().any(held);
@@ -364,7 +365,8 @@ impl<P: Payload> Cluster<P> {
         let Some(id) = self.ledger.last_acknowledged() else {
             return;
         };
-        let (promise, holders) = (SafetyProperty::AcknowledgedSurvives, self.holders(id));
+        let promise = SafetyProperty::AcknowledgedSurvives;
+        let holders = self.holders(id);
         let held = |membership: &Membership| {
             let count = membership.voters.intersection(&holders).count();
             count >= quorum::majority(membership.voters.len())
@@ -452,11 +454,14 @@ fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
     let mut index = one.log.last().index.min(other.log.last().index);
     let mut same = false;
     while index > start {
-        let (left, right) = (one.log.get(index), other.log.get(index));
+        let left = one.log.get(index);
+        let right = other.log.get(index);
         let same_term = one.log.term_at(index) == other.log.term_at(index);
         if same || same_term {
             let id: Option<LogId> = one.log.id_at(index);
-            let (promise, one, other) = (SafetyProperty::LogMatching, one.config.id, other.config.id);
+            let promise = SafetyProperty::LogMatching;
+            let one = one.config.id;
+            let other = other.config.id;
             let agree = same_term && left.zip(right).is_none_or(|(left, right)| left == right);
             assert!(agree, "{promise}: {one} and {other} disagree at {id:?}");
             same = true;

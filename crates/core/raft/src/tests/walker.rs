@@ -105,7 +105,9 @@ impl Walker {
             let mut config = Config::new(NodeId(id), initial);
             config.preference_rounds = 2;
             if tight {
-                (config.max_append_weight, config.window_weight, config.window_messages) = (40, 100, 3);
+                config.max_append_weight = 40;
+                config.window_weight = 100;
+                config.window_messages = 3;
             }
             config
         });
@@ -318,7 +320,8 @@ impl Walker {
         }
         self.crash(id);
         let disk = &mut self.cluster.members.get_mut(&id).expect("it was picked").disk;
-        let (base, lost) = (disk.durable().base.last.index, disk.durable().entries.len());
+        let base = disk.durable().base.last.index;
+        let lost = disk.durable().entries.len();
         if lost > 0 {
             disk.damage(Index(base.0 + 1 + self.random.index(lost) as u64));
             self.count("damaged disk");
@@ -400,7 +403,8 @@ impl Walker {
 
     /// Whether the leader's ensemble takes a write, answers a read, and is of one mind.
     fn serves(&mut self, leader: NodeId) -> bool {
-        let (write, read) = (self.tag(), self.tag());
+        let write = self.tag();
+        let read = self.tag();
         self.cluster.input(leader, Input::Propose(write, "last".into()));
         let mut answered = false;
         self.cluster.step(leader, Input::ReadIndex(read));
@@ -420,7 +424,8 @@ fn walk(seed: u64, steps: usize) -> Walker {
     let mut walker = Walker::new(seed);
     walker.walk(steps);
     walker.converge();
-    let (ledger, founders) = (&walker.cluster.ledger, walker.founders);
+    let ledger = &walker.cluster.ledger;
+    let founders = walker.founders;
     let facts = [
         ("elections", ledger.elections()),
         ("acknowledged", ledger.acknowledged()),

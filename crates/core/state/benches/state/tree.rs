@@ -187,7 +187,8 @@ fn contest<B: Key, I: Key>(keys: &Keys) {
 /// Memory, and what only the tree can do.
 fn alone(keys: &Keys, sorted: &[&[u8]], mut tree: Tree<Row>) {
     let count = keys.len() as f64;
-    let (nodes, text) = (tree.footprint() as f64 / count, keys.bytes() as f64 / count);
+    let nodes = tree.footprint() as f64 / count;
+    let text = keys.bytes() as f64 / count;
     println!("bytes a key: {nodes:.1} for the nodes, {:.1} beyond the key's own {text:.1}", nodes - text);
 
     let rows: Vec<_> = sorted.iter().map(|key| tree.get(key).expect("it is there").clone()).collect();

@@ -25,7 +25,8 @@ impl<'a> Cursor<'a> {
     fn peek(&mut self) -> Option<(u64, EntryRef<'a>)> {
         while self.current.is_done() {
             let (revision, moment) = self.moments.read()?;
-            (self.at, self.current) = (Some((revision, moment)), moment.changes_from(0));
+            self.at = Some((revision, moment));
+            self.current = moment.changes_from(0);
         }
         self.at
     }
@@ -83,7 +84,8 @@ impl<'a> Changes<'a> {
                 cursor.current = moment.changes_from(changes);
                 return;
             };
-            (cursor.current, changes) = (EntryChanges::default(), left);
+            cursor.current = EntryChanges::default();
+            changes = left;
         }
     }
 

@@ -102,7 +102,8 @@ impl Page {
 
     /// How many of its moments lie below `revision`.
     fn count_below(&self, revision: u64) -> usize {
-        let (mut low, mut high) = (0, self.length);
+        let mut low = 0;
+        let mut high = self.length;
         while low < high {
             let middle = low.midpoint(high);
             (low, high) = if self.get(middle).0 < revision { (middle + 1, high) } else { (low, middle) };
@@ -156,7 +157,8 @@ impl FeedEntries {
     pub(super) fn drop_oldest(&mut self, mut count: usize, mut shortened: Option<FeedEntry>) {
         while count > 0 || shortened.is_some() {
             let page = self.page_from(0).expect("no more moments are dropped than there are");
-            let (key, gone) = (page.last().0.to_be_bytes(), count.min(page.length));
+            let key = page.last().0.to_be_bytes();
+            let gone = count.min(page.length);
             count -= gone;
             let left = (gone..page.length).map(|place| page.get(place));
             let left = left.map(|(revision, moment)| (revision, shortened.take().unwrap_or_else(|| moment.to_entry())));
@@ -229,7 +231,8 @@ impl<'a> Iterator for Ascending<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.place == self.page?.length {
-            (self.page, self.place) = (self.moments.page_from(self.page?.last().0.checked_add(1)?), 0);
+            self.page = self.moments.page_from(self.page?.last().0.checked_add(1)?);
+            self.place = 0;
             self.page?.fetch_texts();
         }
         self.place += 1;
@@ -271,10 +274,13 @@ mod tests {
 
     #[test]
     fn clones_that_share_a_page_see_only_their_own_moments() {
-        let (mut moments, mut model) = (FeedEntries::default(), Model::new());
+        let mut moments = FeedEntries::default();
+        let mut model = Model::new();
         for revision in (2..200).step_by(2) {
-            let (old, old_model) = (moments.clone(), model.clone());
-            let (mut other, mut other_model) = (moments.clone(), model.clone());
+            let old = moments.clone();
+            let old_model = model.clone();
+            let mut other = moments.clone();
+            let mut other_model = model.clone();
             push(&mut other, &mut other_model, revision + 1, 1);
             push(&mut moments, &mut model, revision, 2);
             assert_same(&old, &old_model);
@@ -286,7 +292,8 @@ mod tests {
     #[test]
     fn the_oldest_moments_go_and_the_others_stay() {
         for count in 0..=70 {
-            let (mut moments, mut model) = (FeedEntries::default(), Model::new());
+            let mut moments = FeedEntries::default();
+            let mut model = Model::new();
             (1..=70).for_each(|number| push(&mut moments, &mut model, 2 * number, 1));
             model.drain(..count);
             let shortened = model.first_mut().filter(|_| count % 2 == 0).map(|first| {

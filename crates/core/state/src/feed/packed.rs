@@ -162,7 +162,9 @@ fn rows_of(change: &Change) -> u8 {
 fn text_of_few(changes: &[Change]) -> Option<Shared> {
     // A number below 128 takes one byte.
     let byte = |number: usize| u8::try_from(number).ok().filter(|number| *number < 0x80);
-    let (mut text, mut end, mut last) = ([0; SMALL_TEXT_BYTES], 1, &[][..]);
+    let mut text = [0; SMALL_TEXT_BYTES];
+    let mut end = 1;
+    let mut last = &[][..];
     text[0] = byte(changes.len())?;
     for change in changes {
         let shared = shared_bytes(&change.key, last);
@@ -170,7 +172,8 @@ fn text_of_few(changes: &[Change]) -> Option<Shared> {
         let (head, tail) = text.get_mut(end..end + 4 + rest.len())?.split_at_mut(4);
         head.copy_from_slice(&[rows_of(change), change.table.0, byte(shared)?, byte(rest.len())?]);
         tail.copy_from_slice(rest);
-        (end, last) = (end + 4 + rest.len(), &change.key);
+        end = end + 4 + rest.len();
+        last = &change.key;
     }
     Some(Shared::from(&text[..end]))
 }
@@ -249,7 +252,9 @@ impl<'a> Unpacking<'a> {
     /// Reads a text without long keys, which follows the key `last`.
     #[inline]
     pub(super) fn new(text: &'a [u8], last: &'a [u8], rows: &'a [Row]) -> Unpacking<'a> {
-        let (text, rows, key) = (Input::new(text), rows.iter(), Cow::Borrowed(last));
+        let text = Input::new(text);
+        let rows = rows.iter();
+        let key = Cow::Borrowed(last);
         let mut unpacking = Unpacking { text, rows, key, ..Unpacking::default() };
         unpacking.left = unpacking.length().expect("packed changes begin with their number");
         unpacking
@@ -276,7 +281,8 @@ impl<'a> Unpacking<'a> {
     }
 
     fn read(&mut self) -> Result<(u8, TableId), DecodeError> {
-        let (rows, table) = (self.text.byte()?, TableId(self.text.byte()?));
+        let rows = self.text.byte()?;
+        let table = TableId(self.text.byte()?);
         if rows & LONG_KEY != 0 {
             return Ok((rows, table));
         }

@@ -36,10 +36,12 @@ struct Head {
 impl SealedPage {
     /// `None` if there is no moment, or one is too large or too far from the first.
     pub(super) fn new<'a>(moments: impl ExactSizeIterator<Item = (u64, &'a FeedEntry)> + Clone) -> Option<SealedPage> {
-        let (mut text_bytes, mut row_count) = (0, 0);
+        let mut text_bytes = 0;
+        let mut row_count = 0;
         for (_, moment) in moments.clone() {
             let (text, rows) = moment.first.parts().filter(|_| moment.others.is_none())?;
-            (text_bytes, row_count) = (text_bytes + text, row_count + rows.len());
+            text_bytes += text;
+            row_count += rows.len();
         }
         if row_count > ROWS_MAX || text_bytes > usize::from(u16::MAX) {
             return None;
@@ -47,7 +49,8 @@ impl SealedPage {
         let (first_revision, first) = moments.clone().next()?;
         let mut first_changes = first.first.unpack();
         let first_key = first_changes.next().map_or(&[][..], |change| change.key);
-        let (mut heads, mut rows) = (Vec::with_capacity(moments.len()), Vec::with_capacity(row_count));
+        let mut heads = Vec::with_capacity(moments.len());
+        let mut rows = Vec::with_capacity(row_count);
         let mut text = Vec::with_capacity(first_key.len() + text_bytes);
         text.extend_from_slice(first_key);
         for (revision, moment) in moments {
@@ -101,9 +104,11 @@ impl SealedPage {
 
     /// The moment at this place, as an open page holds it.
     pub(super) fn to_entry(&self, place: usize) -> FeedEntry {
-        let (revision, mut changes) = (self.revision(place), self.unpack(place));
+        let revision = self.revision(place);
+        let mut changes = self.unpack(place);
         let changes = std::iter::from_fn(|| changes.next().map(|change| change.to_change(revision)));
-        let (time_milliseconds, weight_through) = (self.time_milliseconds(place), self.weight_through(place));
+        let time_milliseconds = self.time_milliseconds(place);
+        let weight_through = self.weight_through(place);
         FeedEntry { time_milliseconds, weight_through, first: Packed::new(changes.collect()), others: None }
     }
 }

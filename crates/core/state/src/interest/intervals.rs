@@ -178,7 +178,8 @@ impl<W> Intervals<W> {
             Ordering::Equal => {
                 let (right, next) = self.remove_first(right);
                 let next_node = self.node_mut(next);
-                (next_node.left, next_node.right) = (left, right);
+                next_node.left = left;
+                next_node.right = right;
                 return self.balance(next);
             }
         }
@@ -199,7 +200,8 @@ impl<W> Intervals<W> {
     /// Restores the shape at a node one of whose sides got a layer more or less.
     fn balance(&mut self, at: u32) -> u32 {
         let &Node { left, right, .. } = self.node(at);
-        let (left_height, right_height) = (self.height(left), self.height(right));
+        let left_height = self.height(left);
+        let right_height = self.height(right);
         if left_height > right_height + 1 {
             let &Node { left: outer, right: inner, .. } = self.node(left);
             if self.height(inner) > self.height(outer) {
@@ -250,7 +252,8 @@ impl<W> Intervals<W> {
         }
         let height = 1 + self.height(left).max(self.height(right));
         let node = self.node_mut(at);
-        (node.furthest, node.height) = (furthest, height);
+        node.furthest = furthest;
+        node.height = height;
     }
 
     fn height(&self, at: u32) -> u8 {
@@ -294,7 +297,8 @@ impl<W> Intervals<W> {
         }
         let node = self.node(at);
         assert!(!node.subscribers.is_empty());
-        let (left_height, right_height) = (self.height(node.left), self.height(node.right));
+        let left_height = self.height(node.left);
+        let right_height = self.height(node.right);
         assert!(left_height.abs_diff(right_height) <= 1);
         assert_eq!(node.height, 1 + left_height.max(right_height));
         let from = order.len();

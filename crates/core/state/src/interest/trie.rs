@@ -61,7 +61,8 @@ impl<W: Ord> Trie<W> {
     }
 
     pub(super) fn insert(&mut self, key: &[u8], reach: Reach, subscriber: W) -> bool {
-        let (mut at, mut rest) = (ROOT, key);
+        let mut at = ROOT;
+        let mut rest = key;
         while let Some(&first) = rest.first() {
             match self.node(at).child(first) {
                 Ok(position) => {
@@ -89,7 +90,8 @@ impl<W: Ord> Trie<W> {
 
     pub(super) fn remove(&mut self, key: &[u8], reach: Reach, subscriber: &W) -> bool {
         let mut path = vec![ROOT];
-        let (mut at, mut rest) = (ROOT, key);
+        let mut at = ROOT;
+        let mut rest = key;
         while let Some(child) = self.step(at, rest) {
             rest = &rest[self.node(child).label.len()..];
             path.push(child);
@@ -103,7 +105,8 @@ impl<W: Ord> Trie<W> {
     }
 
     pub(super) fn matching<'a>(&'a self, key: &[u8], tell: &mut impl FnMut(&'a W)) {
-        let (mut at, mut rest) = (ROOT, key);
+        let mut at = ROOT;
+        let mut rest = key;
         loop {
             let node = self.node(at);
             node.prefix.iter().for_each(&mut *tell);

@@ -81,7 +81,8 @@ impl FeedReader {
 }
 
 fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Result<Change, BlockError> {
-    let (flags, table) = (input.byte()?, TableId(input.byte()?));
+    let flags = input.byte()?;
+    let table = TableId(input.byte()?);
     let key = input.counted()?;
     let position = state.catalog.position(table).ok_or(BlockError::Table(table))?;
     let compacted = state.compacted_of(table);

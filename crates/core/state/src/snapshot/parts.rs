@@ -54,19 +54,24 @@ impl Begin {
         if !(1..=FORMAT_VERSION).contains(&version) {
             return Err(BlockError::Version(version));
         }
-        let (revision, compacted, time_milliseconds) = (input.integer()?, input.integer()?, input.integer()?);
+        let revision = input.integer()?;
+        let compacted = input.integer()?;
+        let time_milliseconds = input.integer()?;
         require(revision >= FIRST_REVISION, "its revision is below the first")?;
         require(revision < u64::MAX, "its revision is the last there could be")?;
         require(compacted <= revision, "it is compacted ahead of its revision")?;
         let mut tables: Vec<TableClaim> = Vec::new();
         for _ in 0..input.integer()? {
-            let (id, history, rows) = (TableId(input.byte()?), input.byte()?, input.integer()?);
+            let id = TableId(input.byte()?);
+            let history = input.byte()?;
+            let rows = input.integer()?;
             require(tables.last().is_none_or(|last| last.id < id), "its tables are not in order")?;
             tables.push(TableClaim { id, history, rows });
         }
         let mut own_points: Vec<(TableId, u64)> = Vec::new();
         for _ in 0..if version >= OWN_POINTS_VERSION { input.integer()? } else { 0 } {
-            let (table, point) = (TableId(input.byte()?), input.integer()?);
+            let table = TableId(input.byte()?);
+            let point = input.integer()?;
             let follows = own_points.last().is_none_or(|(last, _)| last.group() < table.group());
             require(follows, "its compaction points are not in order")?;
             require(compacted < point && point <= revision, "a compaction point is out of range")?;
@@ -80,7 +85,8 @@ impl Begin {
 impl End {
     pub(super) fn read(input: &mut Input<'_>) -> Result<End, BlockError> {
         let hash = u128::from_le_bytes(input.array()?);
-        let (leases, changes) = (input.integer()?, input.integer()?);
+        let leases = input.integer()?;
+        let changes = input.integer()?;
         require(input.is_empty(), "bytes follow its end")?;
         Ok(End { hash, leases, changes })
     }
@@ -110,7 +116,8 @@ pub(super) fn read_leases(
     while !input.is_empty() {
         let id = LeaseId(i64::from_le_bytes(input.array()?));
         let owner = input.byte()?;
-        let (ttl_milliseconds, remaining_milliseconds) = (input.integer()?, input.integer()?);
+        let ttl_milliseconds = input.integer()?;
+        let remaining_milliseconds = input.integer()?;
         take(id, Lease { ttl_milliseconds, remaining_milliseconds, owner })?;
     }
     Ok(())

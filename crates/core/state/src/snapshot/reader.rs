@@ -114,7 +114,8 @@ impl Restore {
             let position = self.state.find_feed(table).ok_or(BlockError::Table(table))?;
             self.state.feeds[position].restored(point);
         }
-        (self.state.revision, self.state.compacted) = (revision, compacted);
+        self.state.revision = revision;
+        self.state.compacted = compacted;
         self.state.time_milliseconds = time_milliseconds;
         self.tables = tables;
         Ok(())

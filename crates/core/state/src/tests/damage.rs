@@ -32,7 +32,8 @@ fn decay_shows_when_everything_is_read_or_the_row_is_written() {
     assert!(sick.damage(KEPT, b"key", 0, Damage::Decay));
     assert_eq!(sick.hash(), healthy.hash());
     assert_ne!(sick.hash(), sick.recompute_hash());
-    let (mut written, mut expected) = (sick, healthy);
+    let mut written = sick;
+    let mut expected = healthy;
     for state in [&mut written, &mut expected] {
         let mut transaction = state.begin(2);
         transaction.delete(KEPT, b"key");

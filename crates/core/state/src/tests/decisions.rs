@@ -31,7 +31,8 @@ fn records(state: &State, table: TableId) -> Vec<u8> {
 
 #[test]
 fn a_record_is_replicated_without_a_revision_an_event_or_bytes_of_the_quota() {
-    let (mut leader, mut follower) = (recording(), State::new(&SPECS));
+    let mut leader = recording();
+    let mut follower = State::new(&SPECS);
     follower.apply(&append(&mut leader, OWN, Notable, 1, 10).unwrap()).unwrap();
     let restored = State::restore(follower.specs(), follower.snapshot()).unwrap();
     for state in [&leader, &follower, &restored] {

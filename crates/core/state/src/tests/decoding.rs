@@ -11,7 +11,8 @@ use super::script::{KEPT, SPECS, run, transactions};
 
 /// A state with something in it, and a delta that fits it.
 fn prepared(history: &[Vec<super::script::Operation>]) -> (State, Vec<u8>) {
-    let (mut state, mut model) = (State::new(&SPECS), Model::new());
+    let mut state = State::new(&SPECS);
+    let mut model = Model::new();
     for operations in history {
         run(&mut state, &mut model, operations, 5);
     }

@@ -53,7 +53,8 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
         after.check();
         assert_eq!((after.hash(), after.recompute_hash()), (at_once.hash(), at_once.hash()));
         assert_eq!(after.history_bytes(), at_once.history_bytes());
-        let (one, other) = (after.changes(3).unwrap(), at_once.changes(3).unwrap());
+        let one = after.changes(3).unwrap();
+        let other = at_once.changes(3).unwrap();
         assert!(one.eq(other), "the feed tells the same, in the same order");
         assert_eq!(after.get_at(ROWS, &8_u32.to_be_bytes(), 2).unwrap().map(crate::Row::value), Some(&b"value"[..]));
     }
@@ -63,7 +64,8 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
 #[test]
 fn a_range_that_is_deleted_in_parts_leaves_what_it_leaves_when_deleted_at_once() {
     check(&|transaction| {
-        let (from, to) = (3_u32.to_be_bytes(), 15_003_u32.to_be_bytes());
+        let from = 3_u32.to_be_bytes();
+        let to = 15_003_u32.to_be_bytes();
         assert_eq!(transaction.delete_range(ROWS, Bound::Included(&from), Bound::Excluded(&to)), 15_000);
         transaction.put(ROWS, b"another", b"", LeaseId::NONE);
     });

@@ -149,7 +149,8 @@ impl Model {
         }
         assert_eq!(state.table_bytes(table), bytes);
         for (from, to) in bounds {
-            let (from, to) = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
+            let from = from.as_ref().map(Vec::as_slice);
+            let to = to.as_ref().map(Vec::as_slice);
             let expected = self.rows_at(table, from, to, self.revision);
             let mut range = state.range(table, from, to);
             let mut found = Vec::new();
@@ -296,7 +297,8 @@ pub(super) fn assert_same(left: &State, right: &State) {
     let changes =
         |state: &State| -> Vec<Change> { state.changes(state.compacted()).expect("the compaction point").collect() };
     assert_eq!(changes(left), changes(right));
-    let (mut left, mut right) = (left.clone(), right.clone());
+    let mut left = left.clone();
+    let mut right = right.clone();
     assert_eq!((left.reclaim(usize::MAX), right.reclaim(usize::MAX)), (0, 0));
     for (position, spec) in left.specs().iter().enumerate() {
         assert_eq!(spec.history == History::Kept, left.tables[position].past.is_some());

@@ -28,7 +28,8 @@ fn compact(state: &mut State, table: TableId, revision: u64) -> Bytes {
 #[test]
 fn a_compaction_leaves_the_history_of_other_protocols() {
     let mut state = written(Formats::Fourth);
-    let (mut follower, bytes) = (written(Formats::First), state.history_bytes_of(KEPT));
+    let mut follower = written(Formats::First);
+    let bytes = state.history_bytes_of(KEPT);
     let delta = compact(&mut state, EVENTS, 4);
     assert_eq!(delta[..], [5, 0, 1, 0, 0, 0, 4, 1, 13, 0x20, 4]);
     assert_ne!(follower.hash(), state.hash(), "the hash covers each point");
@@ -52,7 +53,8 @@ fn a_compaction_leaves_the_history_of_other_protocols() {
 
 #[test]
 fn before_the_upgrade_is_finished_a_compaction_is_written_as_older_releases_write_it() {
-    let (mut state, mut older) = (written(Formats::Third), written(Formats::Third));
+    let mut state = written(Formats::Third);
+    let mut older = written(Formats::Third);
     let mut transaction = older.begin(1);
     transaction.compact(3).expect("it is within the history");
     assert_eq!(Some(compact(&mut state, EVENTS, 3)), transaction.finish());

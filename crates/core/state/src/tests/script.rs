@@ -135,7 +135,8 @@ fn run_one(transaction: &mut Transaction<'_>, model: &mut Model, operation: &Ope
             }
         }
         Operation::DeleteRange(table, (from, to)) => {
-            let (from, to) = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
+            let from = from.as_ref().map(Vec::as_slice);
+            let to = to.as_ref().map(Vec::as_slice);
             let there = model.rows_at(*table, from, to, model.revision);
             assert_eq!(transaction.delete_range(*table, from, to), there.len());
             if !there.is_empty() {
@@ -203,7 +204,8 @@ fn compact(transaction: &mut Transaction<'_>, model: &mut Model, table: Option<T
     }
     for (table, point) in TABLES.into_iter().zip(&mut model.compacted) {
         if alone.is_none_or(|alone| alone == table) && target > *point {
-            (allowed, *point) = (true, target);
+            allowed = true;
+            *point = target;
         }
     }
     assert_eq!(compact(target).is_ok(), allowed);

@@ -13,7 +13,8 @@ const SPECS: [TableSpec; 2] = [
 
 #[test]
 fn a_setting_changes_without_a_revision_and_without_an_event() {
-    let (mut leader, mut follower) = (State::new(&SPECS), State::new(&SPECS));
+    let mut leader = State::new(&SPECS);
+    let mut follower = State::new(&SPECS);
     for value in [&b"one"[..], b"two"] {
         let mut transaction = leader.begin(7);
         transaction.put(SETTINGS, b"key", value, LeaseId::NONE);
@@ -33,7 +34,8 @@ fn a_setting_changes_without_a_revision_and_without_an_event() {
 
 #[test]
 fn it_makes_no_difference_when_the_transaction_claims_its_revision() {
-    let (mut leader, mut follower) = (State::new(&SPECS), State::new(&SPECS));
+    let mut leader = State::new(&SPECS);
+    let mut follower = State::new(&SPECS);
     let mut transaction = leader.begin(7);
     transaction.put(SETTINGS, b"before", b"", LeaseId::NONE);
     transaction.put(DATA, b"key", b"value", LeaseId::NONE);

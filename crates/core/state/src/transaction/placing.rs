@@ -81,7 +81,8 @@ impl Transaction<'_> {
 
 impl RowNumbers {
     fn of(row: &Row) -> RowNumbers {
-        let (created, modified) = (row.created(), row.modified());
+        let created = row.created();
+        let modified = row.modified();
         RowNumbers { created, modified, version: row.version(), lease: row.lease() }
     }
 }
@@ -98,7 +99,8 @@ impl State {
     ) -> Result<RowNumbers, ImportError> {
         let RowNumbers { mut created, mut modified, version, lease } = numbers;
         if !self.is_versioned(table) {
-            (created, modified) = (FIRST_REVISION, FIRST_REVISION);
+            created = FIRST_REVISION;
+            modified = FIRST_REVISION;
         }
         if created == 0 || modified < created || !(1..u64::MAX - 1).contains(&version) {
             return Err(ImportError::Numbers { created, modified, version });
@@ -116,7 +118,8 @@ impl State {
     pub(crate) fn edit_place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
         let RowNumbers { mut created, mut modified, version, lease } = numbers;
         if !self.is_versioned(table) {
-            (created, modified) = (FIRST_REVISION, FIRST_REVISION);
+            created = FIRST_REVISION;
+            modified = FIRST_REVISION;
         }
         self.edit_withdraw(table, key);
         let row = Row::build(Header { created, modified, version, lease }, &[value]);

@@ -71,7 +71,8 @@ fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
     let old = *branch;
     let length = old.node.places.len();
     let mut node = version.spare(length).unwrap_or_else(|| blank(length));
-    (node.stamp, node.count) = (version.stamp(), old.node.count);
+    node.stamp = version.stamp();
+    node.count = old.node.count;
     branch.node = NodeLink::new(node, [&old.node.places, &[], &[], &[]]);
     version.discard_branch(old);
 }
@@ -104,7 +105,8 @@ pub(super) fn grow<V>(
 
 /// Takes a slot out of the branch, which keeps at least one. The count is the caller's to keep.
 pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index: usize) -> Slot<V> {
-    let (before, after) = (&branch.slots()[..index], &branch.slots()[index + 1..]);
+    let before = &branch.slots()[..index];
+    let after = &branch.slots()[index + 1..];
     let removed = branch.slots()[index].bytes();
     let mut head = branch.head;
     let new = if head.is_wide() {
@@ -158,7 +160,8 @@ pub(super) fn single<V>(
     }
     let count: usize = all.iter().map(Slot::count).sum();
     let count = u32::try_from(count).expect("a tree has less than 2^32 keys");
-    let (head, listing) = (bytes.head(is_terminal), listing(&bytes));
+    let head = bytes.head(is_terminal);
+    let listing = listing(&bytes);
     let list = listed(head, &listing);
     fill(blank(all.len() + list.len()), stamp, head, count, [&all, list, &[], &[]])
 }

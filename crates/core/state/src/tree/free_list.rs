@@ -109,7 +109,8 @@ mod tests {
     #[test]
     fn no_more_is_kept_than_there_is_room_for() {
         for length in [1, PLACES] {
-            let (mut spares, mut others) = (FreeList::<u64>::default(), FreeList::<u64>::default());
+            let mut spares = FreeList::<u64>::default();
+            let mut others = FreeList::<u64>::default();
             for number in 0..2 * kept(length) {
                 spares.give(blank(length));
                 if number % 4 == 0 {

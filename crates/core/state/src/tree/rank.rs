@@ -18,7 +18,8 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
         }
         _ => (root, 0),
     };
-    let (from, to) = (from.map(|key| &key[depth..]), to.map(|key| &key[depth..]));
+    let from = from.map(|key| &key[depth..]);
+    let to = to.map(|key| &key[depth..]);
     let before = match from {
         Bound::Unbounded => 0,
         Bound::Included(key) => rank(root, key, false),
@@ -35,7 +36,8 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
 /// The last slot that the ways to both keys go through, and how many of their bytes lead to it. Each key outside of it is on the
 /// same side of both, so it need not be counted.
 fn fork<'a, V>(root: &'a Slot<V>, one: &[u8], other: &[u8]) -> (&'a Slot<V>, usize) {
-    let (mut slot, mut depth) = (root, 0);
+    let mut slot = root;
+    let mut depth = 0;
     while let Some(node) = slot.branch()
         && let Some(one @ [_, ..]) = behind(&one[depth..], slot.text())
         && let Some(other @ [_, ..]) = behind(&other[depth..], slot.text())

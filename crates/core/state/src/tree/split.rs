@@ -97,7 +97,8 @@ fn gather_slots<V>(stamp: Stamp, slots: &mut Bound<V>, run: Range<usize>) {
             _ => unreachable!("a run is of leaves"),
         })
         .collect();
-    let (first, last) = (leaves[0].0, leaves[leaves.len() - 1].0);
+    let first = leaves[0].0;
+    let last = leaves[leaves.len() - 1].0;
     let shared = common(first.as_slice(), last.as_slice());
     let mut terminal = None;
     let mut below = Bound::with_capacity(leaves.len());

@@ -65,9 +65,11 @@ pub(super) fn equal(one: &[u8], other: &[u8]) -> bool {
 /// How many bytes two strings have in common at their beginning.
 pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
     let length = one.len().min(other.len());
-    let (one, other) = (&one[..length], &other[..length]);
+    let one = &one[..length];
+    let other = &other[..length];
     // Whole words first, so that long common prefixes cost little; then byte by byte what is no whole word.
-    let (words, other_words) = (one.as_chunks::<8>().0, other.as_chunks::<8>().0);
+    let words = one.as_chunks::<8>().0;
+    let other_words = other.as_chunks::<8>().0;
     for (at, (a, b)) in words.iter().zip(other_words).enumerate() {
         let differing = u64::from_le_bytes(*a) ^ u64::from_le_bytes(*b);
         if differing != 0 {

@@ -49,7 +49,8 @@ impl<'a, V: Value> Walk<'a, V> {
     pub(super) fn new(root: &'a Slot<V>) -> Self {
         let mut walk = Walk { root, frames: Vec::new(), key: Vec::new(), here: None };
         if root.branch().is_some() {
-            (walk.frames, walk.key) = (Vec::with_capacity(USUAL_FRAMES), Vec::with_capacity(USUAL_KEY_BYTES));
+            walk.frames = Vec::with_capacity(USUAL_FRAMES);
+            walk.key = Vec::with_capacity(USUAL_KEY_BYTES);
         }
         walk.restart();
         walk

@@ -240,7 +240,8 @@ fn compare(tree: &Tree<u32>, oracle: &Oracle) {
 fn compare_difference(tree: &Tree<u32>, oracle: &Oracle, old: &Tree<u32>, old_oracle: &Oracle) {
     let mut expected = BTreeMap::new();
     for key in oracle.keys().chain(old_oracle.keys()) {
-        let (before, after) = (old_oracle.get(key), oracle.get(key));
+        let before = old_oracle.get(key);
+        let after = oracle.get(key);
         if before != after {
             expected.insert(key.clone(), (before, after));
         }

@@ -200,7 +200,8 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
     for ways in [1, 2, 15, 16, 17, 18, 63, 64, 65, 255, 256] {
         for (run, terminal) in [1, 2, 7, 8, 9, 16, 17].into_iter().flat_map(|run| [(run, false), (run, true)]) {
             let leaf = |number: usize| {
-                let (byte, end) = (number / run, number % run);
+                let byte = number / run;
+                let end = number % run;
                 [b"k".as_slice(), &[u8::try_from(byte).unwrap()], &b"abcdefghijklmnopq"[end..=end]].concat()
             };
             let mut keys: Vec<Vec<u8>> = terminal.then(|| b"k".to_vec()).into_iter().collect();
@@ -214,7 +215,8 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
                 assert_eq!(grown.insert(key, key.len()), None);
             }
             grown.check();
-            let (mut of_loaded, mut of_grown) = (loaded.iter(), grown.iter());
+            let mut of_loaded = loaded.iter();
+            let mut of_grown = grown.iter();
             for key in &keys {
                 let expected = Some((key.as_slice(), &key.len()));
                 assert_eq!((of_loaded.next(), of_grown.next()), (expected, expected));
@@ -355,7 +357,8 @@ fn all_is_freed_by_the_thread_that_has_the_last_reference() {
     for key in 0..KEYS {
         tree.insert(&key.to_be_bytes(), Told(Arc::clone(&told)));
     }
-    let (published, elsewhere) = (tree.clone(), tree.clone());
+    let published = tree.clone();
+    let elsewhere = tree.clone();
     let (go, gone) = channel::<()>();
     let freer = thread::spawn(move || {
         gone.recv().expect("the other thread tells");

@@ -77,7 +77,8 @@ fn a_snapshot_reads_as_it_was_written_in_every_packing() {
         // With the three that every server has.
         assert_eq!((data.data.zxid, data.data.replayed), (4, 0));
         assert_eq!((data.read.verification, data.read.nodes), (Verification::Missing, 6));
-        let (a, b) = (&data.nodes["/a"], &data.nodes["/a/b"]);
+        let a = &data.nodes["/a"];
+        let b = &data.nodes["/a/b"];
         assert_eq!((a.data.as_deref(), &a.access[..], a.numbers.version), (None, &list("two")[..], 2));
         assert_eq!((b.data.as_deref(), data.lifetimes["/a/b"]), (Some(&b"data"[..]), Lifetime::Ttl(5)));
         assert!(matches!(read(&[(name, &bytes[..bytes.len() - 1])]), Err(DataError::Damaged { .. })), "{name}");
@@ -123,7 +124,8 @@ fn no_damaged_byte_of_a_log_loses_what_follows() {
 fn a_server_that_was_killed_leaves_half_a_record_and_half_a_snapshot() {
     let half = |bytes: Vec<u8>, missing: usize| bytes[..bytes.len() - missing].to_vec();
     // The second log writes the transaction anew that the first one has half of.
-    let (first, second) = (half(log(&creations(1..=4)), 1020), log(&creations(4..=5)));
+    let first = half(log(&creations(1..=4)), 1020);
+    let second = log(&creations(4..=5));
     let data = read(&[("log.1", &first), ("log.4", &second), ("log.6", &[]), ("log.7", &[0; 100])]).unwrap();
     assert_eq!(data.lifetimes["/4"], Lifetime::Session(7));
     let data = data.data;
@@ -145,7 +147,8 @@ fn missing_files_are_named() {
     let early = refusal(&[("snapshot.2", &snapshot())]);
     assert!(early.contains("end at zxid 0x2") && early.contains("up to 0x4") && early.contains("--log-dir"), "{early}");
     // The name of a damaged snapshot tells how far the server was.
-    let (logs, broken) = (log(&creations(1..=5)), &snapshot()[..100]);
+    let logs = log(&creations(1..=5));
+    let broken = &snapshot()[..100];
     let lost = refusal(&[("log.1", &logs), ("snapshot.4", &snapshot()), ("snapshot.6", broken)]);
     assert!(lost.contains("end at zxid 0x5") && lost.contains("up to 0x6"), "{lost}");
     // Logs may be in a folder of their own.
@@ -158,8 +161,10 @@ fn missing_files_are_named() {
 
 #[test]
 fn files_of_newer_servers_are_told_from_damaged_ones() {
-    let (mut newer_log, mut newer_snapshot) = (log(&creations(1..=2)), snapshot());
-    (newer_log[7], newer_snapshot[7]) = (3, 3);
+    let mut newer_log = log(&creations(1..=2));
+    let mut newer_snapshot = snapshot();
+    newer_log[7] = 3;
+    newer_snapshot[7] = 3;
     let unknown = log(&[transaction(7, 1, 99, b"")]);
     for (name, bytes, problem) in [
         ("log.1", newer_log, "from byte 0 on: the log has version 3"),
@@ -212,7 +217,8 @@ fn files_as_people_have_them_are_refused_with_the_remedy() {
     // A log that somebody compressed is unpacked by hand, unless it is not needed.
     let mut packed = GzEncoder::new(Vec::new(), flate2::Compression::fast());
     packed.write_all(&log(&creations(1..=3))).unwrap();
-    let (packed, last) = (packed.finish().unwrap(), log(&creations(4..=5)));
+    let packed = packed.finish().unwrap();
+    let last = log(&creations(4..=5));
     let refused = refusal(&[("log.1.gz", &packed), ("log.4", &last)]);
     assert!(refused.ends_with("log.1.gz is compressed: unpack it with `gunzip`"), "{refused}");
     let both = read(&[("log.1", &log(&creations(1..=3))), ("log.1.gz", &packed), ("log.4", &last)]).unwrap();

@@ -90,7 +90,8 @@ fn the_replay_of_a_fuzzy_snapshot_leads_to_the_tree_of_the_server() {
         // Before 3.6, the end of a session does not name its nodes.
         let is_old = seed % 2 == 0;
         let mut server = DataTree::new();
-        let (mut transactions, mut states) = (Vec::new(), Vec::new());
+        let mut transactions = Vec::new();
+        let mut states = Vec::new();
         let begin = random.below(CHANGES);
         let mut sessions = BTreeMap::new();
         for zxid in 1..=CHANGES {

@@ -27,7 +27,8 @@ struct Collected {
 }
 
 fn collected(data: ServerNodes) -> Result<Collected, DataError> {
-    let (mut nodes, mut lifetimes) = (BTreeMap::new(), BTreeMap::new());
+    let mut nodes = BTreeMap::new();
+    let mut lifetimes = BTreeMap::new();
     let read = data.each_node(&mut |ServerNode { path, node, lifetime, children, .. }| {
         let below = nodes.keys().filter(|below: &&String| crate::tree::parent(below) == path && **below != path);
         assert_eq!(below.count(), children as usize, "{path}");

@@ -291,7 +291,8 @@ mod tests {
 
     #[test]
     fn a_filter_narrows_the_lists_but_not_the_shares() {
-        let (protocol, talker) = (Some("one".to_owned()), Some("10.0.0.1".to_owned()));
+        let protocol = Some("one".to_owned());
+        let talker = Some("10.0.0.1".to_owned());
         let report = rank(some(), &ClientsQuery { protocol, talker, ..ClientsQuery::default() });
         assert_eq!((report.talkers.len(), report.matching_connections), (2, 1));
         assert_eq!(report.connections[0].totals.counts.requests, 30);

@@ -64,7 +64,8 @@ impl ConnectionReport {
 
 impl Admin {
     fn open_connection(&self, id: &str) -> Option<(&'static str, Arc<Meter>)> {
-        let (member, number) = (self.handle.get()?, number_of(id)?);
+        let member = self.handle.get()?;
+        let number = number_of(id)?;
         self.all_protocols().find_map(|options| {
             let meter = member.open_connections(options.id, number).next()?;
             (meter.id == number && !meter.is_ended()).then_some((options.front_end.name, meter))

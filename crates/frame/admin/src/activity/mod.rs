@@ -37,7 +37,8 @@ impl Default for Activity {
 impl Admin {
     /// The answer of `/clients`. `None` while the member reads its log or stops.
     pub async fn talkers(self: &Arc<Self>, query: ClientsQuery) -> Option<TalkersReport> {
-        let (admin, turn) = (Arc::clone(self), Arc::clone(&self.activity.turn).acquire_owned().await.ok()?);
+        let admin = Arc::clone(self);
+        let turn = Arc::clone(&self.activity.turn).acquire_owned().await.ok()?;
         let report = move || {
             let _turn = turn;
             Some(TalkersReport::of(&admin, admin.handle.get()?, &query))

@@ -62,7 +62,8 @@ impl TimeMarks {
 }
 
 fn since_start(admin: &Admin, member: &Handle) -> Vec<(ProtocolId, ProtocolShare)> {
-    let (status, memory) = (member.status(), member.memory().uses());
+    let status = member.status();
+    let memory = member.memory().uses();
     let share = |id: ProtocolId, name: &str, title: &str, busy_microseconds| {
         let usage = status.usage.0.iter().find(|usage| usage.protocol == id);
         let share = ProtocolShare {

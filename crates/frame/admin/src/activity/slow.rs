@@ -163,7 +163,8 @@ impl SlowLine {
     /// Its stages that took any time, in their order, each with its microseconds. `entry` is from [`SlowReport::entry_of`].
     #[must_use]
     pub fn stages(&self, entry: Option<&EntryLine>) -> Vec<(Stage, u64)> {
-        let (mut at_leader, mut rest) = (Vec::new(), self.leader_microseconds);
+        let mut at_leader = Vec::new();
+        let mut rest = self.leader_microseconds;
         if let Some(entry) = entry {
             // From the end: all requests of an entry share its commit, but a later one has waited less than the first.
             for (stage, time) in [

@@ -36,7 +36,8 @@ fn status(matched: [Option<u64>; 4]) -> Report {
         matched,
         ..example.members[0].clone()
     };
-    let (name, members) = ("m1".to_owned(), (1..).zip(matched).map(member).collect());
+    let name = "m1".to_owned();
+    let members = (1..).zip(matched).map(member).collect();
     Report { leader: Some(name.clone()), name, members, commit: COMMIT, can_read: true, ..example }
 }
 

@@ -18,12 +18,14 @@ fn line(statement: Statement<'_>, now: u64) -> String {
     match statement {
         Statement::NoElection => "The diaries contain no election.".to_owned(),
         Statement::Leads(election) => {
-            let (DiaryEntry { member, term, .. }, since) = (election.entry, since(election.entry));
+            let DiaryEntry { member, term, .. } = election.entry;
+            let since = since(election.entry);
             let long = span(now.saturating_sub(election.entry.unix_milliseconds));
             format!("{member} leads since {since} (term {term}, for {long}). {}", reason(&election))
         }
         Statement::ElectedLast(election) => {
-            let (DiaryEntry { member, term, .. }, since) = (election.entry, since(election.entry));
+            let DiaryEntry { member, term, .. } = election.entry;
+            let since = since(election.entry);
             let reason = reason(&election);
             format!(
                 "{member} was elected last, at {since} (term {term}). No member answers, so the present leader is unknown. {reason}"
@@ -54,7 +56,8 @@ fn line(statement: Statement<'_>, now: u64) -> String {
 
 /// With its date, unless that is today's.
 fn moment(unix_milliseconds: u64, now: u64) -> String {
-    let (day, time) = (date(unix_milliseconds), time_of_day(unix_milliseconds));
+    let day = date(unix_milliseconds);
+    let time = time_of_day(unix_milliseconds);
     if day == date(now) { time } else { format!("{day} {time}") }
 }
 
@@ -101,7 +104,8 @@ pub fn conditions_in_words(facts: &Facts) -> Option<String> {
         let heard = heard.map_or_else(String::new, |ago| format!(", heard {ago} ms ago"));
         match condition {
             Condition::Disk(disk) => {
-                let (newest, worst) = (milliseconds(disk.newest_microseconds), milliseconds(disk.worst_microseconds));
+                let newest = milliseconds(disk.newest_microseconds);
+                let worst = milliseconds(disk.worst_microseconds);
                 format!("disk sync {newest}, recent maximum {worst}")
             }
             Condition::PendingWrite(waiting) => format!("a write pending for {}", milliseconds(waiting)),

@@ -46,7 +46,8 @@ pub(crate) fn read(path: &Path, profile: Option<&str>) -> io::Result<AwsCredenti
 fn parse(text: &str, wanted: Option<&str>) -> Result<Values, String> {
     let lines: Vec<&str> =
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])).collect();
-    let (mut profiles, mut profile) = (BTreeMap::<Option<&str>, Values>::new(), None);
+    let mut profiles = BTreeMap::<Option<&str>, Values>::new();
+    let mut profile = None;
     for line in &lines {
         if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             profile = Some(name.trim().trim_start_matches("profile ").trim());

@@ -113,7 +113,8 @@ struct Parts<'a> {
 impl Parts<'_> {
     /// Only the last part is short. Behind it, parts are empty.
     fn next_part(&mut self) -> PutPayload {
-        let (mut chunks, mut room) = (Vec::new(), part_bytes(self.count));
+        let mut chunks = Vec::new();
+        let mut room = part_bytes(self.count);
         while room > 0 {
             if self.rest.is_empty() {
                 let Some(piece) = self.pieces.find(|piece| !piece.is_empty()) else { break };
@@ -136,7 +137,8 @@ pub(crate) fn part_bytes(index: usize) -> usize {
 
 impl ObjectStore for S3Store {
     fn list(&mut self) -> io::Result<Vec<String>> {
-        let (mut names, mut bytes) = (Vec::new(), 0u64);
+        let mut names = Vec::new();
+        let mut bytes = 0u64;
         self.pages(|page| {
             for object in &page.objects {
                 names.extend(self.name(&object.location));
@@ -167,7 +169,8 @@ impl ObjectStore for S3Store {
     }
 
     fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
-        let (client, path) = (self.shared.client()?, self.path(name)?);
+        let client = self.shared.client()?;
+        let path = self.path(name)?;
         let mut parts = Parts { pieces: Iterator::fuse(pieces), rest: Bytes::new(), count: 0, bytes: 0 };
         let first = parts.next_part();
         if first.content_length() < PART_BYTES {
@@ -189,7 +192,8 @@ impl ObjectStore for S3Store {
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        let (client, path) = (self.shared.client()?, self.path(name)?);
+        let client = self.shared.client()?;
+        let path = self.path(name)?;
         match self.shared.wait(self.shared.timeout, client.delete(&path)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             result => result,

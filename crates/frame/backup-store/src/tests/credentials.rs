@@ -35,11 +35,14 @@ fn signer(server: &StandIn, client: &S3) -> String {
 
 #[test]
 fn only_the_named_source_is_used() {
-    let (server, proxy) = (StandIn::start(all_servers), StandIn::start(|_| ok("")));
-    let (local, folder) = (StandIn::start_at("127.0.0.2", all_servers), tempfile::tempdir().unwrap());
+    let server = StandIn::start(all_servers);
+    let proxy = StandIn::start(|_| ok(""));
+    let local = StandIn::start_at("127.0.0.2", all_servers);
+    let folder = tempfile::tempdir().unwrap();
     let token = folder.path().join("token");
     fs::write(&token, "hidden").unwrap();
-    let (token, container) = (token.to_str().unwrap(), format!("{}/container", local.url));
+    let token = token.to_str().unwrap();
+    let container = format!("{}/container", local.url);
     let all = [
         ("AWS_WEB_IDENTITY_TOKEN_FILE", token),
         ("AWS_ROLE_ARN", "role"),
@@ -75,7 +78,8 @@ fn only_the_named_source_is_used() {
 
 #[test]
 fn a_file_of_keys_is_read_in_the_usual_forms_and_again_after_a_change() {
-    let (server, folder) = (StandIn::start(|_| ok("")), tempfile::tempdir().unwrap());
+    let server = StandIn::start(|_| ok(""));
+    let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("keys");
     let source = format!("file:{}", file.display());
     let client = server.client(&source, &[]);

@@ -42,7 +42,9 @@ fn stores(public: &[String], secret: &str) -> (TempDir, Box<dyn ObjectStore>, Bo
 
 #[test]
 fn objects_of_any_length_come_back_with_any_of_their_keys() {
-    let (first, second, quantum) = (classic(), classic(), post_quantum());
+    let first = classic();
+    let second = classic();
+    let quantum = post_quantum();
     let several = format!("# created: today\r\n{}\r\n\r\n  {}  \r\n", classic().1, second.1);
     for (public, secret) in [(vec![first.0, second.0], several), (vec![quantum.0], quantum.1)] {
         let (folder, mut writer, mut reader) = stores(&public, &secret);
@@ -60,11 +62,13 @@ fn objects_of_any_length_come_back_with_any_of_their_keys() {
 fn a_changed_or_truncated_object_is_an_error() {
     let (public, secret) = classic();
     let (folder, mut writer, mut reader) = stores(&[public], &secret);
-    let (file, mut random) = (folder.path().join("name"), Random::new(56));
+    let file = folder.path().join("name");
+    let mut random = Random::new(56);
     put(&mut *writer, "name", &vec![7; CHUNK_BYTES + 1]).unwrap();
     let whole = fs::read(&file).unwrap();
     // The last chunk has one byte and a tag of 16.
-    let (last_chunk, payload) = (whole.len() - 17, whole.len() - 17 - CHUNK_BYTES - 16);
+    let last_chunk = whole.len() - 17;
+    let payload = whole.len() - 17 - CHUNK_BYTES - 16;
     let in_header: Vec<usize> = (0..30).map(|_| random.index(payload)).collect();
     for place in in_header.into_iter().chain([0, payload, last_chunk, whole.len() - 1]) {
         let mut changed = whole.clone();

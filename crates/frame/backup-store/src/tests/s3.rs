@@ -40,7 +40,8 @@ fn a_small_put_is_one_request_with_the_region_and_the_kms_key() {
         ("s3://bucket", "", "", "PUT /bucket/name"),
         ("s3://bucket/a b", "/by/{bucket}", "", "PUT /by/bucket/a%20b/name"),
     ] {
-        let (url, endpoint) = (url.to_owned(), Some(format!("{}{endpoint}", server.url)));
+        let url = url.to_owned();
+        let endpoint = Some(format!("{}{endpoint}", server.url));
         let options = S3Options { url, endpoint, kms_key: Some("alias/own".into()), ..server.options("environment") };
         let client = server.client_with(options, &[("AWS_REGION", "eu-north-1")], WAIT_TIMEOUT);
         assert_eq!(put(&mut *client.store(folder), "name", b"content").unwrap(), 7);
@@ -205,7 +206,8 @@ fn a_restore_reads_a_cut_page_of_a_listing_again_and_does_not_wait_for_a_refusal
 
 #[test]
 fn the_proxy_of_the_environment_is_used_unless_the_host_is_excepted() {
-    let (server, proxy) = (StandIn::start_at("127.0.0.2", |_| ok("")), StandIn::start(|_| ok("")));
+    let server = StandIn::start_at("127.0.0.2", |_| ok(""));
+    let proxy = StandIn::start(|_| ok(""));
     for (name, excepted, counts) in [
         ("HTTP_PROXY", "", (0, 1)),
         ("all_proxy", "other", (0, 1)),

@@ -60,7 +60,8 @@ impl StandIn {
     }
 
     pub(super) fn options(&self, credentials: &str) -> S3Options {
-        let (url, endpoint) = ("s3://bucket/prefix".to_owned(), Some(self.url.clone()));
+        let url = "s3://bucket/prefix".to_owned();
+        let endpoint = Some(self.url.clone());
         S3Options { url, endpoint, credentials: credentials.to_owned(), ..S3Options::default() }
     }
 

@@ -76,7 +76,8 @@ impl<'a> Lanes<'a> {
 
     /// With `has_marks`, each lane also shows its member's votes, pauses and problems of the disk.
     pub(crate) fn markup(&self, has_marks: bool) -> Markup {
-        let (language, bars) = (self.language, self.bars());
+        let language = self.language;
+        let bars = self.bars();
         let gaps = self.gaps(&bars);
         html! {
             div.lanes {
@@ -126,7 +127,8 @@ impl<'a> Lanes<'a> {
         let is_shown = |entry: &&DiaryEntry| entry.unix_milliseconds >= self.start && entry.member == name;
         let mut seen = BTreeSet::new();
         let marks = self.snapshot.timeline.entries.iter().rev().filter(is_shown).filter_map(|entry| {
-            let (class, left) = (mark_class(entry.kind)?, self.edges(entry.unix_milliseconds, 0).0 + 1);
+            let class = mark_class(entry.kind)?;
+            let left = self.edges(entry.unix_milliseconds, 0).0 + 1;
             seen.insert((class, left)).then_some((class, left, entry))
         });
         html! {

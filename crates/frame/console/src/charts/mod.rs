@@ -18,7 +18,8 @@ use crate::html::{clock, date};
 
 /// The time of day, with its date unless that is the date of `now`.
 pub(crate) fn moment(unix_milliseconds: u64, now: u64) -> String {
-    let (day, time) = (date(unix_milliseconds), clock(unix_milliseconds));
+    let day = date(unix_milliseconds);
+    let time = clock(unix_milliseconds);
     if day == date(now) { time } else { format!("{day} {time}") }
 }
 

@@ -143,7 +143,9 @@ fn window(samples: &[Sample]) -> usize {
 
 /// The path of these places as steps. It has a gap for each `None`. With `is_area`, each part is closed along the lower edge.
 pub(super) fn steps(places: &[Option<u64>], is_area: bool) -> String {
-    let (step, mut left, mut path) = (WIDTH / places.len().max(1), 0, String::new());
+    let step = WIDTH / places.len().max(1);
+    let mut left = 0;
+    let mut path = String::new();
     for part in places.chunk_by(|one, other| one.is_some() == other.is_some()) {
         let start = left;
         for (number, level) in part.chunk_by(|one, other| one == other).enumerate() {
@@ -163,7 +165,8 @@ pub(super) fn steps(places: &[Option<u64>], is_area: bool) -> String {
 
 /// Vertical lines from `upper` to the lower edge, at the points that `has_line` accepts.
 fn lines(points: &[Option<Sample>], upper: u64, has_line: impl Fn(&Sample) -> bool) -> String {
-    let (step, mut path) = (WIDTH / points.len().max(1), String::new());
+    let step = WIDTH / points.len().max(1);
+    let mut path = String::new();
     for (number, _) in points.iter().enumerate().filter(|(_, point)| point.as_ref().is_some_and(&has_line)) {
         let _ = write!(path, "M{} {upper}V{HEIGHT}", number * step + step / 2);
     }
@@ -203,7 +206,8 @@ pub(crate) fn charts(language: Language, snapshot: &Snapshot) -> Markup {
 
 fn chart(language: Language, series: Series, samples: &[Sample], drawn: &[Option<Sample>], elections: &str) -> Markup {
     let values = || drawn.iter().flatten().filter_map(|point| Some((series.value(point)?, point.unix_milliseconds)));
-    let (title, highest) = (language.of(series.title()), values().max());
+    let title = language.of(series.title());
+    let highest = values().max();
     let top = series.top(highest.map_or(0, |(value, _)| value));
     let sentence = highest.filter(|(value, _)| *value > 0).map_or_else(
         || language.of(words::NO_WRITES).to_owned(),

@@ -122,7 +122,9 @@ impl MemberState {
 
 impl Cluster {
     pub(crate) fn new(admin: Arc<Admin>) -> Arc<Cluster> {
-        let (state, diaries, is_polling) = (Mutex::default(), Mutex::default(), watch::Sender::new(false));
+        let state = Mutex::default();
+        let diaries = Mutex::default();
+        let is_polling = watch::Sender::new(false);
         Arc::new(Cluster { admin, state, diaries, wake: Notify::new(), is_polling, changed: watch::Sender::new(()) })
     }
 
@@ -143,13 +145,16 @@ impl Cluster {
         // After that time, the page shows the answers that have come.
         drop(timeout(FIRST_WAIT, is_polling.wait_for(|is_polling| *is_polling)).await);
 
-        let (now, own, sources) = (time_format::now(), self.admin.member().to_owned(), self.sources());
+        let now = time_format::now();
+        let own = self.admin.member().to_owned();
+        let sources = self.sources();
         let mut own_report = self.admin.report();
         let state = self.state();
         let known = |source: Source| {
             let mut member = state.members.get(&source.name).cloned().unwrap_or_default();
             if source.name == own {
-                (member.report, member.answered) = (own_report.take(), now);
+                member.report = own_report.take();
+                member.answered = now;
                 member.is_starting = member.report.is_none();
             }
             MemberState {
@@ -159,7 +164,8 @@ impl Cluster {
             }
         };
         let members = sources.into_iter().map(known).collect();
-        let (timeline, samples) = (Arc::clone(&state.timeline), state.samples.all());
+        let timeline = Arc::clone(&state.timeline);
+        let samples = state.samples.all();
         drop(state);
         let front_ends: Vec<_> = self.admin.front_ends().collect();
         Snapshot { timeline, samples, ..Snapshot::new(now, own, members, &front_ends) }

@@ -102,7 +102,8 @@ pub(super) async fn run(cluster: &Arc<Cluster>) -> Infallible {
 }
 
 async fn ask(cluster: Arc<Cluster>, source: Source, topic: Topic) {
-    let (admin, is_own) = (&cluster.admin, source.name == cluster.admin.member());
+    let admin = &cluster.admin;
+    let is_own = source.name == cluster.admin.member();
     match topic {
         // A page reads this member's status by itself.
         Topic::Status if is_own => {}
@@ -165,7 +166,8 @@ async fn keep(
     entries: Vec<DiaryEntry>,
     is_whole: bool,
 ) -> anyhow::Result<bool> {
-    let (cluster, name) = (Arc::clone(cluster), source.name.clone());
+    let cluster = Arc::clone(cluster);
+    let name = source.name.clone();
     let merge = move || {
         let mut diaries = cluster.diaries.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(is_changed) = diaries.update(&name, entries, is_whole) else { return false };

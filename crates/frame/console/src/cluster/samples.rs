@@ -64,7 +64,8 @@ pub(super) struct Counters {
 
 impl Counters {
     fn of(member: &Handle) -> Counters {
-        let (has_caught_up, status) = (member.has_caught_up(), member.status());
+        let has_caught_up = member.has_caught_up();
+        let status = member.status();
         Counters {
             revision: has_caught_up.then(|| member.view().revision()),
             applied: status.applied,

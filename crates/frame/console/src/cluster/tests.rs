@@ -25,7 +25,8 @@ fn a_silent_member_keeps_its_status_but_does_not_speak_for_the_cluster() {
 fn a_member_that_has_not_answered_a_new_leader_does_not_lack_the_whole_log() {
     let mut leader = report(2, &[2, 3]);
     leader.commit = 12;
-    (leader.members[0].matched, leader.members[2].matched) = (Some(0), Some(0));
+    leader.members[0].matched = Some(0);
+    leader.members[2].matched = Some(0);
     let snapshot = snapshot(vec![silent(1), answering(leader)], Vec::new());
     assert_eq!(["m1", "m3"].map(|name| snapshot.entries_behind(name)), [Some(3), None]);
 }
@@ -83,7 +84,8 @@ fn the_time_of_a_leader_follows_from_the_entries_of_its_followers() {
 
 #[test]
 fn samples_hold_differences_and_cover_one_hour() {
-    let (mut samples, start) = (Samples::default(), Instant::now());
+    let mut samples = Samples::default();
+    let start = Instant::now();
     for number in 0..800 {
         let counters = Counters {
             revision: (number < 799).then_some(7 * number),

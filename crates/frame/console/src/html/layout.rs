@@ -129,7 +129,8 @@ fn header(page: &Page, viewer: &Viewer) -> Markup {
 
 fn session(viewer: &Viewer) -> Markup {
     let language = viewer.language;
-    let (login, here) = (Link::to("login"), viewer.return_link());
+    let login = Link::to("login");
+    let here = viewer.return_link();
     let link = if here.page() == login.page() { here } else { login.with("next", here.to_string()) };
     if viewer.users.is_empty() {
         return html! { a id="log-in" href=(link) { (language.of(words::LOG_IN)) } };

@@ -86,7 +86,8 @@ async fn issue(
     let staff = account.map_or_else(Staff::operator, Staff::from);
     let code = lock(&console.logins.codes).issue(Instant::now() + Duration::from_secs(seconds), staff);
     let path = format!("console/{}", Link::to(ENTER).with("code", code));
-    let (listen, is_encrypted) = (console.settings.listen.first().cloned(), console.settings.tls.certificate.is_some());
+    let listen = console.settings.listen.first().cloned();
+    let is_encrypted = console.settings.tls.certificate.is_some();
     Json(LinkReport { path, listen, is_encrypted }).into_response()
 }
 
@@ -116,7 +117,8 @@ mod tests {
 
     #[test]
     fn a_code_works_once_until_its_end_and_only_the_newest_are_kept() {
-        let (mut codes, now) = (Codes::default(), Instant::now());
+        let mut codes = Codes::default();
+        let now = Instant::now();
         let ends = now + Duration::from_secs(60);
         let issued: Vec<String> = (0..=CODES_MAX).map(|_| codes.issue(ends, Staff::operator())).collect();
         let mut redeem = |number: usize, at| codes.redeem(issued[number].as_bytes(), at).is_some();

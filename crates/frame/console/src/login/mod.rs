@@ -87,7 +87,8 @@ impl Logins {
 
     /// The cookie has no `Path`, so the browser takes the console's folder, behind any proxy.
     fn set_cookie(&self, client: &Client, secret: Option<&str>, response: &mut Response) {
-        let (name, secure) = (self.cookie_name(client), if client.is_secure { "; Secure" } else { "" });
+        let name = self.cookie_name(client);
+        let secure = if client.is_secure { "; Secure" } else { "" };
         let cookie = format!("{name}={}; HttpOnly; SameSite=Strict{secure}", secret.unwrap_or("; Max-Age=0"));
         response.headers_mut().append(header::SET_COOKIE, HeaderValue::try_from(cookie).expect("it is all ASCII"));
     }
@@ -101,7 +102,8 @@ impl Console {
 
     /// The session of a request: that of its cookie, with the role that a proxy gives its user.
     pub(crate) fn session(&self, client: &Client, head: &Parts) -> Option<Arc<Session>> {
-        let (logins, now) = (&self.logins, Instant::now());
+        let logins = &self.logins;
+        let now = Instant::now();
         let mut stored = logins.stored(client, &head.headers, now);
         let is_revoked =
             |staff: &Staff| staff.account.as_ref().is_some_and(|account| !self.admin.accounts().is_valid(account));
@@ -118,7 +120,8 @@ impl Console {
         else {
             return stored;
         };
-        let (form_token, ends) = (secret::derive(&logins.proxy_secret, &name), now + self.settings.session_timeout);
+        let form_token = secret::derive(&logins.proxy_secret, &name);
+        let ends = now + self.settings.session_timeout;
         Some(Arc::new(Session::by_proxy(stored.as_deref(), Staff { name, role, account: None }, form_token, ends)))
     }
 }
@@ -127,7 +130,8 @@ impl Console {
 fn open(context: &Context, mut session: Session, next: &Link) -> Answer {
     session.address = Some(context.client.address.ip());
     session.proxy_user.clone_from(&context.proxy_user);
-    let (logins, limit) = (&context.console.logins, context.console.settings.sessions);
+    let logins = &context.console.logins;
+    let limit = context.console.settings.sessions;
     let secret = lock(&logins.sessions).open(session, context.session.as_ref(), Instant::now());
     let full = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, words::too_many_sessions(context.language, limit));
     let mut response = redirect(next);

@@ -28,7 +28,8 @@ pub(super) async fn show(context: Context) -> Answer {
 
 pub(super) async fn log_in(context: Context) -> Answer {
     let protocol = context.form.text("protocol").unwrap_or_default();
-    let (before, ends) = (context.session.as_deref(), Instant::now() + context.console.settings.session_timeout);
+    let before = context.session.as_deref();
+    let ends = Instant::now() + context.console.settings.session_timeout;
     let checked = match protocol {
         ACCOUNTS => check_account(&context)
             .await
@@ -56,7 +57,8 @@ pub(super) async fn log_in(context: Context) -> Answer {
 }
 
 pub(super) async fn log_out(context: Context) -> Answer {
-    let (logins, mut response) = (&context.console.logins, redirect(&Link::default()));
+    let logins = &context.console.logins;
+    let mut response = redirect(&Link::default());
     if let Some(session) = &context.session {
         check_token(&context, &context.form)?;
         lock(&logins.sessions).close(session);
@@ -71,7 +73,8 @@ fn credentials(context: &Context) -> Result<(String, String), Refusal> {
         return Err(Refusal::new(StatusCode::FORBIDDEN, context.language.of(words::NOT_ENCRYPTED)));
     }
     let text = |name: &str| context.form.text(name).map(str::to_owned).ok_or_else(|| Refusal::Missing(name.to_owned()));
-    let (user, password) = (text("user")?, text("password")?);
+    let user = text("user")?;
+    let password = text("password")?;
     if user.len().max(password.len()) > TEXT_BYTES_MAX {
         return Err(Refusal::invalid(words::too_long(context.language, TEXT_BYTES_MAX)));
     }
@@ -101,7 +104,8 @@ fn note_failure(context: &Context, protocol: &str, known_user: Option<&str>) {
 }
 
 async fn check_account(context: &Context) -> Result<Account, Refusal> {
-    let ((user, password), accounts) = (credentials(context)?, context.admin().accounts());
+    let (user, password) = credentials(context)?;
+    let accounts = context.admin().accounts();
     take_attempt(context).await?;
     let Some(account) = accounts.find(&user, &password) else {
         note_failure(context, ACCOUNTS, accounts.known(&user));
@@ -112,7 +116,8 @@ async fn check_account(context: &Context) -> Result<Account, Refusal> {
 }
 
 async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refusal> {
-    let (language, client) = (context.language, context.client.address.ip());
+    let language = context.language;
+    let client = context.client.address.ip();
     let (user, password) = credentials(context)?;
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
@@ -172,7 +177,8 @@ async fn protocols(context: &Context) -> Vec<(&'static str, &'static str)> {
 }
 
 async fn page(context: &Context, error: Option<&str>) -> Page {
-    let (protocols, language) = (protocols(context).await, context.language);
+    let protocols = protocols(context).await;
+    let language = context.language;
     let as_user = if protocols.is_empty() {
         html::empty(language.of(words::NO_LOGINS))
     } else if context.client.is_confidential {

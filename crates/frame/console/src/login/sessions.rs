@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_further_login_replaces_the_secret_and_keeps_the_end() {
-        let (mut sessions, now) = (Sessions::new(8), Instant::now());
+        let mut sessions = Sessions::new(8);
+        let now = Instant::now();
         let first = sessions.open(Session::of_staff(None, Staff::operator(), now + HOUR), None, now).unwrap();
         let before = sessions.find(first.as_bytes(), now).unwrap();
         let further = Session::with_login(Some(&before), "one", login(false), now + 2 * HOUR);
@@ -211,7 +212,8 @@ mod tests {
 
     #[test]
     fn the_logins_of_one_user_end_no_session_of_another() {
-        let (mut sessions, start) = (Sessions::new(3), Instant::now());
+        let mut sessions = Sessions::new(3);
+        let start = Instant::now();
         let of =
             |user: &str| Session::with_login(None, "one", Login { user: user.to_owned(), ..login(true) }, start + HOUR);
         let other = sessions.open(of("other"), None, start).unwrap();
@@ -223,7 +225,8 @@ mod tests {
 
     #[test]
     fn at_the_limit_the_idlest_session_of_the_lowest_rank_ends() {
-        let (mut sessions, start) = (Sessions::new(3), Instant::now());
+        let mut sessions = Sessions::new(3);
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let user = |is_verified| Session::with_login(None, "one", login(is_verified), start + HOUR);
         let operator = sessions.open(Session::of_staff(None, Staff::operator(), start + HOUR), None, at(0)).unwrap();

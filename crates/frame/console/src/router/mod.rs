@@ -211,7 +211,8 @@ pub(crate) fn check_token(context: &Context, form: &Query) -> Result<(), Refusal
 }
 
 async fn read_form(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
-    let (settings, language) = (&context.console.settings, context.language);
+    let settings = &context.console.settings;
+    let language = context.language;
     let limit = if route.kind == Kind::Login { LOGIN_FORM_BYTES } else { settings.form_bytes(route.name) };
     let too_large = |_| {
         let sentence = if takes_files(route.name) {

@@ -179,7 +179,8 @@ async fn every_change_needs_a_session_and_its_token() {
         let reply = visitor.post(name, "token=").await;
         assert!(reply.status == 403 && reply.text.contains("a change needs a login"), "{name}");
     }
-    let (stale, token) = (visitor.enter().await, visitor.enter().await);
+    let stale = visitor.enter().await;
+    let token = visitor.enter().await;
     for name in changes() {
         for form in [String::new(), "token=".to_owned(), format!("token={stale}")] {
             let reply = visitor.post(&format!("{name}?token={token}"), &form).await;
@@ -210,7 +211,8 @@ async fn only_a_session_may_send_a_file_and_a_larger_one_is_told_the_limit() {
 async fn another_site_may_link_to_a_page_but_not_load_it_or_send_a_form() {
     let mut visitor = Visitor::new(Mode::Change);
     let form = format!("token={}", visitor.enter().await);
-    let (site, navigate) = ("sec-fetch-site", ("sec-fetch-mode", "navigate"));
+    let site = "sec-fetch-site";
+    let navigate = ("sec-fetch-mode", "navigate");
     let cases: [(&[_], u16, u16); 11] = [
         (&[], 200, 200),
         (&[("origin", "http://10.0.0.1:7281")], 200, 200),

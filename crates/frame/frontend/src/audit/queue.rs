@@ -46,7 +46,8 @@ impl Queue {
             source.dropped += 1;
             return;
         }
-        (source.bytes, source.even_at) = (bytes, is_limited.then_some(even_at));
+        source.bytes = bytes;
+        source.even_at = is_limited.then_some(even_at);
         self.waiting.push(record);
     }
 
@@ -87,7 +88,8 @@ mod tests {
     #[test]
     fn a_flood_drops_only_its_own_lines_and_a_line_counts_them() {
         const FLOOD: u64 = 20_000;
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let now = Instant::now();
         let line = |kind, protocol| Record::new(kind, protocol, String::new());
         for kind in [Kind::Refusal, Kind::Write] {
             (0..FLOOD).for_each(|_| queue.push(line(kind, "flooded"), now));

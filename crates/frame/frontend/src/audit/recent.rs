@@ -80,7 +80,8 @@ impl AdminLine {
 
 impl Recent {
     pub(super) fn keep(&mut self, record: &Record) {
-        let (source, line) = (self.0.entry(record.protocol).or_default(), AdminLine::of(record));
+        let source = self.0.entry(record.protocol).or_default();
+        let line = AdminLine::of(record);
         source.bytes += line.bytes();
         source.lines.push_back(line);
         while source.bytes > SOURCE_BYTES {

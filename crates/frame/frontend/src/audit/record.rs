@@ -52,7 +52,8 @@ impl Record {
 
     /// The line in place of those that found no room.
     pub(super) fn of_dropped(kind: Kind, protocol: &'static str, lines: u64) -> Record {
-        let (time, operation) = (SystemTime::now(), "lines dropped".to_owned());
+        let time = SystemTime::now();
+        let operation = "lines dropped".to_owned();
         Record { time, operation, dropped: Some(lines), ..Record::new(kind, protocol, String::new()) }
     }
 
@@ -120,10 +121,10 @@ impl Record {
 
     /// Writes it into the member's log, which quotes each text.
     pub(super) fn log(&self) {
-        let ((kind, outcome), Record { protocol, user, address, operation, subjects, revision, dropped, .. }) =
-            (self.words(), self);
-        let (more_subjects, slowed) =
-            ((self.more_subjects > 0).then_some(self.more_subjects), self.is_slowed.then_some(true));
+        let (kind, outcome) = self.words();
+        let Record { protocol, user, address, operation, subjects, revision, dropped, .. } = self;
+        let more_subjects = (self.more_subjects > 0).then_some(self.more_subjects);
+        let slowed = self.is_slowed.then_some(true);
         info!(
             protocol,
             kind,

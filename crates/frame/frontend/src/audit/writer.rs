@@ -99,8 +99,10 @@ pub fn start(settings: &Settings, base: &Path, member: &str) -> Result<Running, 
     };
     let mut queue = Queue::default();
     queue.limits_all = settings.file.is_none();
-    let (state, member) = (Mutex::new((queue, None)), member.to_owned());
-    let (level, recent) = (settings.level, Mutex::default());
+    let state = Mutex::new((queue, None));
+    let member = member.to_owned();
+    let level = settings.level;
+    let recent = Mutex::default();
     let log = LOG.get_or_init(|| Log { level, state, recent, changed: Condvar::new(), has_failed: false.into() });
     let started = std::thread::Builder::new().name("audit".to_owned()).spawn(move || log.serve(&output, &member));
     started.map(|_| Running(())).map_err(|error| format!("cannot start the thread of the audit log: {error}"))
@@ -204,7 +206,8 @@ fn append(path: &Path, limit: u64, lines: &[u8]) -> io::Result<()> {
     let mut length = file.metadata()?.len();
     if length > 0 && length + lines.len() as u64 > limit {
         std::fs::rename(path, path.with_added_extension("1"))?;
-        (file, length) = (open(path)?, 0);
+        file = open(path)?;
+        length = 0;
     }
     // A full disk must leave no half line.
     file.write_all(lines).inspect_err(|_| drop(file.set_len(length)))

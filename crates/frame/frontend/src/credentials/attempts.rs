@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn a_network_has_a_few_attempts_in_each_interval() {
-        let (mut attempts, now) = (Attempts::new(2, MINUTE), Instant::now());
+        let mut attempts = Attempts::new(2, MINUTE);
+        let now = Instant::now();
         let [one, neighbour, other] = ["fd00::1", "fd00::2", "fd01::1"].map(|text| text.parse::<IpAddr>().unwrap());
         assert_eq!([attempts.take(one, now), attempts.take(neighbour, now)], [Ok(()), Ok(())]);
         assert_eq!(attempts.take(one, now + MINUTE / 4), Err(MINUTE * 3 / 4));
@@ -82,7 +83,8 @@ mod tests {
 
     #[test]
     fn the_table_of_addresses_has_a_limit() {
-        let (mut attempts, now) = (Attempts::new(2, MINUTE), Instant::now());
+        let mut attempts = Attempts::new(2, MINUTE);
+        let now = Instant::now();
         let addresses = (0..).map(|number| IpAddr::from(Ipv4Addr::from_bits(number)));
         attempts.counted = addresses.take(ADDRESSES_MAX).map(|address| (address, (1, now + MINUTE))).collect();
         assert_eq!(attempts.take([192, 0, 2, 1].into(), now), Err(MINUTE));

@@ -247,7 +247,8 @@ mod tests {
         eventually("all threads are busy", async || hasher.shared.threads.available_permits() == 0).await;
         let mut clients = tokio::task::JoinSet::new();
         for client in 0..CLIENTS {
-            let (hasher, hash) = (hasher.clone(), hashes[client % USERS].clone());
+            let hasher = hasher.clone();
+            let hash = hashes[client % USERS].clone();
             clients.spawn(async move { hasher.matches((client % USERS).to_string(), hash).await });
         }
         eventually("all places are taken", async || hasher.shared.places.available_permits() == 0).await;

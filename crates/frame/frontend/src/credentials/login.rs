@@ -99,7 +99,8 @@ impl LoginLimit {
     /// Returns whether the address is slowed.
     fn count(&self, address: IpAddr, sent: Sent<'_>, now: Instant) -> bool {
         let Failures { attempts, slowed } = &mut *self.lock();
-        let (network, mark) = (network_of(address), sent.map(|sent| self.marks.hash_one(sent)));
+        let network = network_of(address);
+        let mark = sent.map(|sent| self.marks.hash_one(sent));
         // An address stays slowed until it has had no failure for a whole interval.
         let is_recent = |slowed: &Slowed| now < slowed.failed_at + INTERVAL;
         if let Some(known) = slowed.get_mut(&network).filter(|known| is_recent(known)) {
@@ -185,7 +186,8 @@ mod tests {
 
     #[test]
     fn an_address_is_slowed_until_it_has_had_no_failure_for_an_interval() {
-        let (limit, start) = (LoginLimit::new(2), Instant::now());
+        let limit = LoginLimit::new(2);
+        let start = Instant::now();
         let at = |seconds| limit.count(GUESSER.into(), None, start + Duration::from_secs(seconds));
         assert_eq!([0, 1, 2, 50, 100, 160].map(at), [false, false, true, true, true, false]);
         assert!(!limit.count([192, 0, 2, 2].into(), None, start));
@@ -195,8 +197,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_stale_password_neither_queues_nor_delays_others() {
-        let (limit, start) = (LoginLimit::new(1), Instant::now());
-        let (address, stale) = (IpAddr::from(GUESSER), Some((&b"app"[..], &b"stale"[..])));
+        let limit = LoginLimit::new(1);
+        let start = Instant::now();
+        let address = IpAddr::from(GUESSER);
+        let stale = Some((&b"app"[..], &b"stale"[..]));
         assert_eq!(
             [0, 1, 2].map(|seconds| limit.count(address, stale, start + Duration::from_secs(seconds))),
             [false, true, true]
@@ -211,7 +215,8 @@ mod tests {
     #[tokio::test]
     async fn guesses_on_many_connections_are_checked_one_after_the_other() {
         const GUESSES: u32 = 4;
-        let (limit, start) = (Arc::new(LoginLimit::new(1)), Instant::now());
+        let limit = Arc::new(LoginLimit::new(1));
+        let start = Instant::now();
         assert_eq!([(); 2].map(|()| limit.count(GUESSER.into(), None, start)), [false, true]);
         let mut guesses = tokio::task::JoinSet::new();
         for _ in 0..GUESSES {

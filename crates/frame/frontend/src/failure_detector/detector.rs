@@ -79,7 +79,9 @@ impl<K: Ord + Clone> Detector<K> {
     pub fn connected(&mut self, key: K, source: Option<IpAddr>) {
         let process = self.processes.entry(key).or_default();
         process.connections += 1;
-        (process.is_lost, process.source, process.examination) = (false, source, None);
+        process.is_lost = false;
+        process.source = source;
+        process.examination = None;
     }
 
     /// A connection closed. Returns whether it was the last one, and an examination begins.
@@ -178,14 +180,16 @@ impl<K: Ord + Clone> Detector<K> {
                         probes_max -= 1;
                         self.last_probe_id += 1;
                         let id = self.last_probe_id;
-                        (examination.stage, examination.due) = (Stage::Probing(id), now + PROBE_TIMEOUT);
+                        examination.stage = Stage::Probing(id);
+                        examination.due = now + PROBE_TIMEOUT;
                         actions.push(Action::Probe(Probe { key: key.clone(), trigger, source: process.source, id }));
                     }
                     continue;
                 }
             };
             let elapsed = examination.silence.saturating_add(now.duration_since(examination.began));
-            let (last, testimony) = (examination.last.take(), examination.testimony.take());
+            let last = examination.last.take();
+            let testimony = examination.testimony.take();
             let evidence = Evidence { trigger, elapsed, last, repeats: examination.repeats, testimony };
             process.examination = None;
             actions.push(Action::Verdict(Verdict { key: key.clone(), finding, evidence }));
@@ -196,7 +200,8 @@ impl<K: Ord + Clone> Detector<K> {
     /// The finding for all disconnected processes, if they are too many.
     fn mass_loss(&self, live: &BTreeSet<K>) -> Option<Finding> {
         let least = self.policy.mass_loss?;
-        let (mut lost, mut connected) = (0, 0);
+        let mut lost = 0;
+        let mut connected = 0;
         for process in live.iter().filter_map(|key| self.processes.get(key)) {
             lost += usize::from(process.is_lost);
             connected += usize::from(process.connections > 0);

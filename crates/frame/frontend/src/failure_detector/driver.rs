@@ -108,7 +108,8 @@ impl<K: Ord + Clone> FailureDetector<K> {
 impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
     /// Probes and concludes for as long as this future lives.
     pub async fn run<M: Monitor<Key = K>>(&self, monitor: Arc<M>) {
-        let (mut probes, mut verdicts) = (JoinSet::<()>::new(), JoinSet::<()>::new());
+        let mut probes = JoinSet::<()>::new();
+        let mut verdicts = JoinSet::<()>::new();
         loop {
             while probes.try_join_next().or_else(|| verdicts.try_join_next()).is_some() {}
             let due = self.lock().next_due().filter(|_| probes.len() < PROBES_MAX);
@@ -127,7 +128,8 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
             let live = monitor.live();
             let actions = self.lock().poll(&live, PROBES_MAX - probes.len(), Instant::now());
             for action in actions {
-                let (detector, monitor) = (self.clone(), Arc::clone(&monitor));
+                let detector = self.clone();
+                let monitor = Arc::clone(&monitor);
                 match action {
                     Action::Probe(probe) => probes.spawn(async move {
                         let result = monitor.probe(&probe).await;

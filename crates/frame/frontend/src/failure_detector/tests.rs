@@ -94,7 +94,8 @@ fn silent_witnesses_are_asked_twice_more() {
         let mut cluster = Cluster::new(Policy { refusals: 1, window: Duration::ZERO, ..POLICY });
         cluster.disconnect(0);
         for _ in 0..silences {
-            let (probe, result) = (cluster.probe(), ProbeResult { outcome: Refused, target: String::new() });
+            let probe = cluster.probe();
+            let result = ProbeResult { outcome: Refused, target: String::new() };
             cluster.detector.probed(&probe, result, Some(Testimony::default()), cluster.now);
         }
         assert_eq!(cluster.verdict(outcomes).finding, finding);
@@ -180,7 +181,8 @@ fn a_disabled_detector_only_counts_connections() {
 
 #[test]
 fn processes_and_probes_have_limits() {
-    let (mut detector, now) = (Detector::new(Policy { mass_loss: None, ..POLICY }), Instant::now());
+    let mut detector = Detector::new(Policy { mass_loss: None, ..POLICY });
+    let now = Instant::now();
     let live: BTreeSet<usize> = (0..=PROCESSES_MAX).collect();
     for &key in &live {
         detector.connected(key, None);
@@ -275,15 +277,19 @@ impl Simulation {
             mass_loss: choice(2).then_some(if choice(3) { 1 } else { 3 }),
             ..POLICY
         };
-        let (cluster, models) = (Cluster::new(policy), [(); 3].map(|()| Model { connections: 1, ..Model::default() }));
-        let (probes, findings) = (Vec::new(), Vec::new());
+        let cluster = Cluster::new(policy);
+        let models = [(); 3].map(|()| Model { connections: 1, ..Model::default() });
+        let probes = Vec::new();
+        let findings = Vec::new();
         Simulation { seed, random: Random::new(seed), policy, cluster, models, examinations: 0, probes, findings }
     }
 
     fn step(&mut self) {
-        let (key, event) = (self.random.index(3), self.random.index(60));
+        let key = self.random.index(3);
+        let event = self.random.index(60);
         self.examinations += 1;
-        let (model, cluster) = (&mut self.models[key], &mut self.cluster);
+        let model = &mut self.models[key];
+        let cluster = &mut self.cluster;
         match event {
             0 => {
                 cluster.detector.connected(key, None);
@@ -293,7 +299,8 @@ impl Simulation {
                 model.connections -= 1;
                 assert_eq!(cluster.disconnect(key), model.connections == 0, "seed {}", self.seed);
                 if model.connections == 0 {
-                    (model.is_lost, model.open) = (true, Some((Trigger::Disconnected, self.examinations, Vec::new())));
+                    model.is_lost = true;
+                    model.open = Some((Trigger::Disconnected, self.examinations, Vec::new()));
                 }
             }
             4 if cluster.detector.missed_heartbeats(key, INTERVAL, cluster.now) => {
@@ -324,7 +331,8 @@ impl Simulation {
             }
         }
         for (_, model) in self.models.iter_mut().enumerate().filter(|(key, _)| !self.cluster.live.contains(key)) {
-            (model.is_lost, model.open) = (false, None);
+            model.is_lost = false;
+            model.open = None;
         }
         for action in self.cluster.detector.poll(&self.cluster.live, 2, self.cluster.now) {
             match action {

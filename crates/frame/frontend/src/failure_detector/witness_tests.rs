@@ -83,7 +83,8 @@ impl Monitor for Observer {
 
 #[tokio::test]
 async fn each_member_answers_a_question_or_is_known_not_to() {
-    let ([one, two, three], topic) = (three().await, Topic { protocol: NOTES, number: 0 });
+    let [one, two, three] = three().await;
+    let topic = Topic { protocol: NOTES, number: 0 };
     let ask = |bytes, timeout| {
         let answers = one.handle().ask_members(topic, vec![7; bytes].into(), timeout);
         async { within(answers.all()).await.into_values().collect::<Vec<_>>() }
@@ -112,7 +113,8 @@ async fn a_refusal_is_a_death_only_if_another_member_sees_it_too() {
     *one.sees.lock().unwrap() = Some(Refused);
     assert_eq!(one.examine().await.finding, Finding::Inconclusive);
 
-    (*two.sees.lock().unwrap(), *three.sees.lock().unwrap()) = (None, Some(Refused));
+    *two.sees.lock().unwrap() = None;
+    *three.sees.lock().unwrap() = Some(Refused);
     let death = async || Some(one.examine().await).filter(|verdict| verdict.finding == Finding::Refused);
     let evidence = eventually("a death, although a member hangs", death).await.evidence.to_string();
     assert!(evidence.contains(", seen by m1 and m3"), "{evidence}");

@@ -62,9 +62,11 @@ impl Witnesses {
 
     /// Probes for other members, and hands the leadership over if they reach more. Every member runs it. It never ends.
     pub async fn run<W: Witness>(&self, witness: Arc<W>) {
-        let (member, observer) = (self.member.clone(), Arc::clone(&witness));
+        let member = self.member.clone();
+        let observer = Arc::clone(&witness);
         let answers = self.member.answer_members(self.topic, move |_, subject| {
-            let (member, observer) = (member.clone(), Arc::clone(&observer));
+            let member = member.clone();
+            let observer = Arc::clone(&observer);
             async move {
                 let outcome = observer.observe(str::from_utf8(&subject).ok()?).await?;
                 let code = u8::try_from(OUTCOMES.iter().position(|known| *known == outcome)?).ok()?;

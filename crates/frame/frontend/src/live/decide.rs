@@ -272,7 +272,8 @@ fn superfluous(
         return (Vec::new(), false);
     }
     let mut rows = state.range(table, Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded));
-    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut bytes = 0;
     while let Some((key, _)) = rows.next() {
         if kept.contains(&(table, key)) {
             continue;
@@ -306,7 +307,8 @@ fn open(
         let revision = transaction.state().revision().saturating_add(REVISIONS_AHEAD);
         imports.advance(transaction, protocol, revision)?;
     }
-    let (first, last) = (vec![protocol.0, 0], vec![protocol.0, 1]);
+    let first = vec![protocol.0, 0];
+    let last = vec![protocol.0, 1];
     let bounds = (Bound::Included(&first[..]), Bound::Excluded(&last[..]));
     let mut leases = Vec::new();
     let mut rows = transaction.state().range(IMPORTS, bounds.0, bounds.1);

@@ -32,7 +32,8 @@ impl<const N: usize> Meter<N> {
         let milliseconds = u64::try_from(spent.as_millis()).unwrap_or(u64::MAX);
         let grown = |index: usize| counters[index].saturating_sub(self.shown[index]);
         let rates = std::array::from_fn(|index| grown(index).saturating_mul(1000) / milliseconds);
-        (self.shown_at, self.shown) = (now, counters);
+        self.shown_at = now;
+        self.shown = counters;
         Some(rates)
     }
 }

@@ -317,17 +317,22 @@ impl<'a> WriteBatch<'a> {
         let mut input = Input(self.edits);
         let mut edits = Vec::new();
         while !input.0.is_empty() {
-            let (kind, table) = (input.byte()?, TableId(input.byte()?));
+            let kind = input.byte()?;
+            let table = TableId(input.byte()?);
             edits.push(match kind {
                 ROW => {
-                    let (created, modified, version) = (input.number()?, input.number()?, input.number()?);
+                    let created = input.number()?;
+                    let modified = input.number()?;
+                    let version = input.number()?;
                     let lease = LeaseId(input.number()?.cast_signed());
                     let numbers = RowNumbers { created, modified, version, lease };
                     Edit::Row { table, key: input.counted()?, value: input.counted()?, numbers }
                 }
                 REMOVE => Edit::Remove { table, key: input.counted()? },
                 ONLY => {
-                    let (from, has_end, to) = (input.counted()?, input.flag()?, input.counted()?);
+                    let from = input.counted()?;
+                    let has_end = input.flag()?;
+                    let to = input.counted()?;
                     Edit::Only { table, from, to: has_end.then_some(to) }
                 }
                 COUNT => Edit::Count { table, rows: input.number()? },

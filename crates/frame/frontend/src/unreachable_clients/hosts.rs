@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn clients_that_idle_close_or_die_one_by_one_are_no_cut() {
-        let (mut hosts, now) = (Hosts::default(), Instant::now());
+        let mut hosts = Hosts::default();
+        let now = Instant::now();
         assert_eq!(after(&mut hosts, now, &[(1, Unclear)], &[]), 0);
         assert_eq!(after(&mut hosts, now, &[(1, Answering), (2, Silent), (2, Silent)], &[3, 4]), 0);
         for dead in 2..10 {

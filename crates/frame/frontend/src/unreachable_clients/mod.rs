@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn an_unanswered_packet_quickens_the_samples_and_a_new_client_needs_none() {
-        let (local, client) = (SocketAddr::from(([10, 0, 0, 1], 2379)), IpAddr::from([10, 0, 0, 9]));
+        let local = SocketAddr::from(([10, 0, 0, 1], 2379));
+        let client = IpAddr::from([10, 0, 0, 9]);
         let paths = ClientPaths::default();
         paths.listen_on([local].into_iter());
         assert!(paths.used_ports(false).is_empty());

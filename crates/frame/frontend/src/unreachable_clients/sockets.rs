@@ -45,7 +45,8 @@ pub(super) fn read(ports: &[SocketAddr]) -> Vec<Socket> {
 
 fn parse(line: &str) -> Option<Socket> {
     let mut fields = line.split_ascii_whitespace();
-    let (local, client) = (fields.nth(1)?, fields.next()?);
+    let local = fields.nth(1)?;
+    let client = fields.next()?;
     let state = fields.next().filter(|state| [ESTABLISHED, FIN_WAIT].contains(state))?;
     let retransmissions = u32::from_str_radix(fields.nth(2)?, 16).ok()?;
     let probes: u32 = fields.nth(1)?.parse().ok()?;
@@ -83,7 +84,8 @@ mod tests {
             // The client has closed first.
             ("09", 10, 0, None),
         ];
-        let (local, client) = (SocketAddr::from(([10, 0, 0, 1], 2379)), IpAddr::from([10, 0, 0, 9]));
+        let local = SocketAddr::from(([10, 0, 0, 1], 2379));
+        let client = IpAddr::from([10, 0, 0, 9]);
         for (state, sent, probes, path) in cases {
             for prefix in ["", "0000000000000000FFFF0000"] {
                 let ends = format!("{prefix}0100000A:094B {prefix}0900000A:93C4");

@@ -4,7 +4,8 @@ use super::*;
 
 /// The names on each page of a sorted list.
 fn pages(keys: &[Vec<u8>], limit: usize) -> Vec<Vec<String>> {
-    let (mut pages, mut start) = (Vec::new(), Some(Vec::new()));
+    let mut pages = Vec::new();
+    let mut start = Some(Vec::new());
     while let Some(cursor) = start {
         let mut page = Page::new(cursor, limit);
         let _ = keys.iter().try_for_each(|key| page.offer(key, || Resource::new(key)));

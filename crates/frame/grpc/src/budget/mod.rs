@@ -78,7 +78,8 @@ pub struct Reserved {
 impl Budget {
     /// `limit` is the size of `memory`. `exhausted` is the protocol's status for a call that gets no resident memory.
     pub fn new(memory: &Arc<Memory>, limit: usize, protocol: ProtocolId, exhausted: Status) -> Arc<Budget> {
-        let (memory, oversize) = (Arc::clone(memory), Arc::new(Semaphore::new(1)));
+        let memory = Arc::clone(memory);
+        let oversize = Arc::new(Semaphore::new(1));
         Arc::new(Budget {
             memory,
             limit,
@@ -210,7 +211,9 @@ impl Account {
         self.note_limit("limits.client_memory_bytes");
         self.budget.refusals.fetch_add(1, Ordering::Relaxed);
         if self.budget.refusal_lines.allows(std::time::Instant::now()) {
-            let (client, held_bytes, streams) = (self.client, self.resident_bytes(), self.streams());
+            let client = self.client;
+            let held_bytes = self.resident_bytes();
+            let streams = self.streams();
             tracing::warn!(
                 %client,
                 held_bytes,
@@ -301,7 +304,8 @@ pub(crate) struct StallDetector(Option<(Instant, u64)>);
 impl StallDetector {
     /// Call it at intervals. `is_unread` says whether answers wait for the client now.
     pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, time_limit: Duration) -> bool {
-        let (now, written) = (Instant::now(), account.written.load(Ordering::Relaxed));
+        let now = Instant::now();
+        let written = account.written.load(Ordering::Relaxed);
         let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
         self.0 = since.or(is_unread.then_some((now, written)));
         since.is_some_and(|(since, _)| now - since >= time_limit) && account.is_contended()

@@ -160,12 +160,14 @@ impl Resident {
         let charged = |own: usize| own.saturating_sub(FREE_BYTES).next_multiple_of(UNIT_BYTES);
         let mut own = self.account.resident.lock().unwrap_or_else(PoisonError::into_inner);
         let wanted = *own - self.bytes + bytes;
-        let (before, after) = (charged(*own), charged(wanted));
+        let before = charged(*own);
+        let after = charged(wanted);
         if before != after {
             let budget: &Budget = &self.account.budget;
             let mut all = budget.resident.lock().unwrap_or_else(PoisonError::into_inner);
             let held = all.as_ref().map_or(0, Charge::bytes);
-            let (total, parts) = (held - before + after, parts(budget, wanted));
+            let total = held - before + after;
+            let parts = parts(budget, wanted);
             // A connection without buffers would close, so those do not depend on other protocols.
             let fits = || {
                 total <= (budget.limit / 32).saturating_mul(parts)
@@ -180,7 +182,8 @@ impl Resident {
                 None => *all = Some(budget.charge(total)),
             }
         }
-        (*own, self.bytes) = (wanted, bytes);
+        *own = wanted;
+        self.bytes = bytes;
         true
     }
 }

@@ -100,7 +100,8 @@ impl<H: Handler> Task<H> {
         if !self.deadlines.stall_detector.is_stalled(&self.account, is_unread, unread_timeout) {
             return Ok(());
         }
-        let (is_blocked, unread) = (self.account.is_blocked(), self.http2.waiting_with(SMALL_BYTES));
+        let is_blocked = self.account.is_blocked();
+        let unread = self.http2.waiting_with(SMALL_BYTES);
         if is_blocked || !unread.is_empty() {
             self.server.note_stalled(self.socket.meter());
         }

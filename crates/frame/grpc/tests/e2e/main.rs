@@ -54,7 +54,8 @@ impl Handler for TestHandler {
     }
 
     fn call(&self, request: http::Request<Body>) -> BoxFuture<'static, http::Response<Body>> {
-        let (service, mut grpc) = (self.clone(), tonic::server::Grpc::new(ProstCodec::<String, String>::default()));
+        let service = self.clone();
+        let mut grpc = tonic::server::Grpc::new(ProstCodec::<String, String>::default());
         Box::pin(async move {
             match request.uri().path() {
                 IDENTIFY => grpc.unary(service, request).await.map(Body::new),
@@ -127,11 +128,15 @@ impl TestServer {
         };
         let memory = Memory::new(MEMORY_BYTES);
         let budget = Budget::new(&memory, MEMORY_BYTES, PROTOCOL, Status::resource_exhausted("no memory"));
-        let ((stop, stopped), (closing, closed)) = (watch::channel(false), mpsc::unbounded_channel());
-        let (streams, traffic) = (Streams::default(), Arc::<Traffic>::default());
+        let (stop, stopped) = watch::channel(false);
+        let (closing, closed) = mpsc::unbounded_channel();
+        let streams = Streams::default();
+        let traffic = Arc::<Traffic>::default();
         let open_streams = Arc::clone(&streams);
         let open = move |connection: &Connection| {
-            let (id, closed, closing) = (connection.id.0, connection.permit.closed(), closing.clone());
+            let id = connection.id.0;
+            let closed = connection.permit.closed();
+            let closing = closing.clone();
             tokio::spawn(async move {
                 closed.await;
                 let _ = closing.send(id);
@@ -172,7 +177,8 @@ impl Client {
     async fn stream(&mut self) -> (mpsc::Sender<String>, Streaming<String>) {
         self.0.ready().await.unwrap();
         let (sender, requests) = mpsc::channel(1);
-        let (requests, path) = (Request::new(ReceiverStream::new(requests)), PathAndQuery::from_static(STREAM));
+        let requests = Request::new(ReceiverStream::new(requests));
+        let path = PathAndQuery::from_static(STREAM);
         (sender, within(self.0.streaming(requests, path, ProstCodec::default())).await.unwrap().into_inner())
     }
 }
@@ -196,7 +202,8 @@ async fn small_unary_calls_take_the_fast_path_and_all_others_reach_the_service()
 #[tokio::test]
 async fn a_stream_belongs_to_the_connection_of_its_unary_calls_until_that_closes() {
     let mut server = TestServer::start().await;
-    let (mut first, mut second) = (server.connect().await, server.connect().await);
+    let mut first = server.connect().await;
+    let mut second = server.connect().await;
     let ids = [first.id().await, second.id().await];
     assert_ne!(ids[0], ids[1]);
     let mut streams = [first.stream().await, second.stream().await];

@@ -148,7 +148,8 @@ impl Http2Connection {
     /// [`Http2Settings::unconsumed_bytes`](super::Http2Settings::unconsumed_bytes), and returns them. Call it before each wait for the client.
     /// Such streams would hold the window of the connection for good. All others wait only for the server, which frees it by itself.
     pub fn shed(&mut self) -> Vec<u32> {
-        let (limit, mut shed) = (self.settings.unconsumed_bytes, Vec::new());
+        let limit = self.settings.unconsumed_bytes;
+        let mut shed = Vec::new();
         if self.untaken <= limit || !std::mem::take(&mut self.may_shed) {
             return shed;
         }

@@ -114,7 +114,8 @@ impl Compiler<'_> {
     }
 
     fn repeat_loop(&mut self) -> Result<(), Failure> {
-        let (start, slots) = (self.here(), self.slots());
+        let start = self.here();
+        let slots = self.slots();
         self.statements()?;
         self.require("until")?;
         self.expression()?;
@@ -149,7 +150,8 @@ impl Compiler<'_> {
     fn generic_head(&mut self, variables: usize) -> Result<usize, Failure> {
         self.require("in")?;
         self.values(LOOP_SLOTS)?;
-        let (start, iterator) = (self.here(), self.slots());
+        let start = self.here();
+        let iterator = self.slots();
         for instruction in [
             Instruction::Mark,
             Instruction::GetLocal(iterator),
@@ -194,7 +196,8 @@ impl Compiler<'_> {
     fn local_statement(&mut self) -> Result<(), Failure> {
         if self.accept("function")? {
             // The function is in scope in its own body.
-            let (name, slot) = (self.name()?, self.slots());
+            let name = self.name()?;
+            let slot = self.slots();
             self.emit(Instruction::Constant(Value::Nil))?;
             self.declare(Some(name))?;
             self.function_body(false)?;

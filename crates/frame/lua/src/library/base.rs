@@ -34,7 +34,8 @@ fn assert(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn error(call: &mut Call<'_, '_>) -> Returned {
-    let (value, level) = (call.get(0), unsigned(call.integer_or(1, 1)?));
+    let value = call.get(0);
+    let level = unsigned(call.integer_or(1, 1)?);
     Err(Error::Raised(match call.heap().text(value)? {
         Some(message) if level > 0 => call.machine.with_position(level, &message)?,
         _ => value,
@@ -42,7 +43,8 @@ fn error(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn next(call: &mut Call<'_, '_>) -> Returned {
-    let (table, key) = (call.table(0)?, call.get(1));
+    let table = call.table(0)?;
+    let key = call.get(1);
     Ok(call.heap().entry_after(table, key)?.map_or_else(|| vec![Value::Nil], |(key, value)| vec![key, value]))
 }
 
@@ -53,7 +55,8 @@ fn pairs(call: &mut Call<'_, '_>) -> Returned {
 
 /// The iterator of `ipairs`.
 pub(super) fn next_item(call: &mut Call<'_, '_>) -> Returned {
-    let (table, key) = (call.table(0)?, key(call.integer(1)? + 1));
+    let table = call.table(0)?;
+    let key = key(call.integer(1)? + 1);
     let value = call.heap().get(table, key);
     Ok(if value == Value::Nil { Vec::new() } else { vec![key, value] })
 }
@@ -67,7 +70,8 @@ fn pcall(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn xpcall(call: &mut Call<'_, '_>) -> Returned {
-    let (function, handler) = (call.get(0), call.any(1)?);
+    let function = call.get(0);
+    let handler = call.any(1)?;
     let error = match call.machine.protected_call(function, &[])? {
         Ok(results) => return Ok([&[Value::Boolean(true)], &results[..]].concat()),
         Err(error) => error,
@@ -80,7 +84,9 @@ fn xpcall(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn rawset(call: &mut Call<'_, '_>) -> Returned {
-    let (table, key, value) = (call.table(0)?, call.any(1)?, call.any(2)?);
+    let table = call.table(0)?;
+    let key = call.any(1)?;
+    let value = call.any(2)?;
     call.heap().set(table, key, value)?;
     Ok(vec![Value::Table(table)])
 }
@@ -132,7 +138,8 @@ fn tostring(call: &mut Call<'_, '_>) -> Returned {
 fn unpack(call: &mut Call<'_, '_>) -> Returned {
     let table = call.table(0)?;
     let length = signed(call.heap().length(table));
-    let (first, last) = (call.integer_or(1, 1)?, call.integer_or(2, length)?);
+    let first = call.integer_or(1, 1)?;
+    let last = call.integer_or(2, length)?;
     let heap = call.heap();
     heap.charge_memory(unsigned(last - first + 1).saturating_mul(size_of::<Value>()))?;
     heap.charge_steps(unsigned(last - first + 1))?;

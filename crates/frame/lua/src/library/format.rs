@@ -16,7 +16,9 @@ struct Options<'a> {
 pub(super) fn format(call: &mut Call<'_, '_>) -> Returned {
     let template = call.text(0)?;
     call.heap().charge_steps(template.len() / 8)?;
-    let (mut rest, mut output, mut argument) = (&template[..], Vec::new(), 0);
+    let mut rest = &template[..];
+    let mut output = Vec::new();
+    let mut argument = 0;
     while let Some(percent) = rest.iter().position(|byte| *byte == b'%') {
         call.heap().append(&mut output, &rest[..percent])?;
         rest = &rest[percent + 1..];

@@ -47,7 +47,8 @@ impl Format {
             if longer > COUNT_MAX {
                 return Err(Error::message("integral size overflow"));
             }
-            (count, self.position) = (Some(longer), self.position + 1);
+            count = Some(longer);
+            self.position += 1;
         }
         Ok(count.unwrap_or(default))
     }
@@ -130,7 +131,9 @@ fn from_bytes(bytes: &[u8], kind: Kind, is_big_endian: bool) -> f64 {
 
 fn pack(call: &mut Call<'_, '_>) -> Returned {
     const ZEROS: [u8; INTEGER_BYTES_MAX] = [0; INTEGER_BYTES_MAX];
-    let (mut format, mut record, mut argument) = (Format::of(call)?, Vec::new(), 0);
+    let mut format = Format::of(call)?;
+    let mut record = Vec::new();
+    let mut argument = 0;
     while let Some(field @ (kind, bytes)) = format.next(call)? {
         let zeros = format.padding(record.len(), field) + usize::from(kind == Kind::Padding);
         call.heap().append(&mut record, &ZEROS[..zeros])?;
@@ -159,7 +162,9 @@ fn pack(call: &mut Call<'_, '_>) -> Returned {
 
 /// Returns the fields, and the position behind them.
 fn unpack(call: &mut Call<'_, '_>) -> Returned {
-    let (mut format, record, mut values) = (Format::of(call)?, call.text(1)?, Vec::new());
+    let mut format = Format::of(call)?;
+    let record = call.text(1)?;
+    let mut values = Vec::new();
     let first = unsigned(call.integer_or(2, 1)?).checked_sub(1);
     let mut offset = first.ok_or_else(|| call.bad_argument(2, "offset must be 1 or greater"))?;
     while let Some(field @ (kind, mut bytes)) = format.next(call)? {
@@ -189,7 +194,8 @@ fn unpack(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn size(call: &mut Call<'_, '_>) -> Returned {
-    let (mut format, mut offset) = (Format::of(call)?, 0);
+    let mut format = Format::of(call)?;
+    let mut offset = 0;
     while let Some(field) = format.next(call)? {
         match field {
             (Kind::Terminated, _) => return Err(call.bad_argument(0, "option 's' has no fixed size")),

@@ -106,7 +106,8 @@ impl Matcher<'_> {
                 },
             };
             let Some(end) = end? else { return Ok(None) };
-            (position, pattern) = (end, rest);
+            position = end;
+            pattern = rest;
         }
     }
 

@@ -47,7 +47,8 @@ fn start(call: &mut Call<'_, '_>, text: &[u8]) -> Result<usize, Error> {
 }
 
 pub(super) fn first_match(call: &mut Call<'_, '_>) -> Returned {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
     let start = start(call, &text)?;
     match search(call.heap(), &text, &pattern, start)? {
         Some(found) => found.captures(call.heap(), &text, 1),
@@ -56,7 +57,8 @@ pub(super) fn first_match(call: &mut Call<'_, '_>) -> Returned {
 }
 
 pub(super) fn find(call: &mut Call<'_, '_>) -> Returned {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
     let start = start(call, &text)?;
     call.heap().charge_steps(pattern.len())?;
     if call.get(3).is_true() || !pattern.iter().any(|byte| SPECIAL.contains(byte)) {
@@ -80,12 +82,16 @@ fn find_plain(heap: &mut Heap, text: &[u8], needle: &[u8], start: usize) -> Retu
 }
 
 pub(super) fn gsub(call: &mut Call<'_, '_>) -> Returned {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let text = call.text(0)?;
+    let pattern = call.text(1)?;
     if matches!(call.get(2), Value::Nil | Value::Boolean(_)) {
         return Err(call.bad_argument(2, "string/function/table expected"));
     }
     let most = call.integer_or(3, signed(text.len()) + 1)?.min(if pattern.starts_with(b"^") { 1 } else { i64::MAX });
-    let (mut output, mut copied, mut position, mut count) = (Vec::new(), 0, 0, 0);
+    let mut output = Vec::new();
+    let mut copied = 0;
+    let mut position = 0;
+    let mut count = 0;
     while signed(count) < most
         && let Some(found) = search(call.heap(), &text, &pattern, position)?
     {

@@ -35,12 +35,15 @@ fn between(text: &[u8], first: i64, last: i64) -> &[u8] {
 }
 
 fn sub(call: &mut Call<'_, '_>) -> Returned {
-    let (text, first, last) = (call.text(0)?, call.integer(1)?, call.integer_or(2, -1)?);
+    let text = call.text(0)?;
+    let first = call.integer(1)?;
+    let last = call.integer_or(2, -1)?;
     call.return_string(between(&text, first, last))
 }
 
 fn byte(call: &mut Call<'_, '_>) -> Returned {
-    let (text, first) = (call.text(0)?, call.integer_or(1, 1)?);
+    let text = call.text(0)?;
+    let first = call.integer_or(1, 1)?;
     let bytes = between(&text, first, call.integer_or(2, first)?);
     call.heap().charge_memory(bytes.len() * size_of::<Value>())?;
     Ok(bytes.iter().map(|byte| Value::Number(f64::from(*byte))).collect())
@@ -64,7 +67,8 @@ fn changed(call: &mut Call<'_, '_>, change: fn(&mut [u8])) -> Returned {
 }
 
 fn rep(call: &mut Call<'_, '_>) -> Returned {
-    let (text, count) = (call.text(0)?, unsigned(call.integer(1)?));
+    let text = call.text(0)?;
+    let count = unsigned(call.integer(1)?);
     call.heap().charge_memory(text.len().saturating_mul(count))?;
     call.return_string(&text.repeat(if text.is_empty() { 0 } else { count }))
 }

@@ -25,7 +25,8 @@ fn list(call: &mut Call<'_, '_>) -> Result<(TableId, i64), Error> {
 fn concat(call: &mut Call<'_, '_>) -> Returned {
     let (table, length) = list(call)?;
     let separator = if call.get(1) == Value::Nil { None } else { Some(call.text(1)?) };
-    let (first, last) = (call.integer_or(2, 1)?, call.integer_or(3, length)?);
+    let first = call.integer_or(2, 1)?;
+    let last = call.integer_or(3, length)?;
     let heap = call.heap();
     let mut joined = Vec::new();
     for index in first..=last {
@@ -52,7 +53,9 @@ fn visit(call: &mut Call<'_, '_>, function: Value, key: Value, value: Value) -> 
 }
 
 fn foreach(call: &mut Call<'_, '_>) -> Returned {
-    let (table, function, mut last) = (call.table(0)?, visitor(call)?, Value::Nil);
+    let table = call.table(0)?;
+    let function = visitor(call)?;
+    let mut last = Value::Nil;
     while let Some((key, value)) = call.heap().entry_after(table, last)? {
         if let Some(result) = visit(call, function, key, value)? {
             return Ok(vec![result]);
@@ -63,7 +66,8 @@ fn foreach(call: &mut Call<'_, '_>) -> Returned {
 }
 
 fn foreachi(call: &mut Call<'_, '_>) -> Returned {
-    let ((table, length), function) = (list(call)?, visitor(call)?);
+    let (table, length) = list(call)?;
+    let function = visitor(call)?;
     for index in 1..=length {
         let value = call.heap().get(table, key(index));
         if let Some(result) = visit(call, function, key(index), value)? {
@@ -104,7 +108,8 @@ fn remove(call: &mut Call<'_, '_>) -> Returned {
 
 fn maxn(call: &mut Call<'_, '_>) -> Returned {
     let table = call.table(0)?;
-    let (mut key, mut greatest) = (Value::Nil, 0.0);
+    let mut key = Value::Nil;
+    let mut greatest = 0.0;
     while let Some((next, _)) = call.heap().entry_after(table, key)? {
         key = next;
         if let Value::Number(number) = key {

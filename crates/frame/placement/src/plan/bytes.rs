@@ -159,7 +159,9 @@ impl Swaps<'_> {
     /// complete the swap, or its first half must be a gain alone. Otherwise the next swap could take that half back.
     /// Across sets, the counts can choose a third node instead, so only the gain counts.
     fn survives_a_new_plan(&self, draft: &Draft, large: u32, (heavy, light): (u32, u32), sets: Sets) -> bool {
-        let (shard, source, target) = (draft.shard(large), draft.node(heavy), draft.node(light));
+        let shard = draft.shard(large);
+        let source = draft.node(heavy);
+        let target = draft.node(light);
         let is_alike = self.groups.class_of[heavy as usize] == self.groups.class_of[light as usize];
         let upsets_counts = source.relief(source.total) < target.burden(target.total)
             || is_alike && draft.count(shard.set, heavy) <= draft.count(shard.set, light);
@@ -193,9 +195,11 @@ impl Swaps<'_> {
             let set = |slot: u32| if sets == Sets::Same { draft.shard(slot).set } else { 0 };
             legal.map(|slot| (set(slot), draft.shard(slot).bytes.map_or(0, i128::from), slot)).collect::<Vec<_>>()
         });
-        let (mut large, mut small) = (large, small.into_iter().collect::<BTreeSet<_>>());
+        let mut large = large;
+        let mut small = small.into_iter().collect::<BTreeSet<_>>();
         large.sort_unstable_by_key(|&(set, bytes, slot)| (set, Reverse(bytes), slot));
-        let (most, percent) = (self.most_difference(heavy, light), self.threshold_percent);
+        let most = self.most_difference(heavy, light);
+        let percent = self.threshold_percent;
         let mut pairs = Vec::new();
         for (set, bytes, slot) in large {
             let Some(&other) = small.range((set, bytes - most, 0)..).next() else { continue };

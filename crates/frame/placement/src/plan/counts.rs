@@ -149,7 +149,8 @@ impl<'a> Counts<'a> {
     }
 
     fn score_move(&mut self, slot: u32, from: u32, to: u32) {
-        let (draft, set) = (&*self.draft, self.draft.shard(slot).set);
+        let draft = &*self.draft;
+        let set = self.draft.shard(slot).set;
         self.set_score += i128::from(draft.node(to).relief(draft.count(set, to)))
             - i128::from(draft.node(from).burden(draft.count(set, from)));
     }
@@ -278,7 +279,8 @@ impl<'a> Counts<'a> {
         let keys = nodes.iter().map(|&node| self.source_key(node, is_set));
         let mut sources: BTreeSet<Key> = keys.filter(|key| key.0 > lowest).collect();
         let mut closed_zones = BTreeSet::new();
-        let (mut has_moved, mut has_given_up) = (false, false);
+        let mut has_moved = false;
+        let mut has_given_up = false;
         while let Some((relief, _, _, from)) = sources.pop_last() {
             if targets.first().is_none_or(|key| key.0 >= relief) {
                 break;
@@ -375,7 +377,8 @@ impl<'a> Counts<'a> {
                 if self.target_key(*unreached.first()?, false).0 >= relief || self.movable.work > budget {
                     return None;
                 }
-                let (mut closed_zones, mut index) = (BTreeSet::new(), 0);
+                let mut closed_zones = BTreeSet::new();
+                let mut index = 0;
                 self.movable.work += unreached.len();
                 while let Some(&to) = unreached.get(index) {
                     if self.first_move(from, [to].into_iter(), &mut closed_zones).is_none() {

@@ -57,7 +57,8 @@ fn skip_relays(draft: &mut Draft, set: usize) -> bool {
     }
     let mut has_saved = false;
     for lost in copies {
-        let (home, target) = (draft.home_of[lost as usize], draft.node_of[lost as usize]);
+        let home = draft.home_of[lost as usize];
+        let target = draft.node_of[lost as usize];
         let Some(slots) = gained.get_mut(&home) else { continue };
         if home == target || !draft.is_movable(lost) || !draft.may_balance(lost, home) {
             continue;
@@ -79,7 +80,8 @@ fn skip_relays(draft: &mut Draft, set: usize) -> bool {
 
 /// Whether a node both gains and loses, or gains a replica that another node could have kept.
 fn may_have_needless_copies(draft: &Draft) -> bool {
-    let (mut gains, mut loses) = (vec![false; draft.nodes.len()], vec![false; draft.nodes.len()]);
+    let mut gains = vec![false; draft.nodes.len()];
+    let mut loses = vec![false; draft.nodes.len()];
     for (&node, &home) in draft.node_of.iter().zip(&draft.home_of).filter(|(node, home)| node != home) {
         gains[node as usize] = true;
         if home != NONE {
@@ -125,7 +127,8 @@ impl Search<'_> {
     /// Adds the set's single moves, and those with a relay: a slot that has left the target returns, and the moved
     /// slot goes to its place.
     fn add_edges(&self, draft: &Draft, set: u32, edges: &mut [Option<Path>]) {
-        let (size, spread) = (self.nodes.len(), self.spread(draft, set));
+        let size = self.nodes.len();
+        let spread = self.spread(draft, set);
         let slots: Vec<u32> = draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)).collect();
         let mut relays = vec![NONE; size];
         for &slot in slots.iter().filter(|&&slot| draft.is_copy(slot)) {
@@ -162,7 +165,8 @@ impl Search<'_> {
 
     /// Adds the paths of the sets that have copies. Returns `None` if that is too much work.
     fn add_paths(&self, draft: &Draft, edges: &mut [Option<Path>], work: &mut usize) -> Option<()> {
-        let (size, slots) = (self.nodes.len(), |set: u32| draft.sets[set as usize].slots.clone());
+        let size = self.nodes.len();
+        let slots = |set: u32| draft.sets[set as usize].slots.clone();
         let has_copies = |&set: &u32| slots(set).any(|slot| draft.is_copy(slot));
         let sets: Vec<u32> = (0..narrow(draft.sets.len())).filter(has_copies).collect();
         let work_of_paths: usize = sets.iter().map(|&set| (slots(set).len() + size * size) * size).sum();
@@ -174,7 +178,8 @@ impl Search<'_> {
             let spread = self.spread(draft, set);
             let paths = paths::of_set(draft, set, (self.nodes, &self.index_of), |step| self.is_allowed(draft, step));
             for (index, path) in paths.into_iter().enumerate() {
-                let (row, column) = (index / size, index % size);
+                let row = index / size;
+                let column = index % size;
                 let stays_even = row == column || spread.may_give(row) && spread.may_take(column, row);
                 if stays_even && path.as_ref().is_some_and(|path| is_cheaper(path.cost, edges[index].as_ref())) {
                     edges[index] = path;
@@ -205,7 +210,9 @@ impl Search<'_> {
         let unevenness = |draft: &Draft| -> Vec<u32> {
             moves.iter().map(|(step, _)| self.spread(draft, draft.shard(step.slot).set).unevenness()).collect()
         };
-        let (before, mut made, mut cost) = (unevenness(draft), 0, 0);
+        let before = unevenness(draft);
+        let mut made = 0;
+        let mut cost = 0;
         while let Some(&(Move { slot, to }, from)) = moves.get(made)
             && draft.node_of[slot as usize] == from
             && draft.may_balance(slot, to)
@@ -239,7 +246,8 @@ impl Spread {
     }
 
     fn may_take(&self, target: usize, source: usize) -> bool {
-        let ((count, class), (source_count, source_class)) = (self.nodes[target], self.nodes[source]);
+        let (count, class) = self.nodes[target];
+        let (source_count, source_class) = self.nodes[source];
         self.ranges.get(class as usize).is_none_or(|range| count <= range.0)
             && (class != source_class || count < source_count)
     }
@@ -252,7 +260,8 @@ impl Spread {
 
 /// The edges of a cycle of negative cost, by the algorithm of Bellman and Ford.
 fn negative_cycle(edges: &[Option<Path>], size: usize, work: &mut usize) -> Option<Vec<(usize, usize)>> {
-    let (mut distances, mut previous) = (vec![0_i64; size], vec![None; size]);
+    let mut distances = vec![0_i64; size];
+    let mut previous = vec![None; size];
     while *work <= MOST_WORK {
         *work += size * size;
         let mut last = None;

@@ -190,7 +190,8 @@ impl Draft {
 
     /// Whether the slot is in that zone, or is empty and can replace a lost replica there.
     fn stays_in_zone(&self, slot: u32, zone: u32) -> bool {
-        let (shard, own) = (self.shard(slot), self.node_of[slot as usize]);
+        let shard = self.shard(slot);
+        let own = self.node_of[slot as usize];
         if own != NONE {
             return self.node(own).zone == zone;
         }
@@ -202,14 +203,16 @@ impl Draft {
 
     /// Whether the slot's shard can have it in that zone, beside its other slots.
     pub(super) fn keeps_zone_limit(&self, slot: u32, zone: u32) -> bool {
-        let (shard, own) = (self.shard(slot), self.node_of[slot as usize]);
+        let shard = self.shard(slot);
+        let own = self.node_of[slot as usize];
         let others = self.members(shard).iter().filter(|&&node| node != NONE && node != own);
         others.filter(|&&node| self.node(node).zone == zone).count() < usize::from(shard.zone_limit)
     }
 
     /// Whether the deciders let the slot go to that node.
     pub(super) fn is_legal(&self, slot: u32, to: u32) -> bool {
-        let (shard, node) = (self.shard(slot), self.node(to));
+        let shard = self.shard(slot);
+        let node = self.node(to);
         if self.members(shard).contains(&to) || !self.fits_zone(slot, node.zone) {
             return false;
         }
@@ -229,7 +232,9 @@ impl Draft {
     /// Whether balance may move the slot. A copy that a repair needs can go elsewhere at no cost, so that is
     /// allowed with balance off.
     pub(super) fn is_movable(&self, slot: u32) -> bool {
-        let (shard, node, home) = (self.shard(slot), self.node_of[slot as usize], self.home_of[slot as usize]);
+        let shard = self.shard(slot);
+        let node = self.node_of[slot as usize];
+        let home = self.home_of[slot as usize];
         if node == NONE || shard.pin().contains(&node) {
             return false;
         }
@@ -256,7 +261,8 @@ impl Draft {
 
     pub(super) fn move_slot(&mut self, slot: u32, to: u32) {
         let shard = &self.shards[self.shard_of[slot as usize] as usize];
-        let (set, bytes) = (&mut self.sets[shard.set as usize], i128::from(shard.bytes.unwrap_or(0)));
+        let set = &mut self.sets[shard.set as usize];
+        let bytes = i128::from(shard.bytes.unwrap_or(0));
         let from = std::mem::replace(&mut self.node_of[slot as usize], to);
         if from != NONE {
             let node = &mut self.nodes[from as usize];
@@ -286,7 +292,8 @@ impl Draft {
     /// The lowest level at which the shares of these nodes add up to `total`. One below it, each share is rounded
     /// down.
     pub(super) fn level(&self, nodes: &[u32], total: u64) -> u64 {
-        let (mut low, mut high) = (0, u64::MAX >> 1);
+        let mut low = 0;
+        let mut high = u64::MAX >> 1;
         while low < high {
             let middle = low + (high - low) / 2;
             let shares = nodes.iter().map(|&node| self.node(node).share(middle));

@@ -28,7 +28,8 @@ pub(super) struct Emptiest {
 
 impl Emptiest {
     pub(super) fn new(draft: &Draft) -> Emptiest {
-        let (leaves, counts) = (draft.nodes.len().next_power_of_two(), vec![0; draft.nodes.len()]);
+        let leaves = draft.nodes.len().next_power_of_two();
+        let counts = vec![0; draft.nodes.len()];
         let mut search = Emptiest { tree: vec![CLOSED; 2 * leaves], leaves, counts, counted: Vec::new() };
         search.rebuild(draft);
         search
@@ -82,7 +83,8 @@ impl Emptiest {
     }
 
     fn join(&mut self, vertex: usize) {
-        let (left, right) = (self.tree[2 * vertex], self.tree[2 * vertex + 1]);
+        let left = self.tree[2 * vertex];
+        let right = self.tree[2 * vertex + 1];
         self.tree[vertex] = Best { key: left.key.min(right.key), room: left.room.max(right.room) };
     }
 
@@ -126,7 +128,8 @@ impl Emptiest {
             draft.lacked_room.set(true);
             return;
         }
-        let (first, mut open_zone) = (vertex * width - self.leaves, open_zone);
+        let first = vertex * width - self.leaves;
+        let mut open_zone = open_zone;
         if open_zone == NONE {
             let zone = draft.nodes[first].zone;
             if zone == draft.nodes[(first + width).min(draft.nodes.len()) - 1].zone {

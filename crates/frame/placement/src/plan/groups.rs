@@ -22,7 +22,8 @@ impl Groups {
             *size = (size.0 + 1, size.1 + u64::from(node.weight));
         }
         let is_bound = are_zones_bound(draft, &zone_sizes);
-        let (mut regions, mut classes) = (BTreeMap::<_, Vec<u32>>::new(), BTreeMap::<_, Vec<u32>>::new());
+        let mut regions = BTreeMap::<_, Vec<u32>>::new();
+        let mut classes = BTreeMap::<_, Vec<u32>>::new();
         for (index, node) in draft.nodes.iter().enumerate().filter(|(_, node)| node.is_live) {
             let region = if is_bound { node.zone } else { 0 };
             regions.entry(region).or_default().push(narrow(index));

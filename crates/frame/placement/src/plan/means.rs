@@ -18,7 +18,8 @@ impl Means {
         if groups.class_of[from as usize] == groups.class_of[to as usize] {
             return 0;
         }
-        let (given, taken) = (i64::from(draft.count(set, from)), i64::from(draft.count(set, to)));
+        let given = i64::from(draft.count(set, from));
+        let taken = i64::from(draft.count(set, to));
         let mut surplus = |node: u32, count: i64| self.surplus(draft, groups, set, node, count);
         // A target that lacks more of the set takes those slots later, from the nodes above the mean.
         let later = if draft.node(from).unit == draft.node(to).unit { (given - taken - 1).max(0) } else { 0 };
@@ -28,7 +29,8 @@ impl Means {
 
     /// Whether an even set is still even after the move, without a further one.
     pub(super) fn keeps_even(&mut self, draft: &Draft, groups: &Groups, set: u32, (from, to): (u32, u32)) -> bool {
-        let (given, taken) = (i64::from(draft.count(set, from)), i64::from(draft.count(set, to)));
+        let given = i64::from(draft.count(set, from));
+        let taken = i64::from(draft.count(set, to));
         if groups.class_of[from as usize] == groups.class_of[to as usize] {
             return given > taken;
         }

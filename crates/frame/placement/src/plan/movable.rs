@@ -44,7 +44,8 @@ impl Rank {
 }
 
 fn byte_gap(source: &DraftNode, target: &DraftNode, bytes: i128) -> u128 {
-    let (left, reached) = (source.bytes - bytes, target.bytes + bytes);
+    let left = source.bytes - bytes;
+    let reached = target.bytes + bytes;
     if source.unit == target.unit {
         return left.abs_diff(reached);
     }
@@ -74,7 +75,8 @@ pub(super) struct Movable<'a> {
 impl<'a> Movable<'a> {
     pub(super) fn new(groups: &'a Groups) -> Movable<'a> {
         let nodes = groups.class_of.len();
-        let (rings, lacks_good) = (vec![Default::default(); nodes], vec![false; nodes]);
+        let rings = vec![Default::default(); nodes];
+        let lacks_good = vec![false; nodes];
         Movable { groups, means: Means::default(), rings, lacks_good, filled: Vec::new(), work: 0 }
     }
 
@@ -118,7 +120,8 @@ impl<'a> Movable<'a> {
 
     /// The best slot of `from` that may go to `to`.
     pub(super) fn choose(&mut self, draft: &Draft, from: u32, to: u32) -> Option<Choice> {
-        let (source, target) = (draft.node(from), draft.node(to));
+        let source = draft.node(from);
+        let target = draft.node(to);
         // Between like nodes, the fuller one has more of some set, and only fixed slots can hide that.
         let is_thorough = source.unit == target.unit && !self.lacks_good[from as usize];
         let is_good = |choice: Option<Choice>| choice.is_some_and(|choice| choice.rank.is_good());
@@ -137,14 +140,19 @@ impl<'a> Movable<'a> {
 
     fn search(&mut self, draft: &Draft, (from, to): (u32, u32), is_copy: bool, after_legal: usize) -> Option<Choice> {
         let ring = &mut self.rings[from as usize][usize::from(is_copy)];
-        let (source, target, length) = (draft.node(from), draft.node(to), ring.slots.len());
+        let source = draft.node(from);
+        let target = draft.node(to);
+        let length = ring.slots.len();
         let start = ring.cursor.unwrap_or_else(|| (hash::mix(source.hash, target.hash) >> 40) as usize);
-        let (mut best, mut end, mut seen) = (None::<Choice>, length, 0);
+        let mut best = None::<Choice>;
+        let mut end = length;
+        let mut seen = 0;
         let mut last_set = None;
         while seen < end {
             let index = (start + seen) % length;
             seen += 1;
-            let (slot, shard) = (ring.slots[index], draft.shard(ring.slots[index]));
+            let slot = ring.slots[index];
+            let shard = draft.shard(ring.slots[index]);
             if !draft.may_balance(slot, to) {
                 continue;
             }

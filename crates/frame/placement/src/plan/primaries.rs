@@ -165,7 +165,8 @@ impl Flow<'_> {
 
     /// The nodes that can take over a shard from `from`.
     fn successors(&self, index: u32, from: u32) -> impl Iterator<Item = u32> {
-        let (draft, shard) = (self.draft, &self.draft.shards[index as usize]);
+        let draft = self.draft;
+        let shard = &self.draft.shards[index as usize];
         let members = if self.primaries[index as usize] == from { draft.members(shard) } else { &[] };
         let is_open = self.is_open[index as usize];
         let is_allowed =
@@ -181,7 +182,9 @@ impl Flow<'_> {
             self.cursors[node as usize] = 0;
         }
         sources.iter().for_each(|&node| depths[node as usize] = 0);
-        let (mut reached, mut next, mut last_depth) = (sources.to_vec(), 0, UNREACHED);
+        let mut reached = sources.to_vec();
+        let mut next = 0;
+        let mut last_depth = UNREACHED;
         while let Some(&from) = reached.get(next).filter(|&&from| depths[from as usize] < last_depth) {
             next += 1;
             for &shard in &self.led[from as usize] {

@@ -12,7 +12,8 @@ use crate::{hash, narrow};
 const UNIT_WITHOUT_SHARE: u64 = 1 << 52;
 
 pub(super) fn draft(planner: &Planner, now_milliseconds: u64) -> Draft {
-    let (rules, nodes) = (&planner.rules, read_nodes(planner, now_milliseconds));
+    let rules = &planner.rules;
+    let nodes = read_nodes(planner, now_milliseconds);
     let mut index_of = vec![NONE; planner.nodes.len()];
     for (index, node) in nodes.iter().enumerate() {
         index_of[node.id.0 as usize] = narrow(index);
@@ -46,7 +47,8 @@ fn read_nodes(planner: &Planner, now_milliseconds: u64) -> Vec<DraftNode> {
     let mut nodes = Vec::with_capacity(sorted.len());
     for (zone, members) in sorted.chunk_by(|first, second| first.1.zone == second.1.zone).enumerate() {
         nodes.extend(members.iter().map(|&(id, node)| {
-            let (room, is_live) = (planner.room(id), node.state == NodeState::Live);
+            let room = planner.room(id);
+            let is_live = node.state == NodeState::Live;
             let unit = (LARGEST_UNIT * u64::from(lightest)).checked_div(node.weight.into());
             DraftNode {
                 id,
@@ -113,7 +115,8 @@ impl Reader<'_> {
     }
 
     fn read_shard(&mut self, position: u32) {
-        let (planner, first_slot) = (self.planner, self.draft.node_of.len());
+        let planner = self.planner;
+        let first_slot = self.draft.node_of.len();
         let entry = &planner.shards[position as usize];
         let shard = &entry.shard;
         let mut outgoing = self.choose_replicas(shard);
@@ -207,7 +210,8 @@ impl Reader<'_> {
 
     /// The replica with the highest rank goes first.
     fn surplus_rank(&self, shard: &Shard, replica: &Replica) -> impl Ord + use<> {
-        let (node, index) = (self.node(replica), self.index(replica.node));
+        let node = self.node(replica);
+        let index = self.index(replica.node);
         let in_zone = self.kept.iter().filter(|other| self.node(other).zone == node.zone).count();
         let present = self.planner.nodes[replica.node.0 as usize].counts.replicas;
         let is_running = self.planner.is_running(replica);

@@ -180,7 +180,8 @@ impl Repair<'_> {
         };
         let mut slots: Vec<u32> = (0..narrow(draft.node_of.len())).filter(is_candidate).collect();
         slots.sort_by_cached_key(|&slot| {
-            let (shard, home) = (draft.shard(slot), draft.home_of[slot as usize]);
+            let shard = draft.shard(slot);
+            let home = draft.home_of[slot as usize];
             // The largest replicas free a disk with the fewest moves.
             let bytes = shard.bytes.filter(|_| draft.node(home).excess_bytes > 0);
             (shard.pin().contains(&home), Reverse(bytes), hash::mix(0, slot.into()))

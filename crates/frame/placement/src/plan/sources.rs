@@ -61,7 +61,8 @@ impl Sources {
 
     /// A breadth-first search that uses each set once, so that the exchanges do not depend on each other.
     fn search(&mut self, draft: &Draft, start: u32, class_of: &[u32]) -> Option<Vec<Exchange>> {
-        let (mut reached, mut used_sets) = (BTreeMap::<u32, Exchange>::new(), BTreeSet::new());
+        let mut reached = BTreeMap::<u32, Exchange>::new();
+        let mut used_sets = BTreeSet::new();
         let mut queue = VecDeque::from([start]);
         while let Some(node) = queue.pop_front() {
             for &kept in self.departed[node as usize].iter().rev() {
@@ -72,7 +73,8 @@ impl Sources {
                 if !may_return || !used_sets.insert(set) {
                     continue;
                 }
-                let (target, count) = (draft.node_of[kept as usize], draft.count(set, node));
+                let target = draft.node_of[kept as usize];
+                let count = draft.count(set, node);
                 for given in draft.sets[set as usize].slots.clone() {
                     self.work_left = self.work_left.checked_sub(1)?;
                     let giver = draft.node_of[given as usize];

@@ -17,7 +17,8 @@ impl Cluster {
     /// Puts a set of one shard.
     fn put_alone(&mut self, name: &str, nodes: &str, bytes: u64) {
         let id = self.put_sized(0, nodes, bytes);
-        let (set, shard) = (self.planner.put_set(name), self.planner.shard(id).unwrap());
+        let set = self.planner.put_set(name);
+        let shard = self.planner.shard(id).unwrap();
         self.planner.remove_shard(id);
         self.planner.put_shard(ShardId { set, number: 0 }, shard);
     }
@@ -26,7 +27,8 @@ impl Cluster {
     fn reassign(&mut self, id: ShardId, to: &str) {
         let target = Replica::recovering(self.id(to));
         self.change_shard(id, |shard| {
-            (shard.replicas[0].is_leaving, shard.is_frozen) = (true, true);
+            shard.replicas[0].is_leaving = true;
+            shard.is_frozen = true;
             shard.replicas.push(target);
         });
     }
@@ -113,7 +115,8 @@ fn moves_to_a_node_with_a_refusal_hold_back_no_others() {
 #[test]
 fn an_avoided_node_takes_no_replica() {
     let mut cluster = Cluster::new(Rules::default(), "a1 a2");
-    let (id, avoided) = (cluster.put(0, "a1"), vec![cluster.id("a2")]);
+    let id = cluster.put(0, "a1");
+    let avoided = vec![cluster.id("a2")];
     cluster.change_shard(id, |shard| (shard.wanted, shard.avoided) = (2, avoided));
     assert_eq!(cluster.steps(), []);
     let summary = "No worker can take the replica (same_shard, max_retry). Add a worker, or fix the failure on a2.";

@@ -33,7 +33,8 @@ fn a_join_takes_one_replica_from_each_node_if_the_sets_allow_it() {
     for set in 0..200 {
         let id = cluster.planner.put_set(&format!("set{}", set * 37 % 200));
         for (number, node) in (0..).zip((0..200).chain([set, (set + 1) % 200])) {
-            let (replicas, primary) = (vec![Replica::in_sync(NodeId(node))], Some(NodeId(node)));
+            let replicas = vec![Replica::in_sync(NodeId(node))];
+            let primary = Some(NodeId(node));
             cluster
                 .planner
                 .put_shard(ShardId { set: id, number }, Shard { wanted: 1, replicas, primary, ..Shard::default() });
@@ -57,11 +58,13 @@ fn a_join_costs_about_its_share_with_more_zones_than_replicas() {
         for moves in first_plan.chunk_by(|first, second| first.shard == second.shard) {
             cluster.change_shard(moves[0].shard, |shard| {
                 shard.replicas = moves.iter().map(|it| Replica::in_sync(it.to)).collect();
-                (shard.primary, shard.has_started) = (Some(moves[0].to), true);
+                shard.primary = Some(moves[0].to);
+                shard.has_started = true;
             });
         }
         join(&mut cluster.planner, nodes);
-        let (copies, share) = (cluster.planner.dry_run(0).moves.len(), (3 * sets * shards / (nodes + 1)) as usize);
+        let copies = cluster.planner.dry_run(0).moves.len();
+        let share = (3 * sets * shards / (nodes + 1)) as usize;
         assert!(copies <= share + share / 10, "{copies} copies for a share of {share} in {zones} zones");
     }
 }
@@ -82,7 +85,8 @@ fn a_set_is_even_within_a_zone_even_if_awareness_keeps_it_uneven_between_zones()
     let others = "c2 b4,a4 b3,a3 c1,b2 c3,a2 b1,c1 a1,a3 c2,b3 a4";
     for (number, nodes) in (0..).zip(others.split(',')) {
         let id = cluster.put(number, nodes);
-        let (set, shard) = (cluster.planner.put_set(if number < 3 { "a" } else { "b" }), cluster.planner.shard(id));
+        let set = cluster.planner.put_set(if number < 3 { "a" } else { "b" });
+        let shard = cluster.planner.shard(id);
         cluster.planner.put_shard(ShardId { set, number }, shard.unwrap());
         cluster.planner.remove_shard(id);
     }

@@ -73,7 +73,8 @@ impl Cluster {
     /// Puts a shard of `orders` that is in sync on these nodes, the primary first.
     fn put(&mut self, number: u32, nodes: &str) -> ShardId {
         let replicas: Vec<Replica> = nodes.split(' ').map(|name| Replica::in_sync(self.id(name))).collect();
-        let (wanted, primary) = (u8::try_from(replicas.len()).unwrap(), Some(replicas[0].node));
+        let wanted = u8::try_from(replicas.len()).unwrap();
+        let primary = Some(replicas[0].node);
         let id = ShardId { set: self.planner.put_set("orders"), number };
         self.planner.put_shard(id, Shard { wanted, replicas, primary, has_started: true, ..Shard::default() });
         id
@@ -92,7 +93,8 @@ impl Cluster {
     /// Reports that the step has ended.
     fn finish(&mut self, step: &Step) {
         self.change_shard(step.shard, |shard| {
-            (shard.is_frozen, shard.has_started) = (false, true);
+            shard.is_frozen = false;
+            shard.has_started = true;
             shard.replicas.iter_mut().for_each(|replica| replica.is_in_sync = !replica.is_failed);
         });
     }

@@ -97,10 +97,12 @@ fn a_stateless_shard_rather_starts_anew_than_on_a_node_with_a_refusal() {
 #[test]
 fn a_move_finds_another_node_if_the_shard_avoids_its_target() {
     let mut cluster = Cluster::new(Rules::default(), "a1 a2 a3");
-    let (id, target) = (cluster.put(0, "a1"), cluster.id("a2"));
+    let id = cluster.put(0, "a1");
+    let target = cluster.id("a2");
     cluster.change_node("a1", |node| node.state = NodeState::Draining);
     cluster.change_shard(id, |shard| {
-        (shard.replicas[0].is_leaving, shard.avoided) = (true, vec![target]);
+        shard.replicas[0].is_leaving = true;
+        shard.avoided = vec![target];
         shard.replicas.push(Replica::in_sync(target));
     });
     assert!(!actions(&cluster.settle()).contains(&Action::HandOver { to: target }));

@@ -8,7 +8,8 @@ fn a_promotion_waits_for_no_plan_and_a_repair_for_the_delay() {
     let mut cluster = Cluster::new(Rules::default(), "a1 a2 b1");
     cluster.put(0, "a1 b1");
     assert_eq!(cluster.steps(), []);
-    let (plans, [a1, a2, b1]) = (cluster.planner.plans_made(), ["a1", "a2", "b1"].map(|name| cluster.id(name)));
+    let plans = cluster.planner.plans_made();
+    let [a1, a2, b1] = ["a1", "a2", "b1"].map(|name| cluster.id(name));
     cluster.leave("a1");
     assert_eq!(actions(&cluster.steps()), [Action::Promote { node: b1 }]);
     assert_eq!(cluster.planner.plans_made(), plans);
@@ -70,7 +71,8 @@ fn a_step_whose_write_failed_comes_again_without_a_plan() {
     let mut cluster = Cluster::new(Rules::default(), "a1 b1");
     let id = cluster.put(0, "a1");
     cluster.change_shard(id, |shard| shard.wanted = 2);
-    let (before, steps) = (cluster.planner.shard(id).unwrap(), cluster.steps());
+    let before = cluster.planner.shard(id).unwrap();
+    let steps = cluster.steps();
     assert_eq!((steps.len(), cluster.steps().len()), (1, 0));
     cluster.planner.put_shard(id, before);
     assert_eq!((cluster.steps(), cluster.planner.plans_made()), (steps, 1));
@@ -148,7 +150,8 @@ fn a_dry_run_changes_no_shard() {
     let mut cluster = Cluster::new(Rules { delay_milliseconds: Some(0), ..Rules::default() }, "a1 a2 b1");
     let id = cluster.put(0, "a1 b1");
     cluster.leave("a1");
-    let (before, run) = (cluster.planner.shard(id), cluster.planner.dry_run(0));
+    let before = cluster.planner.shard(id);
+    let run = cluster.planner.dry_run(0);
     assert_eq!((run.moves.len(), run.lower_bound, cluster.planner.shard(id)), (1, 1, before));
     cluster.settle();
     assert!(run.nodes.iter().all(|change| change.after == cluster.planner.load(change.node)));
@@ -158,7 +161,8 @@ fn a_dry_run_changes_no_shard() {
 fn a_move_is_cancelled_if_its_target_drains() {
     let mut cluster = Cluster::settled("a1 a2", 6, 2);
     cluster.join("a3");
-    let (moves, target) = (cluster.steps(), cluster.id("a3"));
+    let moves = cluster.steps();
+    let target = cluster.id("a3");
     let unfinished = moves.iter().filter(|step| matches!(step.action, Action::Add { .. })).count();
     assert!(unfinished > 0, "{moves:?}");
     cluster.change_node("a3", |node| node.state = NodeState::Draining);

@@ -61,7 +61,8 @@ fn age_shards(random: &mut Random, world: &mut World) {
     for (id, shard) in &mut world.shards {
         shard.bytes =
             Some(if huge.contains(&id.set) { random.between(150, 250) } else { random.between(1, 20) }.into());
-        let (node, place) = (random.pick(&live), random.between(1, shard.wanted.into()) as usize - 1);
+        let node = random.pick(&live);
+        let place = random.between(1, shard.wanted.into()) as usize - 1;
         match random.between(0, 19) {
             0..=1 => shard.avoided = vec![node],
             2 => (shard.replicas[place].is_failed, shard.replicas[place].is_in_sync) = (true, false),
@@ -87,7 +88,8 @@ fn add_disks(random: &mut Random, world: &mut World) {
 }
 
 fn event(random: &mut Random, world: &World) -> Event {
-    let (node, shard) = (random.node(world), random.pick(&world.shards.keys().copied().collect::<Vec<ShardId>>()));
+    let node = random.node(world);
+    let shard = random.pick(&world.shards.keys().copied().collect::<Vec<ShardId>>());
     match random.between(0, 11) {
         0 => cases::join(random, world),
         1..=3 => Event::Leave(node),

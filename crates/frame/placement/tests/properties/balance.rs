@@ -33,7 +33,8 @@ fn spread(classes: &[Vec<NodeId>], count: impl Fn(NodeId) -> u32) -> u32 {
 
 /// Checks that replicas, replicas of each set and primaries differ by at most 1 within a class.
 pub(crate) fn is_even(world: &World) -> Checked {
-    let (classes, loads) = (classes(world), world.loads());
+    let classes = classes(world);
+    let loads = world.loads();
     ensure!(spread(&classes, |node| loads[index(node)].replicas) <= 1, "replicas are uneven in\n{world}");
     for set in world.shards.keys().map(|id| id.set).collect::<BTreeSet<SetId>>() {
         let shards = || world.shards.iter().filter(|(id, _)| id.set == set);
@@ -167,8 +168,8 @@ fn any_start_ends_even_as_the_dry_run_says() {
             Action::Start { node } | Action::Add { node, .. } => Some((step.shard, node)),
             _ => None,
         });
-        let (made, planned): (BTreeSet<_>, BTreeSet<_>) =
-            (made.collect(), dry_run.moves.iter().map(|it| (it.shard, it.to)).collect());
+        let made: BTreeSet<_> = made.collect();
+        let planned: BTreeSet<_> = dry_run.moves.iter().map(|it| (it.shard, it.to)).collect();
         ensure!(made == planned && run.copies() == planned.len(), "the run made {made:?}, not {planned:?}");
         let loads = run.world.loads();
         ensure!(dry_run.nodes.iter().all(|it| it.after == loads[index(it.node)]), "{loads:?} are not {dry_run:?}");
@@ -188,8 +189,10 @@ fn needs_few_copies(case: &Case, excess: fn(usize) -> usize) -> Checked {
         let mut run = start.clone();
         run.settle(leadership)?;
         is_even(&run.world)?;
-        let (copies, bound) = (run.copies(), lower_bound(&start.world, &run.world));
-        let (from, to) = (&start.world, &run.world);
+        let copies = run.copies();
+        let bound = lower_bound(&start.world, &run.world);
+        let from = &start.world;
+        let to = &run.world;
         let most = (bound + excess(bound)).max(lower_bound_with_even_sets(from, to));
         ensure!(copies <= most, "{leadership:?}: {copies} copies, not {bound}, from\n{from}to\n{to}");
     }
@@ -235,7 +238,8 @@ fn even_sets_can_need_more_copies_than_the_limit() {
     run.settle(Leadership::Stable).unwrap();
     is_even(&run.world).unwrap();
     assert!(run.world.loads().iter().all(|load| load.replicas == 9));
-    let (bound, needed) = (lower_bound(&world, &run.world), lower_bound_with_even_sets(&world, &run.world));
+    let bound = lower_bound(&world, &run.world);
+    let needed = lower_bound_with_even_sets(&world, &run.world);
     assert_eq!((bound, bound + a_tenth_or_two(bound), needed, run.copies()), (9, 11, 12, 12));
 }
 
@@ -311,7 +315,8 @@ fn swaps_across_sets_end_and_the_dry_run_tells_whether_they_suffice() {
             let mut run = start.clone();
             run.settle(leadership)?;
             is_even(&run.world)?;
-            let (nodes, loads) = (&run.world.nodes, run.world.loads());
+            let nodes = &run.world.nodes;
+            let loads = run.world.loads();
             let bytes: u64 = loads.iter().map(|load| load.bytes).sum();
             let weight: u64 = nodes.iter().map(|node| u64::from(node.weight)).sum();
             let shares = nodes.iter().map(|node| bytes * u64::from(node.weight) / weight);

@@ -66,14 +66,16 @@ pub(crate) struct Size {
 /// Live nodes with the default rules, and shards without replicas. In a third of the worlds, sets differ in `wanted`.
 pub(crate) fn empty_world(random: &mut Random, size: Size) -> World {
     let mut world = World::default();
-    let (zones, is_even) = (&ZONES[..random.between(1, 4) as usize], random.percent(60));
+    let zones = &ZONES[..random.between(1, 4) as usize];
+    let is_even = random.percent(60);
     let weight = if random.percent(30) { size.weight } else { 1 };
     for turn in 0..random.between(2, size.nodes) as usize {
         let zone = if is_even { zones[turn % zones.len()] } else { random.pick(zones) };
         world.join(if zones.len() == 1 { "" } else { zone }, random.between(1, weight));
     }
     let choices: Vec<u8> = (1..=size.replicas).take(world.nodes.len()).collect();
-    let (usual, is_mixed) = (random.pick(&choices), random.percent(33));
+    let usual = random.pick(&choices);
+    let is_mixed = random.percent(33);
     for set in (0..random.between(1, size.sets)).map(SetId) {
         let wanted = if is_mixed { random.pick(&choices) } else { usual };
         for number in 0..random.between(1, size.shards_per_set) {
@@ -89,7 +91,8 @@ pub(crate) fn scatter(random: &mut Random, world: &mut World) {
     for shard in world.shards.values_mut() {
         let chosen = random.shuffled(nodes.clone()).into_iter().take(usize::from(shard.wanted));
         shard.replicas = chosen.map(Replica::in_sync).collect();
-        (shard.primary, shard.has_started) = (Some(shard.replicas[0].node), true);
+        shard.primary = Some(shard.replicas[0].node);
+        shard.has_started = true;
     }
 }
 
@@ -109,7 +112,9 @@ pub(crate) fn any(random: &mut Random) -> (World, Vec<Event>) {
     if random.percent(75) {
         scatter(random, &mut world);
     }
-    let (has_disks, has_sizes, has_pins) = (random.percent(30), random.percent(40), random.percent(15));
+    let has_disks = random.percent(30);
+    let has_sizes = random.percent(40);
+    let has_pins = random.percent(15);
     for node in &mut world.nodes {
         node.labels.insert("disk".to_owned(), random.pick(&["ssd", "ssd", "hdd"]).to_owned());
         node.disk = has_disks.then(|| Disk { total_bytes: DISK_BYTES, free_bytes: free_bytes(random) });
@@ -163,8 +168,8 @@ fn any_rules(random: &mut Random, world: &World) -> Rules {
 }
 
 fn any_event(random: &mut Random, world: &World) -> Event {
-    let (node, shard) =
-        (random.node(world), ShardId { set: SetId(random.between(0, 2)), number: random.between(0, 4) });
+    let node = random.node(world);
+    let shard = ShardId { set: SetId(random.between(0, 2)), number: random.between(0, 4) };
     match random.between(0, 22) {
         0..=1 => join(random, world),
         2 => Event::Join { zone: random.pick(&ZONES).to_owned(), weight: random.between(1, 3) },

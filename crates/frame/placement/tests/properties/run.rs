@@ -77,7 +77,8 @@ impl Leader {
                 Action::Drop { node: id } => Action::Drop { node: node(id) },
                 Action::HandOver { to } => Action::HandOver { to: node(to) },
             };
-            (step.shard, step.cause) = (self.world_shard(step.shard), self.world_cause(step.cause));
+            step.shard = self.world_shard(step.shard);
+            step.cause = self.world_cause(step.cause);
         }
         steps
     }
@@ -85,11 +86,15 @@ impl Leader {
     pub(crate) fn dry_run(&mut self) -> DryRun {
         let mut run = self.planner.dry_run(self.told.now_milliseconds);
         for it in &mut run.moves {
-            (it.shard, it.cause) = (self.world_shard(it.shard), self.world_cause(it.cause));
-            (it.from, it.to) = (it.from.map(|id| self.world_node(id)), self.world_node(it.to));
+            it.shard = self.world_shard(it.shard);
+            it.cause = self.world_cause(it.cause);
+            it.from = it.from.map(|id| self.world_node(id));
+            it.to = self.world_node(it.to);
         }
         for it in &mut run.hand_overs {
-            (it.shard, it.from, it.to) = (self.world_shard(it.shard), self.world_node(it.from), self.world_node(it.to));
+            it.shard = self.world_shard(it.shard);
+            it.from = self.world_node(it.from);
+            it.to = self.world_node(it.to);
         }
         run.unplaced.iter_mut().for_each(|it| it.shard = self.world_shard(it.shard));
         run.nodes.iter_mut().for_each(|it| it.node = self.world_node(it.node));
@@ -98,7 +103,8 @@ impl Leader {
 
     /// Checks the planner's shards and counters against the world.
     fn recount(&self, world: &World) -> Checked {
-        let (mut missing, mut leaving) = (0, 0);
+        let mut missing = 0;
+        let mut leaving = 0;
         for (id, shard) in &world.shards {
             let copy = self.planner.shard(self.shard_id(*id)).ok_or("the planner lacks a shard")?;
             let replicas = self.translated(shard).replicas;

@@ -200,7 +200,8 @@ fn promotions_come_before_all_other_steps() {
     for_seeds(30, cases::any, |case| {
         let look = |run: &mut Run| {
             run.leader.observe(&run.world);
-            let (steps, first) = (run.leader.clone().steps(usize::MAX), run.leader.clone().steps(1));
+            let steps = run.leader.clone().steps(usize::MAX);
+            let first = run.leader.clone().steps(1);
             let is_promotion = |step: &Step| matches!(step.action, Action::Promote { .. });
             let is_first = !steps.iter().any(is_promotion) || first.iter().all(is_promotion);
             ensure!(is_first && steps.is_sorted_by_key(|step| !is_promotion(step)), "{steps:?} in\n{}", run.world);

@@ -123,7 +123,9 @@ impl fmt::Display for World {
                 marks.iter().filter(|(applies, _)| *applies).try_for_each(|(_, mark)| write!(out, "{mark}"))?;
             }
             let has_started = !shard.replicas.is_empty();
-            let (wanted, replicas, primary) = (shard.wanted, shard.replicas.clone(), shard.primary);
+            let wanted = shard.wanted;
+            let replicas = shard.replicas.clone();
+            let primary = shard.primary;
             let plain = Shard { wanted, replicas, primary, has_started, ..Shard::default() };
             writeln!(out, " {}", differences(shard, &plain))?;
         }

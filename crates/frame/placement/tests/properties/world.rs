@@ -136,7 +136,8 @@ impl World {
         let mut loads = vec![Load::default(); self.nodes.len()];
         for shard in self.shards.values() {
             for replica in &shard.replicas {
-                let (load, is_primary) = (&mut loads[index(replica.node)], shard.primary == Some(replica.node));
+                let load = &mut loads[index(replica.node)];
+                let is_primary = shard.primary == Some(replica.node);
                 load.replicas += 1;
                 load.bytes += shard.bytes.unwrap_or(0);
                 load.primaries += u32::from(is_primary);

@@ -38,13 +38,15 @@ pub fn revision(state: &State, _scope: &Scope) -> u64 {
 /// They are also missing for 4 minutes after a load.
 #[must_use]
 pub fn changed(state: &State, scope: &Scope) -> (Vec<Changed>, bool) {
-    let (start, mut by_name) = (scope.key(), BTreeMap::<String, Changed>::new());
+    let start = scope.key();
+    let mut by_name = BTreeMap::<String, Changed>::new();
     let mut rows = state.prefix(RECENT, &start);
     while let Some((key, _)) = rows.next() {
         let mut rest = key.get(start.len() + 1..).unwrap_or_default();
         let Some(name) = take_text(&mut rest) else { continue };
         let prefix = key[..key.len() - rest.len()].to_vec();
-        let (found, mut marks) = (by_name.entry(application_name(&name)).or_default(), state.prefix(RECENT, &prefix));
+        let found = by_name.entry(application_name(&name)).or_default();
+        let mut marks = state.prefix(RECENT, &prefix);
         while let Some((_, row)) = marks.next() {
             found.version = found.version.and(Version::of_mark(decode::<RecentRevision>(row).revision));
             found.count += 1;
@@ -73,7 +75,8 @@ pub fn changes(state: &State, scope: &Scope, application: &Changed) -> Vec<Entry
 
 /// The same as [`changes`], but with one decoded instance at a time. For that it decodes each one twice.
 pub fn each_change(state: &State, scope: &Scope, application: &Changed) -> impl Iterator<Item = Entry> {
-    let (start, mut found) = (scope.key().len(), BTreeMap::new());
+    let start = scope.key().len();
+    let mut found = BTreeMap::new();
     let change = move |key: &[u8], prefix_bytes: usize, row: &Row| match key[start..].split_first() {
         Some((&OWN, _)) => own_change(state, scope, application, &key[prefix_bytes..], decode(row)),
         Some((&FOREIGN, rest)) => foreign_change(state, scope, application, rest, decode(row)),

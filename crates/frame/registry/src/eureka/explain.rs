@@ -33,7 +33,8 @@ pub fn explain(state: &State, scope: &Scope, subject: &str) -> Result<Explanatio
     if name.is_empty() || id == Some("") {
         return Err(UnknownSubject::Invalid);
     }
-    let (name, in_scope) = (application_name(name), format!("instance/{}/{}/", scope.namespace, scope.group));
+    let name = application_name(name);
+    let in_scope = format!("instance/{}/{}/", scope.namespace, scope.group);
     let own = format!("{name}/{}", id.unwrap_or_default());
     let decisions = DECISIONS.newest(state, EXPLAINED_RECORDS, |decision| {
         let is_own = if id.is_some() { is_subject(decision, &own) } else { decision.subject.starts_with(&own) };
@@ -89,7 +90,8 @@ fn describe_instance(state: &State, scope: &Scope, name: &str, id: &str) -> Opti
     let life = if entry.standing.is_replica {
         "It renews at a Eureka server, and stays while that server shows its life.".to_owned()
     } else if let Some((_, row)) = own_row(state, &id_key(scope, name, id)) {
-        let (client, seconds) = (decode::<Publication>(row).client, registration.lease_seconds());
+        let client = decode::<Publication>(row).client;
+        let seconds = registration.lease_seconds();
         format!("It was registered by {client}, and ends after {seconds} s without a renewal.")
     } else {
         let service = scope.service(&registration.service_name());

@@ -42,9 +42,11 @@ impl Registration {
 
 /// The row for an instance of Eureka.
 pub(crate) fn publication(registration: Registration, standing: Standing, client: String) -> Publication {
-    let (healthy, enabled) = (standing.status() == Status::Up, standing.status() != Status::OutOfService);
+    let healthy = standing.status() == Status::Up;
+    let enabled = standing.status() != Status::OutOfService;
     let instance = Instance { healthy, enabled, ..Instance::new(registration.address()) };
-    let (registration, standing) = (Some(registration), Some(standing));
+    let registration = Some(registration);
+    let standing = Some(standing);
     Publication { instance, client, registration, standing, ..Publication::default() }
 }
 
@@ -100,7 +102,8 @@ pub(crate) fn foreign_entry(
     if instance.address.cluster != DEFAULT_CLUSTER {
         instance.metadata.entry(ZONE.to_owned()).or_insert_with(|| instance.address.cluster.clone());
     }
-    let (scheme, ip) = (if is_secure { "https" } else { "http" }, &instance.address.ip);
+    let scheme = if is_secure { "https" } else { "http" };
+    let ip = &instance.address.ip;
     let (open, close) = if ip.contains(':') && !ip.starts_with('[') { ("[", "]") } else { ("", "") };
     let registration = Registration {
         home_page_url: Some(format!("{scheme}://{open}{ip}{close}:{number}/")),

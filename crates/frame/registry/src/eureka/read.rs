@@ -77,10 +77,12 @@ pub fn standing(state: &State, scope: &Scope, application: &str, id: &str) -> Op
 /// The application, the ID and the stored standing of each instance that Eureka registered, sorted. It decodes no registration.
 pub fn standings<'a>(state: &'a State, scope: &Scope) -> impl Iterator<Item = (String, String, Standing)> + use<'a> {
     let prefix = scope.key();
-    let (start, mut rows) = (prefix.len(), state.prefix(IDS, &prefix));
+    let start = prefix.len();
+    let mut rows = state.prefix(IDS, &prefix);
     std::iter::from_fn(move || {
         let (key, row) = rows.next()?;
-        let (mut rest, row) = (&key[start..], state.get(INSTANCES, row.value())?);
+        let mut rest = &key[start..];
+        let row = state.get(INSTANCES, row.value())?;
         Some((take_text(&mut rest)?, take_text(&mut rest)?, decode::<PublicationStanding>(row).standing))
     })
 }
@@ -176,9 +178,11 @@ pub fn each_entry<'a>(state: &'a State, application: &Application) -> impl Itera
         Own(Vec<u8>, &'a Row),
         Foreign(Box<Entry>),
     }
-    let (mut all, mut others) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut others = Vec::new();
     for service in &application.services {
-        let (mut rows, mut published) = (state.prefix(INSTANCES, &service.key()), Vec::new());
+        let mut rows = state.prefix(INSTANCES, &service.key());
+        let mut published = Vec::new();
         while let Some((key, row)) = rows.next() {
             if is_slot(split_instance_key(key).1) {
                 all.push((decode::<PublicationId>(row).registration.id, Source::Own(key.to_vec(), row)));

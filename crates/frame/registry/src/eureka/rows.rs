@@ -113,7 +113,8 @@ pub(crate) fn recent_key(kind: u8, key: &[u8]) -> Vec<u8> {
 
 /// The name of the service and the address, from the part of a key behind [`FOREIGN`].
 pub(crate) fn split_foreign(mut rest: &[u8]) -> Option<(String, Address)> {
-    let (name, ip) = (take_text(&mut rest)?, take_text(&mut rest)?);
+    let name = take_text(&mut rest)?;
+    let ip = take_text(&mut rest)?;
     let (port, mut rest) = rest.split_first_chunk()?;
     Some((name, Address { ip, port: u32::from_be_bytes(*port), cluster: take_text(&mut rest)? }))
 }

@@ -79,8 +79,8 @@ impl Decider<'_, '_> {
 
     fn start_lease(&mut self, lease: LeaseId, registration: &Registration, is_replica: bool) {
         let least = if is_replica { REPLICA_SECONDS } else { (0, 0) };
-        let (ttl, interval) =
-            (registration.lease_seconds().max(least.0), registration.renewal_interval_seconds.max(least.1));
+        let ttl = registration.lease_seconds().max(least.0);
+        let interval = registration.renewal_interval_seconds.max(least.1);
         self.hear(Clients::Renewals, lease, u64::from(ttl) * 1000, u64::from(interval) * 1000);
     }
 
@@ -99,7 +99,8 @@ impl Decider<'_, '_> {
 
     /// Whether a peer's registration is older news than the stored instance, or than its removal.
     fn is_overtaken(&self, request: &Register) -> bool {
-        let (Registration { application, id, .. }, scope) = (&request.registration, &request.scope);
+        let Registration { application, id, .. } = &request.registration;
+        let scope = &request.scope;
         let application = application_name(application);
         let is_as_new = |known: &Standing| Some(known.dirty_milliseconds) >= request.dirty_milliseconds;
         let gone = || removed(self.state(), scope, &application, id).filter(is_as_new);
@@ -119,7 +120,8 @@ impl Decider<'_, '_> {
     /// Takes the override that an instance had when it expired.
     fn take_kept_override(&mut self, id_key: &[u8]) -> Option<Status> {
         let row = self.state().get(IDS, &kept_override_key(id_key))?;
-        let (status, lease) = (decode::<i32>(row), row.lease());
+        let status = decode::<i32>(row);
+        let lease = row.lease();
         self.transaction.revoke(lease);
         Status::try_from(status).ok()
     }
@@ -132,15 +134,18 @@ impl Decider<'_, '_> {
         if self.is_overtaken(&request) {
             return Ok(());
         }
-        let (sent, is_replica) = (request.status(), request.source() != Source::Client);
+        let sent = request.status();
+        let is_replica = request.source() != Source::Client;
         let sent_override = request.status_override.map(|_| request.status_override());
         let Register { scope, mut registration, dirty_milliseconds, client, only_replaces, .. } = request;
         if registration.application.is_empty() || registration.id.is_empty() {
             return Err(Refusal::Invalid("the instance has no application or no ID".to_owned()));
         }
         registration.application = application_name(&registration.application);
-        let (by_id, now) = (id_key(&scope, &registration.application, &registration.id), self.now());
-        let (old, dirty_milliseconds) = (self.stored_by_id(&by_id), dirty_milliseconds.unwrap_or(now.cast_signed()));
+        let by_id = id_key(&scope, &registration.application, &registration.id);
+        let now = self.now();
+        let old = self.stored_by_id(&by_id);
+        let dirty_milliseconds = dirty_milliseconds.unwrap_or(now.cast_signed());
         if only_replaces && !old.as_ref().is_some_and(|old| fits_into(&registration, &old.registration)) {
             return Err(Refusal::NoInstance);
         }
@@ -163,7 +168,8 @@ impl Decider<'_, '_> {
         };
         self.change_standing(&mut standing, status, Change::Added);
 
-        let (service, address) = (scope.service(&registration.service_name()), registration.address());
+        let service = scope.service(&registration.service_name());
+        let address = registration.address();
         let in_service = count_publications(self.state(), &service.key());
         let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.context.random), |old| old.lease);
         self.start_lease(lease, &registration, is_replica);
@@ -185,7 +191,8 @@ impl Decider<'_, '_> {
         if let Some(old) = &moved {
             self.record_own(old, Reason::asked("has left its address", &new.client));
         }
-        let (action, cause) = (format!("was registered as {status}"), format!("its client sent {sent}, but {winner}"));
+        let action = format!("was registered as {status}");
+        let cause = format!("its client sent {sent}, but {winner}");
         let reason = Reason::asked(&action, &new.client);
         self.record_own(&new, if status == sent { reason } else { Reason { cause: &cause, ..reason } });
         // The new row comes first, so that the service is not empty in between.
@@ -245,7 +252,8 @@ impl Decider<'_, '_> {
 
     /// Marks all instances at an address, after a change of its override.
     pub(super) fn mark_all(&mut self, address_key: &[u8]) {
-        let (mut rows, mut keys) = (self.state().prefix(INSTANCES, address_key), Vec::new());
+        let mut rows = self.state().prefix(INSTANCES, address_key);
+        let mut keys = Vec::new();
         while let Some((key, _)) = rows.next() {
             keys.push(key.to_vec());
         }
@@ -278,7 +286,8 @@ impl Decider<'_, '_> {
     /// Deletes the row of an instance, and begins the grace periods of its override and its service.
     fn vacate(&mut self, stored: &Stored) {
         self.transaction.delete(INSTANCES, &stored.key);
-        let (service, address_key) = (service_of(&stored.key), split_instance_key(&stored.key).0);
+        let service = service_of(&stored.key);
+        let address_key = split_instance_key(&stored.key).0;
         self.mark_twins(&service, &stored.registration.address());
         self.release_address(&service, address_key);
     }
@@ -334,7 +343,8 @@ impl Decider<'_, '_> {
 
     pub(super) fn set_status(&mut self, change: &SetStatus) -> Result<(), Refusal> {
         self.remember_scope(&change.target.scope)?;
-        let (by_id, status) = (key_of_target(&change.target), change.status());
+        let by_id = key_of_target(&change.target);
+        let status = change.status();
         if (change.ends_override || status == Status::Up) && self.take_kept_override(&by_id).is_some() {
             return Ok(());
         }
@@ -370,7 +380,8 @@ impl Decider<'_, '_> {
 
     /// Readers see an override within its service. A twin in a service with another spelling needs one of its own.
     fn override_other_spellings(&mut self, stored: &Stored, change: &SetStatus) -> Result<(), Refusal> {
-        let (own_service, endpoint) = (service_of(&stored.key), stored.registration.address());
+        let own_service = service_of(&stored.key);
+        let endpoint = stored.registration.address();
         let services = services_of(self.state(), &change.target.scope, &stored.registration.application);
         for service in services.into_iter().filter(|service| *service != own_service) {
             let twins = read::publications_below(self.state(), &endpoint_key(&service, &endpoint)).into_iter();
@@ -379,7 +390,8 @@ impl Decider<'_, '_> {
             if change.ends_override || change.status() == Status::Up {
                 addresses.iter().try_for_each(|address| self.end_disabling(&service, address, &change.client))?;
             } else {
-                let (enabled, client) = (Some(false), change.client.clone());
+                let enabled = Some(false);
+                let client = change.client.clone();
                 self.set_override(&SetOverride { service, addresses, enabled, client, ..SetOverride::default() })?;
             }
         }
@@ -402,7 +414,9 @@ impl Decider<'_, '_> {
                 return Ok(());
             }
         }
-        let (addresses, enabled, client) = (vec![address], Some(is_up), change.client.clone());
+        let addresses = vec![address];
+        let enabled = Some(is_up);
+        let client = change.client.clone();
         self.set_override(&SetOverride { service, addresses, enabled, client, ..SetOverride::default() })
     }
 

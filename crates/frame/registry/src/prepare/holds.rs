@@ -42,7 +42,8 @@ impl Decider<'_, '_> {
 
     /// Moves a client to a stage.
     fn enter(&mut self, lease: LeaseId, presence: Presence, stage: Stage) {
-        let (clients, new) = (presence.clients(), Presence { stage: stage.into(), ..presence });
+        let clients = presence.clients();
+        let new = Presence { stage: stage.into(), ..presence };
         if Presence::of(self.state(), clients, lease) != Some(new) {
             self.forget_presence(clients, lease);
             self.transaction.put(IDS, &new.key(lease), &new.encode_to_vec(), lease);

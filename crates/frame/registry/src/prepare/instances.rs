@@ -36,7 +36,9 @@ impl Timeouts {
 impl Decider<'_, '_> {
     pub(super) fn publish(&mut self, publish: Publish) -> Result<(), Refusal> {
         let Publish { service, session, ttl_milliseconds, instances, client, deregistered } = publish;
-        let (session, prefix, limit) = (SessionId(session), service.key(), self.limits.session_instances);
+        let session = SessionId(session);
+        let prefix = service.key();
+        let limit = self.limits.session_instances;
         if !instances.is_empty() {
             self.open_session(session, clamp_ttl(ttl_milliseconds))?;
             self.admit(&service, false)?;
@@ -48,10 +50,11 @@ impl Decider<'_, '_> {
             }
             return Ok(());
         }
-        let (lease, in_service) = (session.lease(), count_publications(self.state(), &prefix));
+        let lease = session.lease();
+        let in_service = count_publications(self.state(), &prefix);
         let other_rows = usize::from(Presence::of(self.state(), Clients::Sessions, lease).is_some());
-        let (in_session, service_limit) =
-            (self.state().lease_row_count(lease) - other_rows, self.limits.service_instances);
+        let in_session = self.state().lease_row_count(lease) - other_rows;
+        let service_limit = self.limits.service_instances;
         if exceeds(in_service, instances.len(), service_limit) {
             return Err(Refusal::TooManyServiceInstances { limit: service_limit });
         }
@@ -91,7 +94,8 @@ impl Decider<'_, '_> {
 
     /// Supersedes the newest publication that a session has at an address, and says whether that changed it.
     fn supersede(&mut self, address: &[u8]) -> bool {
-        let (mut rows, mut newest) = (self.state().prefix(INSTANCES, address), None);
+        let mut rows = self.state().prefix(INSTANCES, address);
+        let mut newest = None;
         while let Some((key, row)) = rows.next() {
             let session = split_instance_key(key).1;
             if session != NO_SESSION && !is_slot(session) {
@@ -116,7 +120,8 @@ impl Decider<'_, '_> {
         let Some(row) = self.state().get(INSTANCES, key).filter(|row| is_superseded(row) != value) else {
             return false;
         };
-        let (publication, lease) = (Publication { is_superseded: value, ..decode(row) }, row.lease());
+        let publication = Publication { is_superseded: value, ..decode(row) };
+        let lease = row.lease();
         self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
         self.mark_loss(split_instance_key(key).0, publication);
         true
@@ -150,7 +155,9 @@ impl Decider<'_, '_> {
 
     /// The keys of a session's publications in one service. It visits the rows of the session or of the service, whichever are fewer.
     fn keys_of_session(&self, session: SessionId, prefix: &[u8]) -> Vec<Vec<u8>> {
-        let (state, lease, mut keys) = (self.state(), session.lease(), Vec::new());
+        let state = self.state();
+        let lease = session.lease();
+        let mut keys = Vec::new();
         if state.lease_row_count(lease) < count_publications(state, prefix) {
             let mut rows = state.lease_rows(lease);
             while let Some((table, key)) = rows.next() {
@@ -168,8 +175,10 @@ impl Decider<'_, '_> {
     pub(super) fn register(&mut self, register: Register) -> Result<(), Refusal> {
         let Register { service, instance, timeouts, client } = register;
         self.admit(&service, timeouts.is_none())?;
-        let (prefix, key) = (service.key(), instance_key(&service, &instance.address, NO_SESSION));
-        let (in_service, timeouts) = (count_publications(self.state(), &prefix), timeouts.map(Timeouts::clamped));
+        let prefix = service.key();
+        let key = instance_key(&service, &instance.address, NO_SESSION);
+        let in_service = count_publications(self.state(), &prefix);
+        let timeouts = timeouts.map(Timeouts::clamped);
         let lease = timeouts.map_or(LeaseId::NONE, |timeouts| self.grant_own(&key, timeouts, instance.healthy));
         let adds_instance = count_publications(self.state(), split_instance_key(&key).0) == 0;
         self.store(&service, &key, Publication { instance, timeouts, client, ..Publication::default() }, lease)?;
@@ -220,7 +229,8 @@ impl Decider<'_, '_> {
 
     pub(super) fn change_health(&mut self, key: &[u8], healthy: bool, cause: &str, evidence: &str) {
         let Some(row) = self.state().get(INSTANCES, key) else { return };
-        let (mut publication, lease) = (decode::<Publication>(row), row.lease());
+        let mut publication = decode::<Publication>(row);
+        let lease = row.lease();
         if publication.instance.healthy != healthy {
             publication.instance.healthy = healthy;
             self.transaction.put(INSTANCES, key, &publication.encode_to_vec(), lease);
@@ -259,7 +269,8 @@ impl Decider<'_, '_> {
     pub(super) fn remove(&mut self, key: &[u8], reason: Reason<'_>) -> Option<Address> {
         let publication: Publication = tables::get(self.state(), INSTANCES, key)?;
         self.transaction.delete(INSTANCES, key);
-        let (service, address_key) = (service_of(key), split_instance_key(key).0);
+        let service = service_of(key);
+        let address_key = split_instance_key(key).0;
         let subject = instance_subject(&service, &publication.instance.address);
         if self.is_listed(address_key) {
             let action = "lost one registration and stays listed by another";
@@ -283,7 +294,8 @@ impl Decider<'_, '_> {
 
     /// `before` counts the publications of the service before this decision.
     pub(super) fn check_service_size(&self, prefix: &[u8], before: usize, adds_instance: bool) -> Result<(), Refusal> {
-        let (limit, after) = (self.limits.service_instances, count_publications(self.state(), prefix));
+        let limit = self.limits.service_instances;
+        let after = count_publications(self.state(), prefix);
         let is_exceeded = exceeds(before, after, limit.saturating_mul(MOVING_FACTOR))
             || adds_instance && exceeds(before, after, limit) && has_more_instances(self.state(), prefix, limit);
         if is_exceeded { Err(Refusal::TooManyServiceInstances { limit }) } else { Ok(()) }

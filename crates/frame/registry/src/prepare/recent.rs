@@ -31,7 +31,8 @@ impl Decider<'_, '_> {
             return;
         }
         let recent = Recent { last, is_new, revision: self.raise_revision() };
-        let (lease, scope) = (self.lease_of_minute(), &key[..scope_length(key)]);
+        let lease = self.lease_of_minute();
+        let scope = &key[..scope_length(key)];
         let state = self.state();
         let has_room = state.table_bytes(RECENT) < RECENT_BYTES
             && (state.get(RECENT, key).is_some()
@@ -53,7 +54,8 @@ impl Decider<'_, '_> {
     }
 
     fn lease_of_minute(&mut self) -> LeaseId {
-        let (state, now) = (self.state(), self.transaction.time_milliseconds());
+        let state = self.state();
+        let now = self.transaction.time_milliseconds();
         let running = state.get(RECENT, MINUTE).filter(|row| {
             let is_alive = state.lease(row.lease()).is_some_and(|lease| lease.ttl_milliseconds > 0);
             is_alive && decode::<u64>(row).abs_diff(now) < MINUTE_MILLISECONDS

@@ -57,7 +57,8 @@ impl Decider<'_, '_> {
             let threshold = service.protect_threshold;
             return Err(Refusal::Invalid(format!("invalid protection threshold {threshold}: use 0 to 1")));
         }
-        let (before, limit) = (self.state().len(SERVICES), self.limits.services);
+        let before = self.state().len(SERVICES);
+        let limit = self.limits.services;
         let is_changed = self.put(SERVICES, &name.key(), service, LeaseId::NONE)?;
         if exceeds(before, self.state().len(SERVICES), limit) {
             return Err(Refusal::TooManyServices { limit });
@@ -115,7 +116,8 @@ impl Decider<'_, '_> {
     pub(super) fn set_override(&mut self, change: &SetOverride) -> Result<(), Refusal> {
         self.existing(&change.service)?;
         change.weight.map_or(Ok(()), check_weight)?;
-        let (prefix, limit) = (change.service.key(), self.limits.service_instances);
+        let prefix = change.service.key();
+        let limit = self.limits.service_instances;
         let before = self.count_overrides(&prefix);
         for address in &change.addresses {
             let key = address_key(&change.service, address);
@@ -150,7 +152,8 @@ impl Decider<'_, '_> {
         };
         if is_changed {
             self.mark_all(&key);
-            let (action, cause) = (format!("got the override {}", values.describe()), "an operator asked for it");
+            let action = format!("got the override {}", values.describe());
+            let cause = "an operator asked for it";
             let reason = Reason { action: &action, cause, evidence: client, is_routine: false };
             self.record(&instance_subject(service, address), reason);
         }

@@ -19,7 +19,8 @@ fn end(session: u64) -> EndSession {
 }
 
 fn health(port: u32, healthy: bool) -> SetHealth {
-    let (cause, evidence) = ("3 TCP checks".to_owned(), "connection refused".to_owned());
+    let cause = "3 TCP checks".to_owned();
+    let evidence = "connection refused".to_owned();
     SetHealth { service: name("a"), address: address(port), healthy, cause, evidence }
 }
 
@@ -180,7 +181,8 @@ fn the_metadata_of_an_override_are_merged_over_those_of_the_registration() {
     let pairs = |pairs: &[(&str, &str)]| -> Metadata {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     };
-    let (mut ensemble, mut first) = (Ensemble::new(), register("a", 1, None));
+    let mut ensemble = Ensemble::new();
+    let mut first = register("a", 1, None);
     first.instance.metadata = pairs(&[("zone", "a"), ("version", "1")]);
     ensemble.ask(first).unwrap();
     let both = SetOverride { addresses: vec![address(1), address(2)], listed_only: true, ..disable("a", 1) };
@@ -278,7 +280,8 @@ fn the_lease_of_another_protocol_is_no_session() {
 #[test]
 fn bad_requests_are_refused() {
     let mut ensemble = Ensemble::new();
-    let (mut heavy, mut large) = (register("a", 1, BEATS), register("a", 1, BEATS));
+    let mut heavy = register("a", 1, BEATS);
+    let mut large = register("a", 1, BEATS);
     heavy.instance.weight = f64::NAN;
     large.instance.id = "i".repeat(1 << 20);
     for request in [heavy, large, Register { service: name(&"n".repeat(5000)), ..register("a", 1, None) }] {

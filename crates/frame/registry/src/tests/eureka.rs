@@ -177,8 +177,10 @@ fn merged_metadata_last_until_the_next_registration_and_have_a_limit() {
 
 #[test]
 fn an_instance_ends_with_a_lease_of_at_least_two_intervals_and_leaves_nothing() {
-    let (mut ensemble, mut brief) = (Ensemble::new(), own("a", "x", 1, Up));
-    (brief.registration.renewal_interval_seconds, brief.registration.duration_seconds) = (10, 10);
+    let mut ensemble = Ensemble::new();
+    let mut brief = own("a", "x", 1, Up);
+    brief.registration.renewal_interval_seconds = 10;
+    brief.registration.duration_seconds = 10;
     ensemble.ask(brief).unwrap();
     ensemble.now = 7;
     assert_eq!((ensemble.expire_after(20_000), ensemble.renew("x", None)), (1, Renewal::Unknown));
@@ -217,7 +219,8 @@ fn two_ids_at_one_address_stay_two_and_an_id_can_move() {
 
 #[test]
 fn other_protocols_see_an_instance_of_eureka_but_do_not_hold_it() {
-    let (mut ensemble, mut secure) = (Ensemble::new(), own("orderService", "x", 1, Up));
+    let mut ensemble = Ensemble::new();
+    let mut secure = own("orderService", "x", 1, Up);
     secure.registration.secure_port = Port { number: 443, enabled: true };
     ensemble.ask(secure).unwrap();
     let listed = instance(&ensemble.state, &name("orderService"), &address(443)).unwrap();
@@ -251,9 +254,12 @@ fn the_kind_of_a_service_neither_refuses_nor_follows_an_instance_of_eureka() {
 #[test]
 fn eureka_sees_and_disables_a_foreign_instance_but_does_not_hold_it() {
     const ID: &str = "10.0.0.1:a:1";
-    let (mut ensemble, mut other) = (Ensemble::new(), register("A", 2, None));
-    (other.instance.address.ip, other.instance.address.cluster) = ("::1".to_owned(), "west".to_owned());
-    (other.instance.weight, other.instance.metadata) = (0.0, pair("secure", "true"));
+    let mut ensemble = Ensemble::new();
+    let mut other = register("A", 2, None);
+    other.instance.address.ip = "::1".to_owned();
+    other.instance.address.cluster = "west".to_owned();
+    other.instance.weight = 0.0;
+    other.instance.metadata = pair("secure", "true");
     ensemble.ask(other).unwrap();
     ensemble.ask(register("a", 1, BEATS)).unwrap();
     assert_eq!(ensemble.ids(), [ID, "::1:A:2:west"]);
@@ -364,7 +370,8 @@ fn only_a_registration_that_needs_no_more_room_passes_a_full_quota() {
     };
     let replacing = |application, id| eureka::Register { only_replaces: true, ..own(application, id, 1, Up) };
     assert!(is_essential(replacing("a", "x")) && !is_essential(own("a", "x", 1, Up)));
-    let (mut ensemble, mut larger) = (Ensemble::new(), replacing("a", "x"));
+    let mut ensemble = Ensemble::new();
+    let mut larger = replacing("a", "x");
     larger.registration.metadata = pair("k", "v");
     ensemble.ask(own("a", "x", 1, Starting)).unwrap();
     for growing in [larger, replacing("a", "y"), replacing("A", "x")] {
@@ -386,7 +393,8 @@ fn an_id_that_repeats_the_name_of_a_service_is_read_in_few_ways() {
 
 #[test]
 fn the_delta_after_a_load_is_incomplete_for_a_while_and_its_version_does_not_fall() {
-    let (mut ensemble, rules) = (Ensemble::new(), SHARED.load_rules);
+    let mut ensemble = Ensemble::new();
+    let rules = SHARED.load_rules;
     rules.adapt(&mut ensemble.state);
     assert!(ensemble.state.is_empty(RECENT));
     ensemble.ask(register("a", 1, None)).unwrap();

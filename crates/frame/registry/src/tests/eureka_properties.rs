@@ -19,7 +19,9 @@ const INSTANCE_IDS: [&str; 4] = ["x", "y", "10.0.0.1:a:1", "10.0.0.1:A:2"];
 fn own_action() -> impl Strategy<Value = Action> {
     (0..5, 0..SERVICE_NAMES.len(), 0..INSTANCE_IDS.len(), 1..4_u32, 0..Status::ALL.len()).prop_map(
         |(kind, service, id, port, status)| -> Action {
-            let (application, id, status) = (SERVICE_NAMES[service], INSTANCE_IDS[id], Status::ALL[status]);
+            let application = SERVICE_NAMES[service];
+            let id = INSTANCE_IDS[id];
+            let status = Status::ALL[status];
             match kind {
                 0 | 1 => own(application, id, port, status).into(),
                 2 => cancel(application, id).into(),
@@ -80,7 +82,8 @@ fn check_lookups(state: &State) {
     let all = all(state);
     assert_eq!(all.iter().filter(|entry| !entry.is_foreign).count(), eureka::registered_count(state, &scope()));
     for entry in &all {
-        let (application, id) = (&entry.registration.application, &entry.registration.id);
+        let application = &entry.registration.application;
+        let id = &entry.registration.id;
         assert_eq!(eureka::entry(state, &scope(), application, id).as_ref(), Some(entry));
         assert!(eureka::entry_by_id(state, &scope(), id).is_some());
     }

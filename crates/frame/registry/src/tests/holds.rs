@@ -51,7 +51,9 @@ impl Fleet {
     }
 
     fn renew(&mut self, port: u32) {
-        let (state, id, session) = (&self.ensemble.state, port.to_string(), u64::from(port));
+        let state = &self.ensemble.state;
+        let id = port.to_string();
+        let session = u64::from(port);
         let (lease, action): (_, crate::Action) = match self.clients {
             Clients::Renewals => {
                 let Renewal::Touch(lease) = eureka::renewal(state, &scope(), "a", &id, None) else {

@@ -23,7 +23,8 @@ enum Event {
 pub(super) fn action() -> impl Strategy<Value = Action> {
     (0..12, 0..SERVICE_NAMES.len(), 1..4_u64, 1..4_u32, vec(1..4_u32, 0..3)).prop_map(
         |(kind, place, session, port, ports)| -> Action {
-            let (service, client) = (SERVICE_NAMES[place], String::new());
+            let service = SERVICE_NAMES[place];
+            let client = String::new();
             match kind {
                 0 => publish(service, session, &ports).into(),
                 1 => EndSession { session, cause: client, is_silent: port > 1 }.into(),

@@ -8,7 +8,8 @@ use crate::{Address, Refusal};
 
 fn from(source: Source, dirty_milliseconds: i64, status: Status) -> Register {
     let mut register = own("a", "x", 1, status);
-    (register.registration.duration_seconds, register.registration.renewal_interval_seconds) = (10, 1);
+    register.registration.duration_seconds = 10;
+    register.registration.renewal_interval_seconds = 1;
     Register { source: source.into(), dirty_milliseconds: Some(dirty_milliseconds), ..register }
 }
 
@@ -84,7 +85,8 @@ fn a_foreign_instance_has_a_home_page_a_zone_and_the_time_of_its_first_registrat
         ("10.0.0.1", "zone-a", ("secure", "true"), "https://10.0.0.1:80/", Some("zone-a")),
         ("fd00::1", "zone-a", ("zone", "own"), "http://[fd00::1]:80/", Some("own")),
     ] {
-        let (mut ensemble, mut request) = (Ensemble::new(), register("a", 80, None));
+        let mut ensemble = Ensemble::new();
+        let mut request = register("a", 80, None);
         request.instance.address = Address::new(ip, 80, cluster);
         request.instance.metadata.insert(metadata.0.to_owned(), metadata.1.to_owned());
         for now in [7, 8] {

@@ -36,7 +36,9 @@ pub(super) struct Link<'a, S: Service> {
 
 /// Serves a connection to its end.
 pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: Connection) {
-    let (id, address, options) = (connection.id, connection.client, &server.options);
+    let id = connection.id;
+    let address = connection.client;
+    let options = &server.options;
     let member = options.member.client(options.protocol, &connection.meter);
     let mut link = Link {
         server,
@@ -65,7 +67,8 @@ pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: 
 
 impl<S: Service> Link<'_, S> {
     async fn run(&mut self) -> Result<std::convert::Infallible, End> {
-        let (options, mut scanner) = (&self.server.options, Scanner::default());
+        let options = &self.server.options;
+        let mut scanner = Scanner::default();
         let mut stopped = pin!(wait_for_shutdown(options.shutdown.clone()));
         loop {
             while let Some((request, charge)) = self.take(&mut scanner)? {
@@ -108,7 +111,8 @@ impl<S: Service> Link<'_, S> {
     }
 
     fn take(&mut self, scanner: &mut Scanner) -> Result<Option<(Request, Charge)>, ProtocolError> {
-        let (options, is_admitted) = (&self.server.options, self.is_admitted());
+        let options = &self.server.options;
+        let is_admitted = self.is_admitted();
         let limit = if is_admitted { options.max_request_bytes } else { ANONYMOUS_BYTES };
         let too_large = |limit: String| ProtocolError::new(format!("the command is too large: the limit is {limit}"));
         take_command(&mut self.output.framed, scanner, limit, self.client.member.share()).map_err(|cause| match cause {
@@ -137,7 +141,8 @@ impl<S: Service> Link<'_, S> {
     async fn answer(&mut self, request: Request) -> Result<Option<Value>, End> {
         count(&self.server.counters.commands);
         self.output.framed.connection.meter.count_requests(1);
-        let (name, arguments) = (request.name(), request.arguments());
+        let name = request.name();
+        let arguments = request.arguments();
         if name == "post" || name == "host:" {
             // A web page can make a browser send a form, whose lines would run as commands.
             return Err(End::Limit("the client sent HTTP, but this port speaks Redis's protocol".to_owned()));

@@ -63,7 +63,9 @@ impl<S: Service> Link<'_, S> {
             Some(Some(_)) => return Err(Value::error("NOPROTO unsupported protocol version")),
             Some(None) => return Err(Value::error("ERR Protocol version is not an integer or out of range")),
         };
-        let (mut options, mut credentials, mut name) = (arguments.get(1..).unwrap_or_default(), None, None);
+        let mut options = arguments.get(1..).unwrap_or_default();
+        let mut credentials = None;
+        let mut name = None;
         while let [option, rest @ ..] = options {
             options = match (lower_case(option).as_str(), rest) {
                 ("auth", [user, password, rest @ ..]) => {
@@ -153,7 +155,8 @@ fn checked_name(what: &str, text: &[u8]) -> Result<String, Value> {
 
 fn line(client: &ClientInfo) -> String {
     let ClientInfo { id, address, name, library, version, database, channels, patterns } = client;
-    let ((library, release), version) = (library.split_once(' ').unwrap_or((library, "")), version.number());
+    let (library, release) = library.split_once(' ').unwrap_or((library, ""));
+    let version = version.number();
     format!(
         "id={id} addr={address} name={name} db={database} sub={channels} psub={patterns} resp={version} \
          lib-name={library} lib-ver={release}\n"

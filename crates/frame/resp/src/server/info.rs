@@ -12,7 +12,8 @@ impl Server {
     /// The sections `Server`, `Clients` and `Stats`. An empty line follows each.
     #[must_use]
     pub fn info(&self, mode: Mode, blocked_clients: usize) -> String {
-        let (counts, uptime) = (self.counts(), self.started.elapsed().as_secs());
+        let counts = self.counts();
+        let uptime = self.started.elapsed().as_secs();
         let lines = [
             "# Server".to_owned(),
             format!("redis_version:{REDIS_VERSION}"),
@@ -38,7 +39,8 @@ impl Server {
 pub fn select_sections(info: &str, names: &[Bytes]) -> Value {
     let is_named = |section: &str| names.iter().any(|name| name.eq_ignore_ascii_case(section.as_bytes()));
     let wants_all = names.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
-    let (mut text, mut is_shown) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_shown = false;
     for line in info.lines().filter(|line| !line.is_empty()) {
         if let Some(section) = line.strip_prefix("# ") {
             is_shown = wants_all || is_named(section);

@@ -182,7 +182,8 @@ impl Server {
     /// Its counters.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        let (counters, read) = (&self.counters, |counter: &AtomicU64| counter.load(Ordering::Relaxed));
+        let counters = &self.counters;
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Counts {
             commands: read(&counters.commands),
             errors: read(&counters.errors),

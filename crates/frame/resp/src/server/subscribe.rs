@@ -49,7 +49,8 @@ impl<'a> Subscriber<'a> {
         if self.names[kind as usize].contains_key(name) {
             return Ok(());
         }
-        let (section, settings) = (self.server.options.name, &self.server.options.settings);
+        let section = self.server.options.name;
+        let settings = &self.server.options.settings;
         if self.count() >= settings.subscriptions {
             return Err(format!(
                 "too many subscriptions: the limit is {section}.subscriptions = {}",

@@ -93,7 +93,9 @@ impl Inbox {
         let has_room = queue.messages.is_empty() || queue.bytes + bytes <= self.max_bytes;
         match has_room.then(|| self.share.try_reserve(bytes - shared.map_or(0, |charge| charge.bytes()))) {
             Some(Ok(charge)) => {
-                let (pattern, channel, content) = (pattern.cloned(), channel.clone(), content.clone());
+                let pattern = pattern.cloned();
+                let channel = channel.clone();
+                let content = content.clone();
                 queue.messages.push(Message { pattern, channel, content, _charges: (charge, shared.cloned()) });
                 queue.bytes += bytes;
             }
@@ -162,7 +164,8 @@ impl Subscriptions {
 
     /// `share` makes the share for a large content, which belongs to no single connection.
     pub(super) fn publish(&self, channel: &[u8], content: &[u8], share: impl Fn() -> Share) -> usize {
-        let (mut copies, mut count) = (None, 0);
+        let mut copies = None;
+        let mut count = 0;
         for (pattern, inbox) in self.receivers(channel) {
             let (channel, content, shared) = copies.get_or_insert_with(|| {
                 let shared = if content.len() > SHARED_BYTES { share().try_reserve(content.len()).ok() } else { None };
@@ -214,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_large_message_is_charged_once_for_all_subscribers() {
-        let (memory, mut all) = (Memory::new(1 << 20), Subscriptions::default());
+        let memory = Memory::new(1 << 20);
+        let mut all = Subscriptions::default();
         let inboxes = [(); 100].map(|()| Arc::new(Inbox::new(memory.share(ProtocolId(1)), 3000)));
         for (id, inbox) in (1..).zip(&inboxes) {
             assert!(all.add(Kind::Channel, &"news".into(), (ConnectionId(id), inbox), 0));
@@ -236,7 +240,8 @@ mod tests {
     fn a_pattern_counts_once_and_until_its_last_subscriber_leaves() {
         let memory = Memory::new(32 << 20);
         let (mut all, inbox) = subscribed(&memory, 3000);
-        let (pattern, other) = (Bytes::from("n*"), Bytes::from("o*"));
+        let pattern = Bytes::from("n*");
+        let other = Bytes::from("o*");
         for id in [ID, ConnectionId(2)] {
             assert!(all.add(Kind::Pattern, &pattern, (id, &inbox), PATTERN_BYTES_MIN));
         }

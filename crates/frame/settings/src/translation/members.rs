@@ -34,7 +34,8 @@ impl Document<'_> {
     pub fn list_members(&mut self, protocol: &'static str, servers: &[Address], names: &[&str], own: usize) {
         let hosts: Vec<&str> = servers.iter().map(|server| server.host.as_str()).collect();
         for (place, peer) in on_hosts(&hosts, PEER_PORT).into_iter().enumerate() {
-            let (id, clients) = (place as u64 + 1, [(protocol, servers[place].clone())].into());
+            let id = place as u64 + 1;
+            let clients = [(protocol, servers[place].clone())].into();
             let name = names.get(place).map_or_else(|| format!("m{id}"), |name| (*name).to_owned());
             self.members.push(ListedMember { id, name, peer, clients });
         }

@@ -139,7 +139,8 @@ fn named(kind: u8, name: &str) -> Vec<u8> {
 }
 
 fn names(state: &State, kind: u8) -> Vec<String> {
-    let (from, to) = ([kind], [kind + 1]);
+    let from = [kind];
+    let to = [kind + 1];
     let mut rows = state.range(AUTH, Bound::Included(&from), Bound::Excluded(&to));
     let mut names = Vec::new();
     while let Some((key, _)) = rows.next() {

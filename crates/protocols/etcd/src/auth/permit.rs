@@ -135,12 +135,14 @@ pub(crate) fn lease_keys(state: &State, caller: &Caller, lease: i64, access: Acc
 /// # Errors
 /// As [`keys`], but a user without permissions gets no interval.
 pub(crate) fn readable(state: &State, caller: &Caller, prefix: &[u8]) -> Result<Vec<Interval>, Refusal> {
-    let (mut reached, limit) = (Bytes::copy_from_slice(prefix), after_prefix(prefix));
+    let mut reached = Bytes::copy_from_slice(prefix);
+    let limit = after_prefix(prefix);
     let user = if accounts::enabled(state) { Some(user_for_keys(state, caller)?) } else { None };
     let Some(user) = user.filter(|user| !user.is_root()) else { return Ok(vec![(reached, limit)]) };
     let mut intervals = Vec::new();
     for (start, end) in granted(state, &user, Access::Read) {
-        let (start, end) = (start.max(reached.clone()), end.into_iter().chain(limit.clone()).min());
+        let start = start.max(reached.clone());
+        let end = end.into_iter().chain(limit.clone()).min();
         let Some(end) = end else {
             intervals.push((start, None));
             break;
@@ -310,7 +312,8 @@ mod tests {
     fn an_open_end_is_covered_by_an_open_end_only() {
         let all = [interval(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\0"))];
         let many = [interval(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\xff\xff"))];
-        let (key, end) = (Bytes::from_static(b"a"), Bytes::from_static(b"\0"));
+        let key = Bytes::from_static(b"a");
+        let end = Bytes::from_static(b"\0");
         assert!(covered(&all, &key, &end));
         assert!(!covered(&many, &key, &end));
         assert!(is_grantable(&key, &end) && is_grantable(&key, &Bytes::new()));

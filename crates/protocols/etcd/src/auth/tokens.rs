@@ -155,7 +155,8 @@ impl Tokens {
             };
             path.as_ref().map(read).transpose()
         };
-        let (public, private) = (read(public_key)?, read(private_key)?);
+        let public = read(public_key)?;
+        let private = read(private_key)?;
         let jwt = Jwt::new(method, public.as_deref(), private.as_deref(), signed_ttl.as_secs()).map_err(refuse)?;
         Ok(Tokens { kind: Kind::Signed(Box::new(jwt)) })
     }
@@ -199,7 +200,8 @@ impl Tokens {
         match &self.kind {
             Kind::Simple(uses) => {
                 let (body, seal) = token.split_once('.')?;
-                let (body, seal) = (URL_SAFE_NO_PAD.decode(body).ok()?, URL_SAFE_NO_PAD.decode(seal).ok()?);
+                let body = URL_SAFE_NO_PAD.decode(body).ok()?;
+                let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
                 hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &settings.secret), &body, &seal).ok()?;
                 let sealed = SimpleClaims::decode(body.as_slice()).ok()?;
                 let digest = Digest::from_be_bytes(*seal.first_chunk()?);

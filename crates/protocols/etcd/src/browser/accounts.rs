@@ -31,7 +31,8 @@ fn user(row: Row, value: &[u8]) -> Row {
 fn role(row: Row, value: &[u8]) -> Row {
     let role: Role = accounts::decode(value);
     let describe = |permission: &Permission| {
-        let (access, key) = (permission.perm_type().as_str_name(), escaped(&permission.key));
+        let access = permission.perm_type().as_str_name();
+        let key = escaped(&permission.key);
         match &permission.range_end[..] {
             [] => format!("{access} {key}"),
             [0] => format!("{access} from {key}"),
@@ -99,7 +100,8 @@ fn read_user(reader: &Reader<'_>, name: &str, user: &StoredUser) -> Entry {
 }
 
 fn read_role(reader: &Reader<'_>, name: &str) -> Entry {
-    let (state, is_root_role) = (&reader.state, name == ROOT);
+    let state = &reader.state;
+    let is_root_role = name == ROOT;
     let permissions = tasks::permissions_of(state, name).into_iter().map(|granted| {
         let row = ranges::row(&granted);
         if reader.is_root { row.task(&tasks::REVOKE, ranges::name(&granted)) } else { row }
@@ -127,7 +129,8 @@ pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Option<Table> {
     }
     let access =
         |name: &[u8], [read, write]: [bool; 2]| Row::new(name).field("may_read", read).field("may_write", write);
-    let (visible, mut bytes) = (visible(reader, ROLE), 0);
+    let visible = visible(reader, ROLE);
+    let mut bytes = 0;
     let mut found = vec![access(ROOT.as_bytes(), [true; 2])];
     let mut roles = reader.state.prefix(AUTH, &[ROLE]);
     while let Some((name, row)) = roles.next().filter(|_| bytes < SEARCHED_BYTES_MAX) {

@@ -21,7 +21,8 @@ const KEY_CHANGED: &str = "the key has changed since you read it";
 pub(super) async fn change_keys(shared: &Shared, credentials: &Credentials, change: Change) -> BrowseResult<()> {
     let (compare, operation, conflict) = match change {
         Change::Put { name, value, expected } => {
-            let (key, exists) = (Bytes::from(name), expected.is_some());
+            let key = Bytes::from(name);
+            let exists = expected.is_some();
             let compare = has_version(&key, expected.as_deref())?;
             let put = PutRequest { key, value: value.into(), ignore_lease: exists, ..PutRequest::default() };
             (compare, Request::RequestPut(put), if exists { KEY_CHANGED } else { "the key already exists" })

@@ -26,7 +26,8 @@ const COMPACTED: Text = Text::new(
 
 /// Walks only the ranges that the caller may read, so no folder, count or cursor tells of other keys.
 pub(super) fn list(reader: &Reader<'_>, query: &Query) -> BrowseResult<Listing> {
-    let (state, mut scan) = (&reader.state, Scan::new(query));
+    let state = &reader.state;
+    let mut scan = Scan::new(query);
     let ranges = permit::readable(state, &reader.caller, scan.prefix())?;
     let mut from = scan.start();
     'ranges: for (start, end) in &ranges {
@@ -119,7 +120,8 @@ pub(super) fn read(reader: &Reader<'_>, key: &[u8]) -> BrowseResult<Entry> {
     check(reader, key, Access::Read)?;
     let state = &reader.state;
     let stored = state.get(KEYS, key).ok_or(Refusal::KeyNotFound)?;
-    let (may_write, lease) = (check(reader, key, Access::Write).is_ok(), lease_of(stored));
+    let may_write = check(reader, key, Access::Write).is_ok();
+    let lease = lease_of(stored);
     let row = describe(state, Row::new(key), stored)
         .field("create_revision", stored.created())
         .field("created_unix_milliseconds", state.time_of(KEYS, stored.created()));

@@ -43,7 +43,9 @@ fn leases_from<'a>(state: &'a State, start: &[u8]) -> LeaseIter<'a> {
 
 /// Lists the leases whose keys the caller may all read.
 pub(super) fn list(reader: &Reader<'_>, query: &Query) -> Listing {
-    let (state, is_root, mut scan) = (&reader.state, reader.is_root, Scan::new(query));
+    let state = &reader.state;
+    let is_root = reader.is_root;
+    let mut scan = Scan::new(query);
     // A break only says that the page is complete.
     let _ = leases_from(state, &query.start).try_for_each(|(id, lease)| {
         let cursor = lease_cursor(id);
@@ -78,7 +80,8 @@ fn with_remaining(reader: &Reader<'_>, id: LeaseId) -> Option<Row> {
 fn remaining_seconds(shared: &Shared, id: LeaseId) -> Option<u64> {
     shared.handle.status().leader?;
     let runtime = tokio::runtime::Handle::try_current().ok()?;
-    let (pending, (sender, answer)) = (shared.handle.remaining(id), mpsc::channel());
+    let pending = shared.handle.remaining(id);
+    let (sender, answer) = mpsc::channel();
     runtime.spawn(async move {
         // The page may have stopped waiting.
         let _ = sender.send(pending.await);
@@ -93,7 +96,8 @@ pub(super) fn table(reader: &Reader<'_>, id: LeaseId) -> Option<Table> {
 }
 
 pub(super) fn read(reader: &Reader<'_>, name: &[u8]) -> BrowseResult<Entry> {
-    let (state, id) = (&reader.state, parse(name)?);
+    let state = &reader.state;
+    let id = parse(name)?;
     tables::lease(state, id.0).ok_or(Refusal::LeaseNotFound)?;
     permit::lease_keys(state, &reader.caller, id.0, Access::Read)?;
     let may_revoke = permit::lease_keys(state, &reader.caller, id.0, Access::Write).is_ok();
@@ -120,7 +124,8 @@ pub(super) async fn act(
     if action != REVOKE.name {
         return Err(BrowseError::not_found("action"));
     }
-    let (caller, request) = (shared.identify(credentials)?, LeaseRevokeRequest { id: parse(name)?.0 });
+    let caller = shared.identify(credentials)?;
+    let request = LeaseRevokeRequest { id: parse(name)?.0 };
     Metrics::add(&shared.metrics.leases_revoked);
     shared.submit_from(&caller, &request, client).await.map(drop).map_err(|status| error::of_change(&status))
 }

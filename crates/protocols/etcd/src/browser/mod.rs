@@ -180,7 +180,8 @@ impl Browser for EtcdBrowser {
 
     fn check_folder(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<()> {
         let reader = self.key_reader(caller, collection, "checking a folder")?;
-        let (start, end) = (Bytes::copy_from_slice(folder), prefix_end(folder));
+        let start = Bytes::copy_from_slice(folder);
+        let end = prefix_end(folder);
         Ok(permit::keys(&reader.state, &reader.caller, &start, &end, Access::Read)?)
     }
 

@@ -30,7 +30,8 @@ fn each_visible(
     start: &[u8],
     mut visit: impl FnMut([u8; 16], &Watchers, Option<&Watcher>) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    let (first_stream, first_token) = (number_at(start, 0), number_at(start, 1));
+    let first_stream = number_at(start, 0);
+    let first_token = number_at(start, 1);
     for (number, stream) in reader.shared.watch_streams.entries_from(first_stream) {
         let cursor = |token: u64| ((u128::from(number) << 64) | u128::from(token)).to_be_bytes();
         let first = if number == first_stream { first_token } else { 0 };
@@ -73,7 +74,8 @@ pub(super) fn read(reader: &Reader<'_>, name: &[u8]) -> BrowseResult<Entry> {
 
 /// The watchers whose ranges hold a key.
 pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Table {
-    let (mut rows, mut searched) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut searched = 0;
     let search = each_visible(reader, &[], |cursor, stream, watcher| {
         if let Some(watcher) = watcher.filter(|watcher| watcher.range.contains(key)) {
             rows.push(describe(Row::new(watcher.range.key_and_range_end().0), cursor, stream, watcher));

@@ -121,7 +121,8 @@ impl Access {
     /// No endpoint is reachable, a file cannot be used, or the login is refused.
     pub async fn reach(&self) -> anyhow::Result<Member> {
         let tls = self.tls()?;
-        let (mut reasons, mut best) = (Vec::new(), None::<(Health, &String, Channel)>);
+        let mut reasons = Vec::new();
+        let mut best = None::<(Health, &String, Channel)>;
         for endpoint in &self.endpoints {
             match self.endpoint(endpoint, tls.as_ref())?.connect().await {
                 Ok(channel) => {
@@ -270,7 +271,8 @@ async fn replies(channel: &Channel) -> bool {
 
 /// The certificates of a PEM file that are valid now. rustls does not check the dates of an authority.
 fn valid_authorities(pem: &[u8]) -> anyhow::Result<Vec<TrustAnchor<'static>>> {
-    let (mut valid, mut out_of_date) = (RootCertStore::empty(), None);
+    let mut valid = RootCertStore::empty();
+    let mut out_of_date = None;
     for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate = certificate.context("invalid PEM")?;
         let Ok((_, parsed)) = parse_x509_certificate(&certificate) else { continue };
@@ -360,7 +362,8 @@ mod tests {
             [parameters.not_before, parameters.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
             parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
         };
-        let (past, future) = (authority("past", [2011, 2021]), authority("future", [4000, 4010]));
+        let past = authority("past", [2011, 2021]);
+        let future = authority("future", [4000, 4010]);
         let file = tempfile::NamedTempFile::new().unwrap();
         let access = Access { cacert: Some(file.path().display().to_string()), ..Access::default() };
         for (pem, reason) in [(&*past, "CN=past has expired"), (&future, "not yet valid"), ("", "no valid certificate")]

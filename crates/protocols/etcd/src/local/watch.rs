@@ -32,7 +32,8 @@ impl Watch {
     /// Watches the changes behind `revision`, which is that of the state that the reader has listed.
     #[must_use]
     pub fn new(member: &Handle, prefix: Bytes, revision: u64) -> Watch {
-        let (member, mailbox) = (member.clone(), member.mailbox());
+        let mailbox = member.mailbox();
+        let member = member.clone();
         let mut watch = Watch { member, mailbox, prefix, next: revision + 1, live_from: 0, received: None };
         watch.subscribe();
         watch
@@ -90,7 +91,8 @@ impl Watch {
     /// Returns the number of changes that it has looked at, those of other keys included.
     fn read_history(&mut self, limit: usize, visit: &mut impl FnMut(&Change)) -> Result<usize, Compacted> {
         let view = self.member.view();
-        let (mut seen, mut last) = (0, 0);
+        let mut seen = 0;
+        let mut last = 0;
         for change in view.changes_left_of(KEYS, self.next).ok_or(Compacted(self.next))? {
             if change.revision >= self.live_from {
                 break;
@@ -99,7 +101,8 @@ impl Watch {
                 self.next = change.revision;
                 return Ok(seen);
             }
-            (seen, last) = (seen + 1, change.revision);
+            seen += 1;
+            last = change.revision;
             if change.table == KEYS && change.key.starts_with(&self.prefix) {
                 visit(&change);
             }

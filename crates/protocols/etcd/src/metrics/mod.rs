@@ -162,7 +162,8 @@ pub(crate) async fn page(State(shared): State<Shared>) -> Response {
 
 /// Writes all metrics.
 pub(crate) fn write(page: &mut MetricsPage, shared: &Shared) {
-    let (status, traffic) = (shared.handle.status(), shared.handle.traffic());
+    let status = shared.handle.status();
+    let traffic = shared.handle.traffic();
     member::server(page, shared, &status);
     member::alarms(page, shared);
     store::tables(page, shared);

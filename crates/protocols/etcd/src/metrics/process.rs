@@ -14,7 +14,8 @@ type Number = (&'static str, &'static str, &'static str, Option<String>);
 pub(super) fn write(page: &mut MetricsPage) {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let [stat, status, limits] = ["stat", "status", "limits"].map(|name| read(&format!("/proc/self/{name}")));
-    let (system, network) = (read("/proc/stat"), read("/proc/self/net/netstat"));
+    let system = read("/proc/stat");
+    let network = read("/proc/self/net/netstat");
     let open = std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count().to_string());
     let files = limit(&limits, "Max open files");
     let memory =

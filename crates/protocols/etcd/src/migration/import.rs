@@ -201,7 +201,8 @@ fn numbers(revision: RecordRevision, record: &KeyValue) -> anyhow::Result<RowNum
     let number = |value: i64| u64::try_from(value).with_context(|| format!("invalid revision or version {value}"));
     let modified = number(record.mod_revision)?;
     ensure!(modified == revision.main, "modified at revision {modified}, but stored as {}", revision.main);
-    let (created, version) = (number(record.create_revision)?, number(record.version)?);
+    let created = number(record.create_revision)?;
+    let version = number(record.version)?;
     Ok(RowNumbers { created, modified, version, lease: LeaseId(record.lease) })
 }
 

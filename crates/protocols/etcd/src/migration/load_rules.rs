@@ -30,7 +30,8 @@ impl LoadRules for EtcdLoadRules {
         if table != AUTH || key != SETTINGS {
             return None;
         }
-        let (present, loaded) = (Settings::decode(present).ok()?, Settings::decode(loaded.unwrap_or_default()).ok()?);
+        let present = Settings::decode(present).ok()?;
+        let loaded = Settings::decode(loaded.unwrap_or_default()).ok()?;
         let revision = present.revision.max(loaded.revision).saturating_add(1);
         Some(Settings { revision, ..loaded }.encode_to_vec())
     }

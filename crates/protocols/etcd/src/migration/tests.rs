@@ -108,12 +108,14 @@ fn what_is_exported_is_imported_as_it_was() {
     assert_eq!((back.state.revision(), back.state.compacted()), (8, 8));
 
     use crate::auth::accounts::{role, settings, user};
-    let (new, old) = (settings(&back.state), settings(state));
+    let new = settings(&back.state);
+    let old = settings(state);
     assert_eq!((new.enabled, new.revision, new.secret.len()), (true, old.revision, 32));
     assert_ne!(new.secret, old.secret, "old tokens would be valid");
     for name in ["root", "alice"] {
         assert_eq!(role(&back.state, name), role(state, name));
-        let (new, old) = (user(&back.state, name).unwrap(), user(state, name).unwrap());
+        let new = user(&back.state, name).unwrap();
+        let old = user(state, name).unwrap();
         assert_eq!((new.password_hash, new.roles, new.no_password), (old.password_hash, old.roles, old.no_password));
     }
 }
@@ -148,7 +150,8 @@ fn version(main: u64, deleted: bool, record: &KeyValue) -> BoltRecord {
 }
 
 fn key_value(key: &'static str, created: u64, modified: u64, version: i64, lease: i64) -> KeyValue {
-    let (create_revision, mod_revision) = (signed(created), signed(modified));
+    let create_revision = signed(created);
+    let mod_revision = signed(modified);
     KeyValue { key: key.into(), create_revision, mod_revision, version, lease, ..KeyValue::default() }
 }
 
@@ -236,7 +239,8 @@ fn request(field: u8, message: &[u8]) -> Vec<u8> {
 #[test]
 fn a_log_in_another_folder_is_checked_and_one_member_of_several_says_so() {
     let folder = tempfile::tempdir().unwrap();
-    let (source, log) = (folder.path().join("db"), folder.path().join("log"));
+    let source = folder.path().join("db");
+    let log = folder.path().join("log");
     let members = [b"a", b"b", b"c"].map(|id| (id.to_vec(), b"{}".to_vec()));
     database(&source, &[(super::schema::MEMBERS, members.to_vec()), (META, vec![index(20)])]);
     let report = imported(&source).unwrap().report;
@@ -251,7 +255,8 @@ fn a_log_in_another_folder_is_checked_and_one_member_of_several_says_so() {
 fn a_stopped_member_with_newer_changes_in_its_log_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let member = folder.path().join("member");
-    let (snap, wal) = (member.join("snap"), member.join("wal"));
+    let snap = member.join("snap");
+    let wal = member.join("wal");
     fs::create_dir_all(&snap).unwrap();
     fs::create_dir(&wal).unwrap();
     let lease =

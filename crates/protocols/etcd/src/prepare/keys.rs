@@ -64,7 +64,8 @@ pub(super) fn deleted_weight(state: &State, request: &DeleteRangeRequest, most: 
     if !request.prev_kv {
         return 0;
     }
-    let (key, range_end) = (request.key.clone(), request.range_end.clone());
+    let key = request.key.clone();
+    let range_end = request.range_end.clone();
     range::weight(state, &RangeRequest { key, range_end, ..RangeRequest::default() }, most)
 }
 

@@ -33,7 +33,8 @@ impl Requester<'_> {
 /// Records the expiry of a lease that still has its keys. A lease that is ending already has its record.
 pub(super) fn expired(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId) {
     let Some(evidence) = describe_lease(transaction, id) else { return };
-    let (subject, cause) = (&lease_subject(id), "no keep-alive reached the leader within the TTL");
+    let subject = &lease_subject(id);
+    let cause = "no keep-alive reached the leader within the TTL";
     // Leases without keys expire in masses, and must not evict the record of a lock.
     let is_routine = transaction.state().lease_row_count(id) == 0;
     DECISIONS.record(
@@ -46,7 +47,8 @@ pub(super) fn expired(context: &Context, transaction: &mut Transaction<'_>, id: 
 /// Records the revocation of a lease that still has its keys.
 pub(super) fn revoked(requester: Requester<'_>, transaction: &mut Transaction<'_>, id: LeaseId) {
     let Some(lease) = describe_lease(transaction, id) else { return };
-    let (subject, evidence) = (&lease_subject(id), &format!("{}; {lease}", requester.describe()));
+    let subject = &lease_subject(id);
+    let evidence = &format!("{}; {lease}", requester.describe());
     let decision =
         Decision { subject, action: "revoked", cause: "a client called LeaseRevoke", evidence, is_routine: true };
     DECISIONS.record(requester.context, transaction, decision);
@@ -55,7 +57,8 @@ pub(super) fn revoked(requester: Requester<'_>, transaction: &mut Transaction<'_
 /// Records that an alarm was activated or disarmed.
 pub(super) fn alarm(requester: Requester<'_>, transaction: &mut Transaction<'_>, alarm: AlarmMember, is_active: bool) {
     let evidence = &format!("{}; the alarm names member ID {:x}", requester.describe(), alarm.member_id);
-    let (subject, action) = (&alarm_subject(alarm.alarm()), if is_active { "activated" } else { "disarmed" });
+    let subject = &alarm_subject(alarm.alarm());
+    let action = if is_active { "activated" } else { "disarmed" };
     let decision = Decision { subject, action, cause: "a client called Alarm", evidence, is_routine: false };
     DECISIONS.record(requester.context, transaction, decision);
 }

@@ -118,7 +118,8 @@ pub(super) fn write(
     effort.verify(limits)?;
     let chosen = Branch::new(transaction.state(), request);
     chosen.verify(transaction.state())?;
-    let (state, most) = (transaction.state(), limits.max_answer_bytes);
+    let state = transaction.state();
+    let most = limits.max_answer_bytes;
     let mut own = OwnPuts::default();
     let stored = chosen.verify_size(state, most)?;
     if chosen.reads() {

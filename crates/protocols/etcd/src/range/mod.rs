@@ -37,7 +37,9 @@ pub(crate) fn answer_up_to(
         return Ok((answer_one(state, request), false));
     }
     let answer = Answer::new(state, request)?;
-    let (mut kvs, mut bytes, mut is_cut) = (Vec::new(), 0, false);
+    let mut kvs = Vec::new();
+    let mut bytes = 0;
+    let mut is_cut = false;
     let more = answer.each(|kv| {
         is_cut = bytes > most;
         if is_cut {
@@ -237,7 +239,8 @@ enum Direction {
 
 impl Plan {
     fn new(request: &RangeRequest, newest: bool) -> Plan {
-        let (target, order) = (request.sort_target(), request.sort_order());
+        let target = request.sort_target();
+        let order = request.sort_order();
         let natural = target == SortTarget::Key && order != SortOrder::Descend;
         // Old revisions can be walked in one direction only.
         let backward = target == SortTarget::Key && order == SortOrder::Descend && newest;

@@ -30,7 +30,8 @@ fn delete(state: &mut State, key: &[u8]) {
 }
 
 fn request(key: &str, range_end: &str) -> RangeRequest {
-    let (key, range_end) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(range_end.as_bytes()));
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let range_end = Bytes::copy_from_slice(range_end.as_bytes());
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
@@ -47,7 +48,8 @@ fn sample() -> State {
 fn orders_and_limits() {
     let state = sample();
     let sorted = |target: SortTarget, order: SortOrder, limit| {
-        let (sort_target, sort_order) = (target.into(), order.into());
+        let sort_target = target.into();
+        let sort_order = order.into();
         let request = RangeRequest { sort_target, sort_order, limit, ..request("a", "\0") };
         let response = answer(&state, &request).unwrap();
         (keys(&response).concat(), response.more, response.count)
@@ -126,7 +128,8 @@ fn the_cost_is_what_must_be_visited() {
     assert_eq!(cost(&state, &request("a", "\0")), 4);
     assert_eq!(cost(&state, &RangeRequest { limit: 1, ..request("a", "\0") }), 2);
     assert_eq!(cost(&state, &RangeRequest { count_only: true, ..request("a", "\0") }), 1);
-    let (sort_order, sort_target) = (SortOrder::Descend.into(), SortTarget::Mod.into());
+    let sort_order = SortOrder::Descend.into();
+    let sort_target = SortTarget::Mod.into();
     assert_eq!(cost(&state, &RangeRequest { limit: 1, sort_order, sort_target, ..request("a", "\0") }), 4);
 }
 

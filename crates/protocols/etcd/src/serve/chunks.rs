@@ -55,7 +55,8 @@ pub(super) fn pieces<T>(
 ) -> (ChunkSender<T>, ChunkReceiver<T>) {
     let (sender, taken) = mpsc::channel(ahead + 1);
     let last_word = sender.clone().try_reserve_owned().ok();
-    let (places, place_count) = (Arc::clone(places), place_count as u64);
+    let places = Arc::clone(places);
+    let place_count = place_count as u64;
     let runtime = Handle::current();
     let meter = call::client().ok().map(|client| Arc::clone(&client.meter));
     (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, shortage, runtime, meter }, taken)

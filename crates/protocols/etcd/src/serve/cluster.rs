@@ -63,7 +63,8 @@ impl Cluster for Shared {
         let peer = peer_address(&request.get_ref().peer_ur_ls)?;
         let audit = self.permit_change(&request)?;
         let id = self.node_id(request.get_ref().id).await?;
-        let (peer, client) = (Some(peer), BTreeMap::new());
+        let peer = Some(peer);
+        let client = BTreeMap::new();
         let changed =
             self.change(audit, MembershipChange::Update { id, name: None, peer, client, priority: None }).await?;
         let (header, members) = self.list(&changed.members);

@@ -74,7 +74,8 @@ impl Election for Shared {
         let caller = self.caller(&request)?;
         let guard = self.guard(request.metadata());
         let (sender, responses) = mpsc::channel(1);
-        let (prefix, mut resident) = (prefix(&request.into_inner().name), Resident::new(&call::client()?.account));
+        let prefix = prefix(&request.into_inner().name);
+        let mut resident = Resident::new(&call::client()?.account);
         resident.try_resize(2 * prefix.len())?;
         tokio::spawn(observe(self.clone(), caller, prefix, sender, guard, resident));
         Ok(Response::new(ReceiverStream::new(responses)))

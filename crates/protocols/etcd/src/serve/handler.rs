@@ -70,7 +70,9 @@ pub(super) async fn serve(
         incomplete: metering::incomplete(options.receive_timeout),
     };
     let traffic = if kind == PortKind::Api { Arc::clone(&shared.metrics.traffic) } else { Arc::default() };
-    let (shutdown, router, shared) = (shared.shutdown.clone(), routes.prepare().into_axum_router(), Arc::new(shared));
+    let shutdown = shared.shutdown.clone();
+    let router = routes.prepare().into_axum_router();
+    let shared = Arc::new(shared);
     let open = move |connection: &Connection| {
         let client = shared.client(connection);
         let _registration = (kind == PortKind::Api).then(|| shared.clients.register(Arc::clone(&client)));

@@ -77,7 +77,8 @@ impl Kv for Shared {
     ) -> Result<Response<DeleteRangeResponse>, Status> {
         Metrics::add(&self.metrics.deletes);
         validation::delete_range(request.get_ref())?;
-        let (caller, request) = (self.caller(&request)?, request.get_ref());
+        let caller = self.caller(&request)?;
+        let request = request.get_ref();
         if !request.prev_kv {
             return self.submit(&caller, request).await;
         }
@@ -111,7 +112,8 @@ impl Shared {
             Box::pin(self.caught_up()).await.map_err(refusal)?;
         }
         let caller = self.identify(credentials)?;
-        let (asked, key) = (Instant::now(), request.key.clone());
+        let asked = Instant::now();
+        let key = request.key.clone();
         let view = self.view_of_keys(request.serializable, request.revision).await;
         let began = Instant::now();
         let view = view.inspect_err(|_| call::note_read(asked, began, "Range", &key))?;
@@ -155,7 +157,8 @@ impl Shared {
             self.metrics.transaction(&request, response.get_ref());
             return Ok(response);
         }
-        let (asked, key) = (Instant::now(), crate::command::first_key(&request).to_vec());
+        let asked = Instant::now();
+        let key = crate::command::first_key(&request).to_vec();
         let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await;
         let began = Instant::now();
         let view = view.inspect_err(|_| call::note_read(asked, began, "Txn", &key))?;

@@ -84,7 +84,8 @@ impl Lease for Shared {
         }
         let remaining = self.handle.remaining(LeaseId(id)).await.map_err(|failure| status_of_read_failure(&failure))?;
         let Some(remaining) = remaining else { return Ok(Response::new(gone)) };
-        let (ttl, granted_ttl) = (seconds(remaining.ttl_milliseconds), seconds(remaining.granted_milliseconds));
+        let ttl = seconds(remaining.ttl_milliseconds);
+        let granted_ttl = seconds(remaining.granted_milliseconds);
         let with_keys = |view: &View| {
             let mut attached = Vec::new();
             let mut rows = view.lease_rows(LeaseId(id));

@@ -116,13 +116,16 @@ impl Messages {
     /// Looks at a piece before the service gets it. Returns the bytes that must be reserved first.
     fn look_at(&mut self, piece: &[u8]) -> Result<usize, Status> {
         let limit = self.client.options.listener.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
-        let (mut begun, mut largest, mut longest) = (0, 0, 0);
+        let mut begun = 0;
+        let mut largest = 0;
+        let mut longest = 0;
         let ended = self.frames.pass_with(piece, |is_compressed, length| {
             let inflated = if is_compressed { length.saturating_mul(GZIP_FACTOR).min(limit) } else { 0 };
             begun += 1;
             // The service refuses a longer one by its length alone.
             if length <= limit {
-                (largest, longest) = (largest.max(length + inflated), longest.max(length));
+                largest = largest.max(length + inflated);
+                longest = longest.max(length);
             }
         });
         match &mut self.kind {
@@ -186,7 +189,9 @@ impl HttpBody for Messages {
                 call::hold_request(ready!(admission.as_mut().poll(context)));
                 let piece = std::mem::take(piece);
                 // The wait was not the client's fault.
-                (this.admission, this.is_admitted, this.deadline) = (None, true, None);
+                this.admission = None;
+                this.is_admitted = true;
+                this.deadline = None;
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
             let frame = match Pin::new(&mut this.body).poll_frame(context) {

@@ -119,7 +119,8 @@ impl EtcdService {
             // Dropped with this future, they end with it.
             let mut probed = JoinSet::new();
             for listener in self.pages {
-                let (accept, routes) = (AcceptOptions::default(), Routes::from(pages(&shared).fallback(not_found)));
+                let accept = AcceptOptions::default();
+                let routes = Routes::from(pages(&shared).fallback(not_found));
                 probed.spawn(handler::serve(vec![listener], accept, shared.clone(), PortKind::Pages, routes));
             }
             tokio::select! {

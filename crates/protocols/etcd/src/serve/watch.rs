@@ -22,8 +22,10 @@ impl Watch for Arc<Shared> {
         // A token that is not valid refuses each watch, not the stream: it may become valid, as far as we know.
         let credentials = Credentials::of(&request);
         let guard = self.guard(request.metadata());
-        let (shared, requests) = (Arc::clone(self), request.into_inner());
-        let (client, is_json) = (call::client()?, call::is_json());
+        let shared = Arc::clone(self);
+        let requests = request.into_inner();
+        let client = call::client()?;
+        let is_json = call::is_json();
         let account = Arc::clone(&client.account);
         let asker = StreamClient { credentials, client, is_json };
         let events = Events::new(account, |responses| serve_stream(shared, asker, requests, responses, guard));

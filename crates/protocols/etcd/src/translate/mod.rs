@@ -135,7 +135,8 @@ fn span(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u64> {
 /// One election timeout there, for ever; here it is drawn between two. It also says how short a lease may be and how long a
 /// request may take.
 fn timing(settings: &SourceSettings, document: &mut Document<'_>) {
-    let (election, heartbeat) = (settings.get("election-timeout"), settings.get("heartbeat-interval"));
+    let election = settings.get("election-timeout");
+    let heartbeat = settings.get("heartbeat-interval");
     let Some(because) = election.or(heartbeat) else { return };
     let Some(timeout) = election.map_or(Some(1000), |setting| number(setting, document)) else { return };
     let interval =

@@ -15,7 +15,8 @@ const BEFORE: [(&str, bool); 6] =
 /// # Errors
 /// A sentence for each line that mentions `prefix` and sets nothing, or whose value only a shell can tell.
 pub(super) fn read(file: &str, text: &str, prefix: &str) -> Result<Vec<SourceSetting>, Vec<String>> {
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
     let mut known = BTreeMap::new();
     for (number, line) in joined(&plain_characters(text)) {
         let place = format!("{file}:{number}: ");

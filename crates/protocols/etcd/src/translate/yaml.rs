@@ -104,7 +104,8 @@ impl Reading<'_> {
         let name = self.path.join(".");
         let flag = match self.path.as_slice() {
             [section, key] => {
-                let (section, key) = (section.to_lowercase(), key.to_lowercase());
+                let section = section.to_lowercase();
+                let key = key.to_lowercase();
                 let spelt = SPELT.iter().find(|(known, _)| *known == key).map_or(key.as_str(), |(_, flag)| flag);
                 match SECTIONS.iter().find(|(known, _)| *known == section) {
                     // Flags for clients' certificates say so in their names; those for peers say `peer`.

@@ -58,7 +58,9 @@ impl YieldBudget {
 
 /// The bytes of the events of each message, and those of the largest event.
 async fn measure(due: &PendingEvents, cut_at: usize) -> (Vec<usize>, usize) {
-    let (mut messages, mut largest, mut turn) = (Vec::new(), 0, YieldBudget::default());
+    let mut messages = Vec::new();
+    let mut largest = 0;
+    let mut turn = YieldBudget::default();
     for event in due.events() {
         let bytes = event.map_or(0, |event| field::encoded_len(EVENTS, &event));
         largest = largest.max(bytes);
@@ -86,7 +88,9 @@ pub(super) async fn send(
     let frame_bytes = frame.encoded_len();
     let cut_at = if due.fragment { sizes.fragment_bytes.saturating_sub(frame_bytes) } else { usize::MAX };
     let (messages, largest_event) = measure(due, cut_at).await;
-    let (mut events, mut count, mut turn) = (due.events(), 0, YieldBudget::default());
+    let mut events = due.events();
+    let mut count = 0;
+    let mut turn = YieldBudget::default();
     let longest = frame_bytes + messages.iter().max().unwrap_or(&0);
     if longest > sizes.message_bytes || u32::try_from(longest).is_err() {
         return Err(TooLarge(longest));

@@ -123,7 +123,8 @@ impl SendBuffer {
         if !content.has_room_and_memory(bytes, self.account()) {
             return false;
         }
-        let (start, own) = (content.bytes.len(), FRAME_BYTES + bytes);
+        let start = content.bytes.len();
+        let own = FRAME_BYTES + bytes;
         if content.bytes.capacity() < start + own {
             let most = if content.reserved.is_some() { ROOM_BYTES } else { SMALL_BYTES };
             content.bytes.reserve(own.saturating_mul(due).min(most.saturating_sub(start)).max(own));
@@ -153,7 +154,8 @@ impl SendBuffer {
     pub(crate) fn put(&self, piece: BytesMut, reserved: Reserved) {
         let mut content = self.0.lock();
         assert!(content.bytes.is_empty(), "a piece waits until the responses before it are taken");
-        (content.bytes, content.reserved) = (piece.into(), Some(reserved));
+        content.bytes = piece.into();
+        content.reserved = Some(reserved);
     }
 
     /// Says why the stream ends. It waits for nobody: a client that does not read will not miss the reason either.

@@ -320,9 +320,11 @@ impl Stream {
     pub(crate) fn deliver(&mut self, revision: u64, mut changes: Vec<(u64, Arc<Notice>)>) {
         // Stable: the changes of one watch keep their order.
         changes.sort_by_key(|(token, _)| *token);
-        let (changes, mut end) = (Arc::new(changes), 0);
+        let changes = Arc::new(changes);
+        let mut end = 0;
         for own in changes.chunk_by(|(one, _), (other, _)| one == other) {
-            let (token, start) = (own[0].0, end);
+            let token = own[0].0;
+            let start = end;
             end += own.len();
             let Some(watch) = self.watches.get_mut(&token) else { continue };
             if revision < watch.next {
@@ -363,14 +365,16 @@ impl Stream {
         let Ok(mut walk) = self.behind.walk(state, live_from, &limits, wants) else {
             return (self.cancel_whose_history_is_gone(state), 0);
         };
-        let (compacted, mut shared) = (compacted(state), None);
+        let compacted = compacted(state);
+        let mut shared = None;
         for token in self.behind.below(walk.until) {
             let watch = self.watches.get_mut(&token).expect("a watch that is gone is not behind");
             self.behind.remove(watch.next, token, &watch.range);
             watch.next = walk.until.min(watch.live_from);
             let large = walk.large.get(&token).copied();
             if let Some(notices) = walk.notices.remove(&token) {
-                let (all, revision) = (0..notices.len(), large.unwrap_or(watch.next) - 1);
+                let all = 0..notices.len();
+                let revision = large.unwrap_or(watch.next) - 1;
                 self.outbox.extend(watch.owed(token, revision, compacted, Source::ChangeBatch(Arc::new(notices), all)));
             }
             if let Some(revision) = large {

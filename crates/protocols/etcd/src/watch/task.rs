@@ -68,7 +68,8 @@ pub(crate) async fn serve_stream(
     let mut refusal = pin!(guard.refusal());
     // A client may end its side of the stream and still listen.
     let mut asking = true;
-    let (gate, mut heard_before) = (Gate::default(), (true, true));
+    let gate = Gate::default();
+    let mut heard_before = (true, true);
     loop {
         while session.stream.outgoing() == 0
             && let Some(delivery) = session.mailbox.try_recv()
@@ -227,9 +228,11 @@ impl<'d> Session<'d> {
         if self.stream.outgoing() == 0 {
             return;
         }
-        let (term, mut events) = (self.shared.handle.view().term, 0);
+        let term = self.shared.handle.view().term;
+        let mut events = 0;
         // Most responses differ only in their watch, so their header is encoded once for each revision.
-        let (mut header, mut header_revision) = (Vec::new(), None);
+        let mut header = Vec::new();
+        let mut header_revision = None;
         while self.stream.outgoing() > 0 {
             let waiting = self.stream.outgoing();
             let is_sent = self.stream.send_events(|due, bytes| {

@@ -91,7 +91,8 @@ impl UnsyncedWatches {
     ) -> Result<Walk, HistoryError> {
         let mut revision = self.first().map_or(state.revision() + 1, |(place, _)| place);
         let mut walk = Walk { until: state.revision() + 1, ..Walk::default() };
-        let (mut count, mut scanned) = (0, 0);
+        let mut count = 0;
+        let mut scanned = 0;
         for change in history(state, revision)? {
             if change.revision != revision {
                 let full = count >= limits.batch_events
@@ -108,7 +109,8 @@ impl UnsyncedWatches {
             if change.table != KEYS {
                 continue;
             }
-            let (mut notice, mut large) = (None, Vec::new());
+            let mut notice = None;
+            let mut large = Vec::new();
             self.index.matching(KEYS, &change.key, |&token| {
                 let Some((event_filter, range)) = wants(token, revision) else { return };
                 let gathered = walk.notices.entry(token).or_default();

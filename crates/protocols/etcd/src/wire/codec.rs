@@ -72,7 +72,8 @@ impl<T, U: Message + Default + 'static> Decoder for CountingCodec<T, U> {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         // The buffer is one piece.
-        let (bytes, elements) = (buffer.remaining(), elements::<U>(buffer.chunk()));
+        let bytes = buffer.remaining();
+        let elements = elements::<U>(buffer.chunk());
         if elements > ELEMENTS_MAX && elements > 3 * call::client()?.options.max_txn_operations {
             return Err(call::refused(Refusal::TooManyOperations).into());
         }

@@ -66,7 +66,9 @@ impl User {
     /// All names of a list. Pages of one row must give the same.
     fn list(&self, collection: &str, query: &Query) -> Vec<String> {
         let page = |start, limit| self.browser.list(&self.caller, collection, &Query { start, limit, ..query.clone() });
-        let (whole, mut paged, mut start) = (page(Vec::new(), 100).unwrap(), Vec::new(), Some(Vec::new()));
+        let whole = page(Vec::new(), 100).unwrap();
+        let mut paged = Vec::new();
+        let mut start = Some(Vec::new());
         while let Some(cursor) = start {
             let listing = page(cursor, 1).unwrap();
             paged.extend(names(&listing.rows));
@@ -133,7 +135,8 @@ async fn lists_have_folders_searches_and_deleted_keys_until_compaction() {
 async fn a_history_goes_through_deletions_and_ends_at_the_compaction() {
     let server = TestServer::start().await;
     let user = User::of(&server).await;
-    let (first, second) = (server.put("k", "1", 0).await, server.put("k", "2", 0).await);
+    let first = server.put("k", "1", 0).await;
+    let second = server.put("k", "2", 0).await;
     let other = server.put("other", "", 0).await;
     user.delete("k").await;
     assert_eq!(kind(&user.read("keys", "k")), Some(NotFound));
@@ -160,7 +163,8 @@ async fn a_history_goes_through_deletions_and_ends_at_the_compaction() {
 #[tokio::test]
 async fn of_two_editors_one_is_refused_and_a_put_keeps_the_lease() {
     let server = TestServer::start().await;
-    let (user, lease) = (User::of(&server).await, server.grant().await);
+    let user = User::of(&server).await;
+    let lease = server.grant().await;
     server.put("k", "old", lease).await;
     let seen = user.read("keys", "k").unwrap();
     assert_eq!(user.put("k", "first", Some(&seen.version)).await, None);
@@ -192,7 +196,8 @@ async fn of_two_editors_one_is_refused_and_a_put_keeps_the_lease() {
 #[tokio::test]
 async fn a_key_shows_the_time_left_of_its_lease() {
     let server = TestServer::start().await;
-    let (user, lease) = (User::of(&server).await, server.grant().await);
+    let user = User::of(&server).await;
+    let lease = server.grant().await;
     server.put("k", "", lease).await;
     // A read leaves the time out if the leader does not answer at once.
     let first_answer = move || {
@@ -224,7 +229,8 @@ async fn a_folder_is_deleted_only_with_its_count() {
 #[tokio::test]
 async fn with_authentication_a_user_has_the_rights_of_its_roles_and_an_operator_has_none() {
     let server = TestServer::start().await;
-    let (operator, lease) = (User::of(&server).await, server.grant().await);
+    let operator = User::of(&server).await;
+    let lease = server.grant().await;
     for key in ["a", "b/1", "b/2", "b/3", "b/4", "c/hidden"] {
         server.put(key, "value", if key == "c/hidden" { lease } else { 0 }).await;
     }
@@ -247,7 +253,8 @@ async fn with_authentication_a_user_has_the_rights_of_its_roles_and_an_operator_
     assert_eq!(operator.put("new", "", None).await, Some(LoginNeeded));
     assert_eq!(kind(&operator.browser.login(&operator.caller, "alice", "root's").await), Some(LoginNeeded));
 
-    let (alice, root) = (User::logged_in(&server, "alice").await, User::logged_in(&server, "root").await);
+    let alice = User::logged_in(&server, "alice").await;
+    let root = User::logged_in(&server, "root").await;
     assert_eq!(alice.list("keys", &folder("")), ["a", "b/"]);
     assert_eq!(alice.list("keys", &Query { with_deleted: true, ..folder("b/") }), ["b/1", "b/2"]);
     assert_eq!(alice.list("keys", &search("value", true)), ["a", "b/1", "b/2"]);
@@ -260,7 +267,8 @@ async fn with_authentication_a_user_has_the_rights_of_its_roles_and_an_operator_
     }
     assert_eq!(kind(&alice.history("b/4", None, 9)), Some(NotAllowed));
     assert_eq!(kind(&alice.browser.count(&alice.caller, "keys", b"b/")), Some(NotAllowed));
-    let (own, read_only) = (alice.read("keys", "a").unwrap(), alice.read("keys", "b/1").unwrap());
+    let own = alice.read("keys", "a").unwrap();
+    let read_only = alice.read("keys", "b/1").unwrap();
     assert_eq!((own.can_put, read_only.can_put), (true, false));
     let access = table(&read_only, "access");
     assert_eq!(names(&access), ["root", "role"]);
@@ -288,7 +296,8 @@ async fn a_key_shows_its_watchers_and_only_root_sees_those_of_others() {
         assert!(next(&mut responses).await.created);
         streams.push((requests, responses));
     }
-    let (alice, root) = (User::logged_in(&server, "alice").await, User::logged_in(&server, "root").await);
+    let alice = User::logged_in(&server, "alice").await;
+    let root = User::logged_in(&server, "root").await;
     assert_eq!(root.list("watchers", &Query::default()), ["a", "b", "a"]);
     assert_eq!(alice.list("watchers", &Query::default()), ["a"]);
     let watchers = |user: &User| table(&user.read("keys", "a").unwrap(), "watchers");

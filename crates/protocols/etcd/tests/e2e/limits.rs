@@ -296,7 +296,8 @@ async fn a_connection_has_as_many_streams_as_allowed() {
     }
     let get = RangeRequest { key: "a".into(), ..RangeRequest::default() };
     let mut waiting = tokio::spawn({
-        let (mut client, get) = (live.kv(), get.clone());
+        let mut client = live.kv();
+        let get = get.clone();
         async move { client.range(get).await }
     });
     // What others are answered and told meanwhile shows that it is not for want of time.
@@ -344,7 +345,8 @@ async fn a_watch_is_not_starved_by_a_big_range_on_its_connection() {
 async fn a_flood_is_told_too_many_requests_and_the_limit() {
     let limits = node::Limits { queue_items: 2, ..long_timeouts() };
     let live = TestServer::start_with(EtcdOptions::default(), limits).await;
-    let (mut written, mut refused) = (0, 0);
+    let mut written = 0;
+    let mut refused = 0;
     let flood = async {
         while written == 0 || refused == 0 {
             let mut puts = tokio::task::JoinSet::new();

@@ -210,7 +210,8 @@ async fn leases_are_kept_asked_for_and_revoked() {
 #[tokio::test]
 async fn a_lock_passes_from_its_holder_to_who_waits() {
     let live = TestServer::start().await;
-    let (first, second) = (live.grant().await, live.grant().await);
+    let first = live.grant().await;
+    let second = live.grant().await;
     let lock = |lease| {
         let mut client = LockClient::new(live.channel.clone());
         async move { client.lock(LockRequest { name: "l".into(), lease }).await.unwrap().into_inner() }
@@ -234,7 +235,8 @@ async fn a_lock_passes_from_its_holder_to_who_waits() {
 #[tokio::test]
 async fn a_waiter_that_goes_away_leaves_the_queue() {
     let live = TestServer::start().await;
-    let (first, second) = (live.grant().await, live.grant().await);
+    let first = live.grant().await;
+    let second = live.grant().await;
     let mut client = LockClient::new(live.channel.clone());
     within(client.lock(LockRequest { name: "l".into(), lease: first })).await.unwrap();
     let waiting = tokio::spawn(async move { client.lock(LockRequest { name: "l".into(), lease: second }).await });
@@ -249,7 +251,8 @@ async fn a_waiter_that_goes_away_leaves_the_queue() {
 #[tokio::test]
 async fn a_call_that_ends_does_not_take_along_the_place_of_one_that_asked_again() {
     let live = TestServer::start().await;
-    let (first, second) = (live.grant().await, live.grant().await);
+    let first = live.grant().await;
+    let second = live.grant().await;
     let lock = |lease| {
         let mut client = LockClient::new(live.channel.clone());
         async move { client.lock(LockRequest { name: "l".into(), lease }).await }

@@ -90,7 +90,8 @@ async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
 async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
     let live = TestServer::start().await;
     let address = test_kit::free_address();
-    let (settings, ports) = (described(&[("etcd.metrics_listen", &address)]), Vec::new());
+    let settings = described(&[("etcd.metrics_listen", &address)]);
+    let ports = Vec::new();
     let (stop, service) = serve_as_described(&live, &settings, ports).await;
     for (path, expected) in [
         ("/metrics", "etcd_server_has_leader 1"),
@@ -111,7 +112,8 @@ async fn pages_for_probes_are_served_on_a_port_of_their_own_and_nothing_else() {
 #[tokio::test]
 async fn clients_come_to_any_of_the_ports() {
     let live = TestServer::start().await;
-    let (mut ports, mut addresses) = (Vec::new(), Vec::new());
+    let mut ports = Vec::new();
+    let mut addresses = Vec::new();
     for _ in 0..2 {
         ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
         addresses.push(ports.last().unwrap().local_addr().unwrap().to_string());

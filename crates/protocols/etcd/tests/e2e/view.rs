@@ -9,7 +9,8 @@ use super::*;
 
 /// All items of a list as JSON, read in pages of one.
 fn all<T: Item>(fill: impl Fn(&mut Page<T>)) -> Vec<Value> {
-    let (mut items, mut start) = (Vec::new(), Some(Vec::new()));
+    let mut items = Vec::new();
+    let mut start = Some(Vec::new());
     while let Some(cursor) = start {
         let mut page = Page::new(cursor, 1);
         fill(&mut page);
@@ -84,9 +85,11 @@ async fn clients_and_their_watchers_are_listed_until_they_end() {
         }
         streams.push((requests, responses));
     }
-    let (clients, watchers) = (server.clients(), server.resources("watchers"));
+    let clients = server.clients();
+    let watchers = server.resources("watchers");
     assert_eq!((clients.len(), names(&watchers)), (4, vec!["a", "b", "c"]));
-    let (address, connection) = (&clients[3]["address"], &clients[3]["fields"]["connection"]);
+    let address = &clients[3]["address"];
+    let connection = &clients[3]["fields"]["connection"];
     assert_eq!(
         watchers[2]["fields"],
         json!({ "range_end": null, "client": address, "connection": connection, "user": "root" })

@@ -38,7 +38,8 @@ impl Client {
         let mut socket = TcpStream::connect(live.url.strip_prefix("http://").unwrap()).await.unwrap();
         socket.set_nodelay(true).unwrap();
         socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-        let (credits, none) = (BTreeMap::from([(0, 65_535)]), BTreeSet::new());
+        let credits = BTreeMap::from([(0, 65_535)]);
+        let none = BTreeSet::new();
         let mut client = Client {
             socket,
             credits,
@@ -66,8 +67,10 @@ impl Client {
     /// Reads one frame, and returns its kind.
     async fn hear(&mut self) -> u8 {
         let head = within(self.socket.read_u32()).await.unwrap();
-        let (_flags, stream) = (self.socket.read_u8().await.unwrap(), self.socket.read_u32().await.unwrap());
-        let (kind, mut content) = (head.to_be_bytes()[3], vec![0; head as usize >> 8]);
+        let _flags = self.socket.read_u8().await.unwrap();
+        let stream = self.socket.read_u32().await.unwrap();
+        let kind = head.to_be_bytes()[3];
+        let mut content = vec![0; head as usize >> 8];
         self.socket.read_exact(&mut content).await.unwrap();
         let number = || u32::from_be_bytes(content[..].try_into().unwrap());
         self.answered.extend((kind == HEADERS).then_some(stream));

@@ -68,7 +68,8 @@ pub(super) async fn run(
         // The client has reported this status, which wins over an override.
         _ => status,
     };
-    let (application, id) = (entry.registration.application, entry.registration.id);
+    let application = entry.registration.application;
+    let id = entry.registration.id;
     let change = SetStatus {
         target: Target { scope: shared.scope.clone(), application, id },
         status: status.into(),

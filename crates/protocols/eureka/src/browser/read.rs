@@ -76,7 +76,8 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
 }
 
 fn offer_instances(scan: &mut Scan<'_>, state: &State, query: &Query, application: &Application) -> ControlFlow<()> {
-    let (key, in_values) = (cursor_of(application), query.searches_values());
+    let key = cursor_of(application);
+    let in_values = query.searches_values();
     for entry in eureka::each_entry(state, application) {
         let cursor = [key.as_slice(), entry.registration.id.as_bytes()].concat();
         if cursor < query.start {
@@ -95,7 +96,8 @@ pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) 
     let mut scan = Scan::new(query);
     let is_ahead = |application: &Application| format!("{}\u{1}", application.name).as_bytes() > &query.start[..];
     _ = eureka::applications(state, scope).into_iter().filter(is_ahead).try_for_each(|application| {
-        let (name, mut entries) = (&application.name, eureka::each_entry(state, &application));
+        let name = &application.name;
+        let mut entries = eureka::each_entry(state, &application);
         if kind != APPLICATIONS {
             return entries.try_for_each(|entry| {
                 let id = &entry.registration.id;
@@ -104,7 +106,8 @@ pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) 
                 scan.offer_row(format!("{name}\0{id}").as_bytes(), row)
             });
         }
-        let (mut foreign, mut replicas) = (0_usize, 0_usize);
+        let mut foreign = 0_usize;
+        let mut replicas = 0_usize;
         let statuses = statuses(entries.inspect(|entry| {
             foreign += usize::from(entry.is_foreign);
             replicas += usize::from(entry.standing.is_replica);
@@ -184,9 +187,11 @@ pub(super) fn item(state: &State, scope: &Scope, name: &[u8]) -> Option<Entry> {
 }
 
 fn application_item(state: &State, application: &Application) -> Entry {
-    let (mut statuses, mut rows) = (Vec::new(), Vec::new());
+    let mut statuses = Vec::new();
+    let mut rows = Vec::new();
     for entry in eureka::each_entry(state, application) {
-        let (id, status) = (&entry.registration.id, entry.standing.status());
+        let id = &entry.registration.id;
+        let status = entry.standing.status();
         let row = instance_row(Row::new(id), &entry).link(APPLICATIONS, format!("{}/{id}", application.name));
         rows.push((status == Status::Up, Row { actions: actions::offered(&entry).into_iter().collect(), ..row }));
         statuses.push(status);
@@ -200,7 +205,8 @@ fn application_item(state: &State, application: &Application) -> Entry {
 
 fn instance_item(entry: &eureka::Entry) -> Entry {
     let eureka::Entry { registration, standing, is_foreign } = entry;
-    let (name, is_own) = (format!("{}/{}", registration.application, registration.id), !is_foreign);
+    let name = format!("{}/{}", registration.application, registration.id);
+    let is_own = !is_foreign;
     let owner = Row::new(&registration.application).link(APPLICATIONS, &registration.application);
     let item = Entry::of(instance_details(name, entry))
         .field("secure", registration.secure_port.enabled)

@@ -53,7 +53,8 @@ impl Barrier {
         if let Some(is_confirmed) = self.result_for(arrived) {
             return is_confirmed;
         }
-        let (began, is_confirmed) = (Instant::now(), round().await);
+        let began = Instant::now();
+        let is_confirmed = round().await;
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(Round { began, is_confirmed });
         is_confirmed
     }
@@ -86,7 +87,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_round_serves_no_read_that_arrives_after_the_commit_wait_of_a_later_write() {
-        let (barrier, before) = (Barrier::default(), Instant::now());
+        let barrier = Barrier::default();
+        let before = Instant::now();
         assert!(barrier.share(before, || ready(true)).await);
         let later_commit = Instant::now();
         assert!(barrier.share(before + ROUND_VALIDITY / 2, || ready(false)).await, "the round still counts");
@@ -95,7 +97,8 @@ mod tests {
 
     #[tokio::test]
     async fn reads_that_wait_for_a_round_share_its_failure_and_later_ones_do_not() {
-        let (barrier, (end, ended)) = (Barrier::default(), oneshot::channel());
+        let barrier = Barrier::default();
+        let (end, ended) = oneshot::channel();
         let arrived = Instant::now() - Duration::from_millis(1);
         let answers = tokio::join!(
             biased;

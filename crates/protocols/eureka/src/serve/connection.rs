@@ -40,7 +40,8 @@ pub(super) struct Handler(Arc<Caller>);
 
 impl Handler {
     pub(super) fn new(shared: &Arc<Shared>, budget: &Arc<Budget>, connection: &Connection) -> Handler {
-        let (member, peer) = (shared.member.client(PROTOCOL, &connection.meter), connection.client);
+        let member = shared.member.client(PROTOCOL, &connection.meter);
+        let peer = connection.client;
         Handler(Arc::new(Caller {
             shared: Arc::clone(shared),
             account: budget.account(member.share().clone(), peer),
@@ -60,7 +61,8 @@ impl grpc::Handler for Handler {
     fn call(&self, request: Request<Body>) -> BoxFuture<'static, Response> {
         let caller = Arc::clone(&self.0);
         Box::pin(async move {
-            let (started, (head, body)) = (Instant::now(), request.into_parts());
+            let started = Instant::now();
+            let (head, body) = request.into_parts();
             let route = Route::of(&head.method, head.uri.path(), caller.shared.settings.context_path.as_deref());
             let operation = route.as_ref().map_or(Operation::Other, Route::operation);
             let is_read = matches!(route, Ok(Route::Read(_)));

@@ -50,7 +50,8 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
 
 /// `PUT apps/APP/ID`. A prompt instance costs a look-up: no log entry, and no message of its own to the leader.
 pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> Result<Response, Error> {
-    let (member, dirty_milliseconds) = (&caller.member, dirty_timestamp(query)?);
+    let member = &caller.member;
+    let dirty_milliseconds = dirty_timestamp(query)?;
     if !has_leader(member) {
         lock(&caller.shared.pending).renew(&target.app, &target.id, Instant::now());
         // The peers must not lose the instance, although this cluster has no quorum.
@@ -128,7 +129,8 @@ pub(super) async fn cancel(caller: &Caller, target: &Target<'_>) -> Result<Respo
 }
 
 fn cancel_pending(caller: &Caller, target: &Target<'_>) {
-    let (member, scope) = (&caller.member, &caller.shared.scope);
+    let member = &caller.member;
+    let scope = &caller.shared.scope;
     let stays_stored = !has_leader(member) && eureka::entry(&member.view(), scope, &target.app, &target.id).is_some();
     lock(&caller.shared.pending).cancel(&target.app, &target.id, stays_stored);
 }
@@ -210,7 +212,8 @@ pub(super) fn check_metadata(metadata: &Metadata, settings: &Settings) -> Result
 }
 
 fn in_scope(caller: &Caller, target: &Target<'_>) -> eureka::Target {
-    let (application, id) = (target.app.to_string(), target.id.to_string());
+    let application = target.app.to_string();
+    let id = target.id.to_string();
     eureka::Target { scope: caller.shared.scope.clone(), application, id }
 }
 
@@ -233,7 +236,8 @@ pub(super) async fn wait_for_leader(member: &Handle, settings: &Settings) -> Res
     if has_leader(member) {
         return Ok(());
     }
-    let (mut changes, time_limit) = (member.status_changes(), settings.leader_timeout);
+    let mut changes = member.status_changes();
+    let time_limit = settings.leader_timeout;
     let elected = async { changes.wait_for(|status| status.can_read).await.is_ok() };
     if timeout(time_limit, elected).await != Ok(true) {
         return Err(Error::Unavailable(format!(
@@ -306,10 +310,12 @@ pub(super) async fn commit_all(
     member: &Handle,
     actions: Vec<Action>,
 ) -> Result<Vec<Result<(), Error>>, Error> {
-    let (mut actions, mut results) = (actions.into_iter().peekable(), Vec::new());
+    let mut actions = actions.into_iter().peekable();
+    let mut results = Vec::new();
     while actions.peek().is_some() {
         let start = |action| {
-            let (shared, member) = (Arc::clone(shared), member.clone());
+            let shared = Arc::clone(shared);
+            let member = member.clone();
             tokio::spawn(async move { commit(&member, &shared.settings, action).await })
         };
         for task in actions.by_ref().take(SHARED_COMMITS).map(start).collect::<Vec<_>>() {

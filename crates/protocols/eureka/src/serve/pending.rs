@@ -178,7 +178,8 @@ pub(super) async fn settle(shared: Arc<Shared>) {
             }
         }
         let mut pending = lock(&shared.pending);
-        (pending.is_last_resort, pending.has_overflowed) = (false, false);
+        pending.is_last_resort = false;
+        pending.has_overflowed = false;
     }
 }
 

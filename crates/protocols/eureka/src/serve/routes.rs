@@ -126,7 +126,8 @@ impl<'a> Route<'a> {
             _ => return Err(unknown(path)),
         }
         segments.next_if_eq(&"v2");
-        let (mut parts, mut count) = ([""; 5], 0);
+        let mut parts = [""; 5];
+        let mut count = 0;
         for (part, segment) in parts.iter_mut().zip(segments) {
             *part = segment;
             count += 1;

@@ -22,7 +22,8 @@ fn assert_labels(fields: &Fields) {
 
 /// The names of a whole list, which is read in pages of one row.
 fn names(member: &Member, query: Query) -> Vec<String> {
-    let (mut query, mut names) = (Query { limit: 1, ..query }, Vec::new());
+    let mut query = Query { limit: 1, ..query };
+    let mut names = Vec::new();
     loop {
         let page = member.view.browser().unwrap().list(&operator(), APPLICATIONS, &query).unwrap();
         for row in page.rows {
@@ -64,7 +65,8 @@ async fn the_filter_keeps_failing_instances_with_their_applications_and_a_search
         [("A", "1", "UP", "10.0.0.1"), ("A", "2", "DOWN", "10.0.0.2"), ("B", "1", "UP", "10.0.0.3")]
     {
         let mut instance = instance(application, id);
-        (instance["status"], instance["ipAddr"]) = (json!(status), json!(ip));
+        instance["status"] = json!(status);
+        instance["ipAddr"] = json!(ip);
         member.register(&instance).await;
     }
     let filter = member.view.browser().unwrap().collections()[0].filters.first().copied();
@@ -107,7 +109,8 @@ async fn applications_are_the_folders_of_their_instances_and_metadata_are_values
 
 #[tokio::test]
 async fn an_instance_is_taken_out_of_service_and_put_back_with_the_status_of_its_client() {
-    let (member, caller) = (Member::alone(&[]).await, operator());
+    let member = Member::alone(&[]).await;
+    let caller = operator();
     let mut registered = instance("ORDERS", "a");
     member.register(&registered).await;
     let take_out = read(&member, &caller, "ORDERS").unwrap().tables[0].rows[0].actions[0].clone();
@@ -140,7 +143,8 @@ async fn with_a_password_even_an_operator_logs_in() {
     let body = json!({"instance": instance("ORDERS", "a")}).to_string();
     assert_eq!(member.send("POST", "apps/ORDERS", &headers, body).await.status, 204);
 
-    let (browser, operator) = (member.view.browser().unwrap(), operator());
+    let browser = member.view.browser().unwrap();
+    let operator = operator();
     assert!(browser.has_login());
     for (user, password) in [("app", "se:cre"), ("App", "se:cret"), ("app:se", "cret"), ("", "")] {
         assert_eq!(browser.login(&operator, user, password).await.unwrap_err().kind, LoginNeeded, "{user}");

@@ -142,7 +142,8 @@ async fn an_idle_connection_ends_with_its_timeout() {
 async fn clients_beyond_the_kept_connections_are_served_and_told_to_close() {
     const REQUEST: &str = "GET /eureka/apps HTTP/1.1\r\nhost: h\r\n\r\n";
     for key in [("eureka.kept_connections", "8"), ("eureka.connections", "16")] {
-        let (member, mut kept) = (Member::alone(&[key]).await, Vec::new());
+        let member = Member::alone(&[key]).await;
+        let mut kept = Vec::new();
         for _ in 0..8 {
             let mut socket = connect(&member).await;
             socket.write_all(REQUEST.as_bytes()).await.unwrap();
@@ -170,7 +171,8 @@ async fn with_a_password_each_call_needs_it() {
     let member =
         Member::alone(&[("eureka.user", "app"), ("eureka.password_file", file.path().to_str().unwrap())]).await;
     let basic = |credentials: &str| format!("Basic {}", STANDARD.encode(credentials));
-    let (right, body) = (basic("app:sé:cret"), json!({"instance": instance("ORDERS", "one")}).to_string());
+    let right = basic("app:sé:cret");
+    let body = json!({"instance": instance("ORDERS", "one")}).to_string();
     let wrong = ["app:sé:cre", "app:sé:crett", "App:sé:cret", "app:", ""].map(basic);
     for header in wrong.iter().chain([&right.replace("Basic", "Bearer"), &String::new()]) {
         let answer = member.send("POST", "apps/ORDERS", &[JSON, ("authorization", header)], body.clone()).await;
@@ -220,7 +222,8 @@ async fn with_a_certificate_only_tls_is_served() {
 #[tokio::test]
 async fn a_full_quota_does_not_freeze_a_status() {
     let limits = node::Limits { quota_hard_bytes: 64 << 10, quota_soft_bytes: 32 << 10, ..node::Limits::default() };
-    let (member, mut one) = (Member::limited(limits).await, instance("ORDERS", "one"));
+    let member = Member::limited(limits).await;
+    let mut one = instance("ORDERS", "one");
     one["status"] = json!("STARTING");
     member.register(&one).await;
     let mut count = 0;
@@ -261,7 +264,8 @@ async fn probes_need_no_password_and_all_paths_lie_below_the_context_path_too() 
 
 #[tokio::test]
 async fn large_metadata_text_after_the_body_and_weights_count_as_in_eureka() {
-    let (member, mut one) = (Member::alone(&[]).await, instance("ORDERS", "one"));
+    let member = Member::alone(&[]).await;
+    let mut one = instance("ORDERS", "one");
     one["metadata"] = json!({"a": "x".repeat(10_000)});
     assert_eq!(
         member.send("POST", "apps/ORDERS", &[JSON], format!("{}}}", json!({"instance": one}))).await.status,

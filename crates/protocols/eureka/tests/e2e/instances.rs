@@ -35,7 +35,8 @@ async fn an_instance_registers_renews_and_cancels_below_each_prefix() {
     let member = Member::alone(&[]).await;
     let body = json!({"instance": instance("orders", "one")}).to_string();
     for prefix in ["/eureka", "/eureka/v2", "/eureka/"] {
-        let (app, one) = (format!("{prefix}/apps/Orders/"), format!("{prefix}/apps/orders/one"));
+        let app = format!("{prefix}/apps/Orders/");
+        let one = format!("{prefix}/apps/orders/one");
         assert_eq!(status(&member, "PUT", &one).await, 404);
         assert_eq!(member.send("POST", &app, &[("content-type", "application/json")], body.clone()).await.status, 204);
         assert_eq!(stored(&member).await["app"], "ORDERS");
@@ -102,7 +103,8 @@ async fn a_refused_renewal_has_no_body() {
 async fn a_renewal_at_each_member_extends_the_lease_also_with_a_newer_timestamp() {
     let members = Member::three(&[]).await;
     members[0].register(&one_with(&[("lastDirtyTimestamp", json!(1))])).await;
-    let (handle, scope) = (members[0].handle(), Scope::new("public", "DEFAULT_GROUP"));
+    let handle = members[0].handle();
+    let scope = Scope::new("public", "DEFAULT_GROUP");
     let Renewal::Touch(lease) = renewal(&handle.view(), &scope, "ORDERS", "one", None) else { panic!("no lease") };
     let remaining = async || handle.remaining(lease).await.unwrap().unwrap().ttl_milliseconds;
     for (place, timestamp, expected) in [(0, 1, 200), (1, 1, 200), (2, 1, 200), (0, 2, 404)] {
@@ -131,7 +133,8 @@ async fn an_older_registration_changes_nothing() {
 #[tokio::test]
 async fn an_override_outlives_a_registration_and_ends_with_its_removal() {
     let member = Member::alone(&[]).await;
-    let (one, path) = (one_with(&[("lastDirtyTimestamp", json!(1))]), format!("{ONE}/status"));
+    let one = one_with(&[("lastDirtyTimestamp", json!(1))]);
+    let path = format!("{ONE}/status");
     let out = format!("{path}?value=OUT_OF_SERVICE");
     assert_eq!([status(&member, "PUT", &out).await, status(&member, "DELETE", &path).await], [404, 404]);
     member.register(&one).await;

@@ -15,7 +15,8 @@ fn lines(list: &Value, field: &str) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let mut lines = Vec::new();
     for application in list["applications"]["application"].as_array().unwrap() {
-        let (name, instances) = (text(&application["name"]), application["instance"].as_array().unwrap());
+        let name = text(&application["name"]);
+        let instances = application["instance"].as_array().unwrap();
         assert!(!instances.is_empty(), "{name} is listed without instances");
         lines.extend(instances.iter().map(|one| format!("{name}/{} {}", text(&one["instanceId"]), text(&one[field]))));
     }
@@ -126,7 +127,8 @@ async fn a_list_waits_for_memory_and_is_whole_then() {
     let member = Member::alone(&[]).await;
     publish(&member, "a", 50).await;
     // The common part of the budget, and Eureka's reserve.
-    let (handle, limit) = (member.handle(), Limits::default().client_memory_bytes);
+    let handle = member.handle();
+    let limit = Limits::default().client_memory_bytes;
     let other = handle.memory().share(EUREKA);
     let full = (other.charge(limit / 2), handle.memory().share(EUREKA).charge(limit / 16));
     let (list, ()) = tokio::join!(member.json("apps"), async {
@@ -196,7 +198,8 @@ async fn the_version_of_the_delta_grows_with_a_change_that_keeps_the_hash() {
 
 #[tokio::test]
 async fn a_delta_that_lacks_changes_has_a_hash_that_no_client_computes() {
-    let (member, count) = (Member::alone(&[]).await, registry::eureka::RECENT_ROWS / 1000 + 1);
+    let member = Member::alone(&[]).await;
+    let count = registry::eureka::RECENT_ROWS / 1000 + 1;
     for number in 0..count {
         publish(&member, &format!("service{number}"), 1000).await;
     }
@@ -236,7 +239,8 @@ async fn an_application_and_an_instance_are_found_only_while_they_exist() {
     assert_eq!(statuses().await, [404; 5]);
     member.register(&instance("ORDERS", "a")).await;
     assert_eq!(statuses().await, [200, 200, 200, 404, 404]);
-    let (application, found) = (member.json(paths[0]).await, member.json(paths[1]).await);
+    let application = member.json(paths[0]).await;
+    let found = member.json(paths[1]).await;
     assert_eq!(found["instance"]["instanceId"], "a");
     assert_eq!(application, json!({"application": {"name": "ORDERS", "instance": [found["instance"]]}}));
     assert_eq!(member.json(paths[2]).await, found);

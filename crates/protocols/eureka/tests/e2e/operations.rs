@@ -17,7 +17,8 @@ fn assert_metrics(member: &Member, lines: &[&str]) {
 
 /// The names of all resources of a kind, read in pages of one item. `why` must know each of them.
 fn names(member: &Member, kind: &str) -> Vec<String> {
-    let (mut start, mut names) = (Some(Vec::new()), Vec::new());
+    let mut start = Some(Vec::new());
+    let mut names = Vec::new();
     while let Some(cursor) = start {
         let mut page = Page::new(cursor, 1);
         member.view.resources(kind, &mut page);
@@ -80,7 +81,8 @@ async fn why_knows_a_cancelled_instance_in_any_namespace() {
 /// The manual moves a registry in this way.
 #[tokio::test]
 async fn an_instance_of_a_list_registers_at_another_cluster_with_its_override() {
-    let (old, new) = (Member::alone(&[]).await, Member::alone(&[]).await);
+    let old = Member::alone(&[]).await;
+    let new = Member::alone(&[]).await;
     old.register(&instance("ORDERS", "a")).await;
     assert_eq!(old.call("PUT", "apps/ORDERS/a/status?value=OUT_OF_SERVICE").await.status, 200);
     let list = old.json("apps").await;

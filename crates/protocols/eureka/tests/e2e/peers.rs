@@ -71,7 +71,8 @@ async fn answer(State(server): State<Server>, uri: Uri, body: Bytes) -> (StatusC
 impl Server {
     /// A stand-in, and a member that replicates with it.
     async fn with_member(keys: &[(&str, &str)]) -> (Server, Member) {
-        let (server, listener) = (Server::default(), tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let server = Server::default();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/old/eureka/", listener.local_addr().unwrap());
         tokio::spawn(
             axum::serve(listener, axum::Router::new().fallback(answer).with_state(server.clone())).into_future(),
@@ -257,7 +258,8 @@ async fn the_late_cancellation_of_a_restarted_client_removes_its_successor_on_ne
 #[tokio::test]
 async fn the_leader_copies_living_instances_and_the_status_names_their_applications_until_they_move() {
     let (old, member) = Server::with_member(&[("eureka.metadata_bytes", "1KiB")]).await;
-    let (mut dead, mut large) = (version("dead", 1), version("large", 1));
+    let mut dead = version("dead", 1);
+    let mut large = version("large", 1);
     dead["leaseInfo"]["lastRenewalTimestamp"] = json!(1);
     large["metadata"] = json!({"a": "x".repeat(2000)});
     old.with(|old| old.listed = vec![version("a", 5), dead, large]);
@@ -402,8 +404,10 @@ async fn a_broken_link_shows_in_the_status_and_loses_no_call() {
 #[tokio::test]
 async fn two_clusters_replicate_with_a_password_and_client_certificates_and_a_loop_shows() {
     let authority = Authority::default();
-    let ([certificate, key], trusted) = (authority.sign("server", "localhost", None), authority.file("authority.pem"));
-    let (password, credentials) = (authority.file("password"), authority.file("credentials"));
+    let [certificate, key] = authority.sign("server", "localhost", None);
+    let trusted = authority.file("authority.pem");
+    let password = authority.file("password");
+    let credentials = authority.file("credentials");
     std::fs::write(&password, "se:cret").unwrap();
     std::fs::write(&credentials, "app:se:cret\n").unwrap();
     let keys = [
@@ -426,7 +430,8 @@ async fn two_clusters_replicate_with_a_password_and_client_certificates_and_a_lo
     clusters[0].plans[0].set_keys(&[&keys[..], &[("eureka.peers", &urls[1])]].concat());
     clusters[1].plans[0].set_keys(&[&keys[..], &[("eureka.peers", &urls.join(","))]].concat());
     let [one, other] = clusters;
-    let (one, other) = (Member::new(one.start_one().await), Member::new(other.start_one().await));
+    let one = Member::new(one.start_one().await);
+    let other = Member::new(other.start_one().await);
 
     let header = format!("Basic {}", STANDARD.encode("app:se:cret"));
     let call = async |member: &Member, method: &str, path: &str, body: String| {

@@ -60,7 +60,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_different_members_count_together_and_hear_of_changes() {
     let [one, two, three] = cluster(3, &[]).start_array().await;
-    let (mut adder, mut watcher) = (Client::of(&one).await, Client::of(&two).await);
+    let mut adder = Client::of(&one).await;
+    let mut watcher = Client::of(&two).await;
     assert_eq!(watcher.ask("watch apples").await, "watching apples");
     let held = || two.handle().memory().uses()[&FRONT_END.default_protocol().id()].bytes;
     let before = held();
@@ -106,7 +107,8 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
     let member = cluster(1, &[]).start_one().await;
-    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.address(WATCH_PORT)).await);
+    let mut client = Client::of(&member).await;
+    let mut watcher = Client::at(&member.address(WATCH_PORT)).await;
     assert_eq!(watcher.ask("watch apples").await, "watching apples");
     assert_eq!(client.insist("add apples 3").await, "3");
     assert!(client.ask("renew apples").await.starts_with("error: counter apples has no TTL"));
@@ -126,16 +128,19 @@ async fn a_counter_expires_with_its_lease_and_why_tells_the_cause() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_view_shows_counters_and_the_clients_of_both_ports() {
     let member = cluster(1, &[("counter.connections", "2")]).start_one().await;
-    let (mut client, mut watcher) = (Client::of(&member).await, Client::at(&member.address(WATCH_PORT)).await);
+    let mut client = Client::of(&member).await;
+    let mut watcher = Client::at(&member.address(WATCH_PORT)).await;
     assert_eq!(client.insist("add apples 3").await, "3");
     assert!(watcher.ask("add apples 1").await.starts_with("error: this port is read-only"));
     assert!(watcher.ask("info").await.ends_with("on port watch"));
 
-    let (summary, mut metrics) = (member.view().summary(), MetricsPage::default());
+    let summary = member.view().summary();
+    let mut metrics = MetricsPage::default();
     assert_eq!((summary.value("counters"), summary.count("connection_limit")), (Some(&Value::Unsigned(1)), 1));
     member.view().metrics(&mut metrics);
     assert!(metrics.into_text().contains("\ncounter_counters 1\n"));
-    let (mut counters, mut clients) = (Page::new(Vec::new(), 10), Page::new(Vec::new(), 10));
+    let mut counters = Page::new(Vec::new(), 10);
+    let mut clients = Page::new(Vec::new(), 10);
     member.view().resources("counters", &mut counters);
     member.view().clients(&mut clients);
     assert_eq!((counters.items().len(), clients.items().len()), (1, 2));
@@ -152,7 +157,9 @@ fn caller(is_operator: bool) -> Caller {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_browser_lists_counters_and_its_action_reaches_watchers() {
     let member = cluster(1, &[]).start_one().await;
-    let (mut client, browser, caller) = (Client::of(&member).await, member.view().browser().unwrap(), caller(false));
+    let mut client = Client::of(&member).await;
+    let browser = member.view().browser().unwrap();
+    let caller = caller(false);
     assert_eq!(client.insist("add apples 3").await, "3");
     assert_eq!(client.ask(&format!("add pears {}", i64::MAX)).await, i64::MAX.to_string());
     assert_eq!(client.ask("watch apples").await, "watching apples");
@@ -177,7 +184,8 @@ async fn only_operators_browse_if_the_port_demands_certificates() {
         ("counter.tls_key", "server.key"),
         ("counter.tls_client_authorities", "server.pem"),
     ];
-    let (cluster, key) = (cluster(1, &keys), rcgen::KeyPair::generate().unwrap());
+    let cluster = cluster(1, &keys);
+    let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
     std::fs::write(cluster.plans[0].folder().join("server.pem"), certificate.pem()).unwrap();
     std::fs::write(cluster.plans[0].folder().join("server.key"), key.serialize_pem()).unwrap();
@@ -191,7 +199,8 @@ async fn only_operators_browse_if_the_port_demands_certificates() {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_keys_turn_tls_on() {
     let keys = [("counter.tls_certificate", "server.pem"), ("counter.tls_key", "server.key")];
-    let (cluster, key) = (cluster(1, &keys), rcgen::KeyPair::generate().unwrap());
+    let cluster = cluster(1, &keys);
+    let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
     std::fs::write(cluster.plans[0].folder().join("server.pem"), certificate.pem()).unwrap();
     std::fs::write(cluster.plans[0].folder().join("server.key"), key.serialize_pem()).unwrap();

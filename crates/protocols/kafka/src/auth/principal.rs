@@ -33,7 +33,8 @@ impl PrincipalRules {
     /// A sentence that names the key.
     pub(crate) fn parse(text: Option<&str>) -> Result<PrincipalRules, String> {
         let form = Regex::new(RULE).expect("the pattern is valid");
-        let (mut rest, mut rules) = (text.unwrap_or("DEFAULT"), Vec::new());
+        let mut rest = text.unwrap_or("DEFAULT");
+        let mut rules = Vec::new();
         while !rest.is_empty() {
             let invalid = |cause: &str| format!("kafka.tls_principal_rules is invalid at {rest:?}: {cause}");
             let parts = form.captures(rest).ok_or_else(|| invalid("use DEFAULT or RULE:pattern/replacement/[LU]"))?;
@@ -105,7 +106,9 @@ fn pieces(replacement: &str, pattern: &Regex) -> Result<Vec<Piece>, String> {
 
 /// Unlike `Regex::replace_all`, Java also replaces an empty match right behind another match. Brokers must get the same user.
 fn replace_all(pattern: &Regex, text: &str, replacement: &[Piece]) -> String {
-    let (mut replaced, mut copied, mut from) = (String::new(), 0, Some(0));
+    let mut replaced = String::new();
+    let mut copied = 0;
+    let mut from = Some(0);
     while let Some(groups) = from.and_then(|from| pattern.captures_at(text, from)) {
         let found = groups.get(0).expect("group 0 is the match");
         replaced += &text[copied..found.start()];

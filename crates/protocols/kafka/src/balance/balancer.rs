@@ -99,8 +99,8 @@ impl Balancer {
         // A new broker is recorded before its first replica, which hides that it is new.
         let command = self.undrain().or_else(|| self.advance(false)).or_else(|| self.steps(tables, now));
         let progress = self.model.planner.progress();
-        (outlook.planned_moves, outlook.planned_leader_changes) =
-            (progress.copies_planned, progress.hand_overs_planned);
+        outlook.planned_moves = progress.copies_planned;
+        outlook.planned_leader_changes = progress.hand_overs_planned;
         let awaits_sizes = self.model.awaits_sizes(sizes);
         outlook.notes.extend(awaits_sizes.then(|| AWAITS_SIZES.to_owned()));
         let expects_size = self.model.expects_size() && (self.model.balances() || self.is_draining());
@@ -235,7 +235,8 @@ impl Balancer {
         let Model { balance, brokers, absent_since, .. } = &self.model;
         let timeout = balance.settings.heal_delay.min(FENCED_TARGET_TIMEOUT);
         let cancelled = tables.moves().into_iter().filter_map(|moving| {
-            let (key, to) = ((moving.topic_id, moving.partition), moving.to);
+            let key = (moving.topic_id, moving.partition);
+            let to = moving.to;
             let partition = tables.partition(key.0, key.1).filter(|partition| moving.is_under_way(partition))?;
             let target = brokers.get(&to)?;
             let absence = absent_since.get(&to).map(|since| Duration::from_millis(now.saturating_sub(*since)));

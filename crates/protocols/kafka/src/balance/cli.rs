@@ -186,7 +186,8 @@ impl Controller {
             let controller = Controller { members: Arc::clone(&members), name };
             requests.spawn(async move { (controller.request::<Status>(STATUS_PATH, None).await, controller) });
         }
-        let (mut other, mut errors): (Option<(Controller, Status)>, _) = (None, Vec::new());
+        let mut other: Option<(Controller, Status)> = None;
+        let mut errors = Vec::new();
         loop {
             let patience = if other.is_some() { CONTROLLER_TIMEOUT } else { Duration::MAX };
             let Ok(Some(answered)) = timeout(patience, requests.join_next()).await else { break };
@@ -225,7 +226,8 @@ impl Controller {
         mut status: Status,
         is_done: impl Fn(&Status) -> Result<bool, String>,
     ) -> Result<Status, CommandError> {
-        let (mut told, mut answered) = (Vec::new(), Instant::now());
+        let mut told = Vec::new();
+        let mut answered = Instant::now();
         // Another member may have a state from before the order.
         while !(status.is_active_controller && is_done(&status).map_err(CommandError::Remote)?) {
             let lines: Vec<String> =

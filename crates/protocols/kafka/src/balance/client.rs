@@ -60,7 +60,8 @@ impl BrokerClient {
     pub(crate) fn read(settings: &BrokerClientSettings, base: &Path) -> Result<Option<BrokerClient>, String> {
         let Some(listener) = settings.listener.clone() else { return Ok(None) };
         let path = |file: &Option<String>| file.as_ref().map(|file| base.join(file));
-        let (certificate, key) = (path(&settings.tls_certificate), path(&settings.tls_key));
+        let certificate = path(&settings.tls_certificate);
+        let key = path(&settings.tls_key);
         let identity = certificate.as_deref().zip(key.as_deref());
         let tls = path(&settings.tls_authorities).map(|authorities| Connector::new(&authorities, identity));
         let tls = tls.transpose().map_err(|error| format!("kafka.broker_tls_*: {error}"))?;

@@ -70,7 +70,9 @@ async fn record_full_brokers(shared: &Shared) {
 /// Returns when the balancer is no longer needed.
 async fn balance(shared: &Shared) -> Result<(), String> {
     let worker = Worker::start()?;
-    let (mut refusals, mut last_error, mut has_submitted) = (Vec::new(), String::new(), false);
+    let mut refusals = Vec::new();
+    let mut last_error = String::new();
+    let mut has_submitted = false;
     loop {
         // After a command with an unknown outcome, only a barrier tells whether it took effect.
         let view = if has_submitted { shared.member.barrier().await.ok() } else { Some(shared.member.view()) };
@@ -81,7 +83,8 @@ async fn balance(shared: &Shared) -> Result<(), String> {
         if !is_needed(Tables(&view)) {
             return Ok(());
         }
-        let (observed, started) = (shared.balance.observed(), Instant::now());
+        let observed = shared.balance.observed();
+        let started = Instant::now();
         let refused: Vec<(PartitionStep, String)> = std::mem::take(&mut refusals);
         let round = worker.call(move |balancer| {
             let now = observed.now_milliseconds;
@@ -100,7 +103,8 @@ async fn balance(shared: &Shared) -> Result<(), String> {
                         warn!("cannot move Kafka's partitions: {error}");
                     }
                     outlook.notes.push(format!("The balancer's last command has failed: {error}."));
-                    (last_error, pause) = (error, IDLE_PAUSE);
+                    last_error = error;
+                    pause = IDLE_PAUSE;
                 }
             }
         }

@@ -129,7 +129,8 @@ fn describe(model: &Model, run: &DryRun, has_sizes: bool) -> Plan {
     brokers.sort_by_key(|change| change.broker);
     let planned = |&Move { shard, from, to, bytes, cause }: &Move| {
         let step = Step { shard, action: Action::Add { node: to, replaces: from }, cause };
-        let (partition, cause) = (model.partition_name(shard), model.planner.cause_text(&step));
+        let partition = model.partition_name(shard);
+        let cause = model.planner.cause_text(&step);
         Some(PlannedMove { partition, from: model.broker_of(from?), to: model.broker_of(to), bytes, cause })
     };
     Plan {

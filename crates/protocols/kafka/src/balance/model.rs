@@ -101,7 +101,8 @@ impl Model {
         if has_changed {
             self.exclusions.clear();
         }
-        (self.balance, self.now_milliseconds) = (balance, now_milliseconds);
+        self.balance = balance;
+        self.now_milliseconds = now_milliseconds;
         let mut records: BTreeMap<_, _> = self.brokers.keys().map(|&id| (id, None)).collect();
         records.extend(registered.into_iter().map(|record| (record.broker_id, Some(record))));
         for (id, record) in records {
@@ -175,7 +176,8 @@ impl Model {
     /// The bytes that a copy of unknown size counts with: those of the largest partition of its topic.
     /// A guess must not stop a repair, so it is at most the room of the best broker in each rack that has room.
     fn estimate(&self, name: &str, partition: &PartitionRecord, sizes: &Sizes) -> Option<u64> {
-        let (largest, settings) = (sizes.largest_partition(name)?, &self.balance.settings);
+        let largest = sizes.largest_partition(name)?;
+        let settings = &self.balance.settings;
         let mark = settings.disk_low_percent.min(settings.disk_high_percent);
         let mut rooms: BTreeMap<Option<&str>, u64> = BTreeMap::new();
         for (&id, broker) in &self.brokers {
@@ -333,7 +335,8 @@ impl Model {
     /// Invariant: each byte of a copy counts for its disk, as incoming, as uncounted, or in the broker's answer.
     fn uncounted_copies(&self, name: &str, partition: &PartitionRecord, bytes: u64, sizes: &Sizes) -> Vec<Uncounted> {
         let copies = partition.replicas.iter().filter_map(|&id| {
-            let (broker, is_finished) = (&self.brokers[&id], partition.isr.contains(&id));
+            let broker = &self.brokers[&id];
+            let is_finished = partition.isr.contains(&id);
             // The engine counts the new replicas of a move.
             let is_incoming = !is_finished && !partition.removing_replicas.is_empty();
             if is_incoming

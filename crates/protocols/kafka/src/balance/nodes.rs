@@ -71,7 +71,8 @@ impl Model {
             };
             if self.is_former(id) {
                 // No delay runs for it, and no advice names its rack.
-                (node.state, node.zone) = (NodeState::Absent { since_milliseconds: 0 }, String::new());
+                node.state = NodeState::Absent { since_milliseconds: 0 };
+                node.zone = String::new();
             }
             node
         };
@@ -141,7 +142,8 @@ impl Model {
 
     /// Why healing must wait: the loss of many brokers is more likely a fault of the network, and the rest could not take their data.
     pub(super) fn healing_obstacle(&self) -> Option<String> {
-        let (fenced, all) = (self.staying().filter(|record| record.fenced).count(), self.staying().count());
+        let fenced = self.staying().filter(|record| record.fenced).count();
+        let all = self.staying().count();
         (fenced * 3 > all).then(|| format!("{fenced} of {all} brokers are fenced, which is more than a third"))
     }
 

@@ -33,17 +33,20 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
         return;
     }
     // The brokers of this round with their epochs.
-    let (mut asked, mut round) = (BTreeSet::new(), Instant::now());
+    let mut asked = BTreeSet::new();
+    let mut round = Instant::now();
     loop {
         if round.elapsed() >= ROUND_INTERVAL {
-            (asked, round) = (BTreeSet::new(), Instant::now());
+            asked = BTreeSet::new();
+            round = Instant::now();
         }
         let mut due = Tables(&shared.member.view()).brokers();
         due.retain(|broker| !broker.fenced && asked.insert((broker.broker_id, broker.broker_epoch)));
         if !due.is_empty() {
             let outcomes = ask_all(shared, due).await;
             // Sizes may be large, and this task also fences brokers. So other threads build the new ones and free the old ones.
-            let (merging, old) = (Arc::clone(shared), shared.balance.observed());
+            let merging = Arc::clone(shared);
+            let old = shared.balance.observed();
             if let Ok(sizes) = spawn_blocking(move || merge(&merging, outcomes)).await {
                 shared.balance.publish_sizes(sizes);
             }
@@ -55,12 +58,16 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
 
 async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BTreeMap<i32, Result<LogDirs, String>> {
     let Some(client) = &shared.balance.client else { return BTreeMap::new() };
-    let (permits, mut requests) = (Arc::new(Semaphore::new(PARALLEL_REQUESTS)), JoinSet::new());
+    let permits = Arc::new(Semaphore::new(PARALLEL_REQUESTS));
+    let mut requests = JoinSet::new();
     for broker in brokers {
-        let (shared, client, permits) = (Arc::clone(shared), Arc::clone(client), Arc::clone(&permits));
+        let shared = Arc::clone(shared);
+        let client = Arc::clone(client);
+        let permits = Arc::clone(&permits);
         requests.spawn(async move {
             let _permit = permits.acquire().await;
-            let (id, before) = (broker.broker_id, shared.member.view());
+            let id = broker.broker_id;
+            let before = shared.member.view();
             let outcome = match timeout(ANSWER_TIMEOUT, client.describe_log_dirs(&broker)).await {
                 Ok(Ok(response)) => {
                     let now = shared.balance.now_milliseconds();

@@ -54,7 +54,8 @@ async fn status(State(shared): State<Arc<Shared>>) -> Answer<Status> {
     let current = timeout(BARRIER_TIMEOUT, shared.member.barrier()).await.ok().and_then(Result::ok);
     let is_current = current.is_some();
     let view = current.unwrap_or_else(|| shared.member.view());
-    let (observed, is_active) = (shared.balance.observed(), is_current && shared.is_active());
+    let observed = shared.balance.observed();
+    let is_active = is_current && shared.is_active();
     let mut status =
         scan(&shared.balance.scans, move || super::status::status(Tables(&view), &observed, is_active)).await?;
     if !is_current {

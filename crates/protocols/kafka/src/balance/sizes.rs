@@ -170,7 +170,8 @@ impl Sizes {
 
     /// All volumes as one, for a dry run. The broker fills its directories in turn, so each takes as much as the one that limits.
     pub(super) fn joint_disk(&self, broker: i32, low_percent: u8) -> Option<Disk> {
-        let (disk, count) = (self.disk(broker, low_percent)?, self.volumes(broker).count() as u64);
+        let disk = self.disk(broker, low_percent)?;
+        let count = self.volumes(broker).count() as u64;
         Some(Disk {
             total_bytes: disk.total_bytes.saturating_mul(count),
             free_bytes: disk.free_bytes.saturating_mul(count),

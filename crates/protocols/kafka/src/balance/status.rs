@@ -94,7 +94,8 @@ fn describe(moving: Move, sizes: &Sizes) -> MoveStatus {
 
 /// The fields that need all partitions: brokers, reassignments and waiting partitions.
 fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
-    let (balance, sizes) = (tables.balance(), &observed.sizes);
+    let balance = tables.balance();
+    let sizes = &observed.sizes;
     let unregistered = |broker: i32| BrokerStatus {
         broker,
         state: "not registered".to_owned(),
@@ -105,11 +106,13 @@ fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
         ..BrokerStatus::default()
     };
     let registered = tables.brokers().into_iter().map(|record| {
-        let (id, state) = (record.broker_id, broker_state(&record).to_owned());
+        let id = record.broker_id;
+        let state = broker_state(&record).to_owned();
         (id, BrokerStatus { state, rack: record.rack, ..unregistered(id) })
     });
     let mut brokers: BTreeMap<i32, BrokerStatus> = registered.collect();
-    let (mut explainer, mut status) = (Explainer::new(tables, observed), Status::default());
+    let mut explainer = Explainer::new(tables, observed);
+    let mut status = Status::default();
     for (name, topic) in tables.topics_from(&[]) {
         for partition in tables.partitions_from(topic, 0) {
             for (place, &id) in partition.replicas.iter().enumerate() {
@@ -123,7 +126,8 @@ fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
             if is_reassigning(&partition) && tables.move_of(&partition).is_none() {
                 status.reassignment_count += 1;
                 if status.reassignments.len() < REASSIGNMENTS_LISTED {
-                    let (adding, removing) = (partition.adding_replicas, partition.removing_replicas);
+                    let adding = partition.adding_replicas;
+                    let removing = partition.removing_replicas;
                     status.reassignments.push(Reassignment {
                         partition: format!("{name}-{}", partition.partition_id),
                         adding,
@@ -137,7 +141,8 @@ fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
 }
 
 pub(super) fn note_on_racks(without_rack: &BTreeSet<i32>) -> Option<String> {
-    let (first, count) = (without_rack.first()?, without_rack.len());
+    let first = without_rack.first()?;
+    let count = without_rack.len();
     let others = if count > 1 {
         format!(" So it is with {}.", counted(count as u64 - 1, "other broker"))
     } else {

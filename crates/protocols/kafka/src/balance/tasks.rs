@@ -86,7 +86,8 @@ pub(crate) fn preview(shared: &Shared, request: &TaskRequest) -> BrowseResult<Pr
     let (broker, drains) = order(Tables(&view), request)?;
     let turn = Arc::clone(&shared.balance.dry_runs).try_acquire_owned();
     let _turn = turn.map_err(|_| unavailable(format!("too many dry runs (limit {PARALLEL_SCANS}): retry")))?;
-    let (mut observed, (result, received)) = (shared.balance.observed(), mpsc::sync_channel(1));
+    let mut observed = shared.balance.observed();
+    let (result, received) = mpsc::sync_channel(1);
     let lacks_sizes = shared.settings.broker_client.listener.is_some() && !shared.is_active();
     if lacks_sizes {
         // Otherwise the plan would wait for sizes that never come to this member, and show no move.
@@ -104,10 +105,8 @@ fn describe(tables: Tables<'_>, observed: &Observed, broker: i32, drains: bool) 
     let mut balance = tables.balance();
     let mut preview = Preview { token: token(tables), ..Preview::default() };
     if balance.is_draining(broker) == drains {
-        let (draining, not_draining) = (
-            Text::new("The broker is draining already.", "该 Broker 已在排空。"),
-            Text::new("The broker is not draining.", "该 Broker 未在排空。"),
-        );
+        let draining = Text::new("The broker is draining already.", "该 Broker 已在排空。");
+        let not_draining = Text::new("The broker is not draining.", "该 Broker 未在排空。");
         return Preview { refusal: Some((if drains { draining } else { not_draining }).into()), ..preview };
     }
     balance.draining.retain(|other| *other != broker);
@@ -125,7 +124,8 @@ fn describe(tables: Tables<'_>, observed: &Observed, broker: i32, drains: bool) 
         Ok(plan) => plan,
         Err(reason) => return Preview { refusal: Some(Sentence::name(&reason)), ..preview },
     };
-    let (moves, leaders) = (plan.move_count, plan.leader_changes);
+    let moves = plan.move_count;
+    let leaders = plan.leader_changes;
     preview.notices.push(Notice::plain(Sentence::new(
         format!("Replicas that will move: {moves}. Further changes of a leader: {leaders}."),
         format!("将迁移的副本：{moves} 个。另有 Leader 切换：{leaders} 次。"),

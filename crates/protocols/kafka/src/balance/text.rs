@@ -43,7 +43,8 @@ pub(super) fn progress(status: &Status) -> String {
     if !status.is_active_controller {
         return under_way;
     }
-    let (moves, leaders) = (status.planned_moves, status.planned_leader_changes);
+    let moves = status.planned_moves;
+    let leaders = status.planned_leader_changes;
     format!("{under_way} Planned: {} and {}.", counted(moves, "move"), counted(leaders, "leader change"))
 }
 
@@ -180,7 +181,8 @@ mod tests {
         };
         let draining =
             BrokerStatus { is_draining: true, bytes: Some(3 << 29), disk_used_percent: Some(7), ..broker(1, "a") };
-        let (partition, cause) = ("orders-7".to_owned(), "broker 1 is draining".to_owned());
+        let partition = "orders-7".to_owned();
+        let cause = "broker 1 is draining".to_owned();
         let shown = Status {
             settings: [("heal".to_owned(), "off".to_owned())].into(),
             is_active_controller: true,

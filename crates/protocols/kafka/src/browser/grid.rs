@@ -134,7 +134,8 @@ impl Cluster<'_> {
     }
 
     fn moves(&self, partition: &PartitionRecord) -> Vec<GridMove> {
-        let (sources, targets) = (&partition.removing_replicas, &partition.adding_replicas);
+        let sources = &partition.removing_replicas;
+        let targets = &partition.adding_replicas;
         let copy = |at: usize| GridMove {
             from: sources.get(at).map(i32::to_string),
             to: targets.get(at).map(i32::to_string),

@@ -101,7 +101,9 @@ struct Lister<'a, 's> {
 
 impl Lister<'_, '_> {
     fn topics(&mut self) -> ControlFlow<()> {
-        let (tables, rights, prefix) = (self.tables, self.rights, self.scan.prefix().to_vec());
+        let tables = self.tables;
+        let rights = self.rights;
+        let prefix = self.scan.prefix().to_vec();
         let is_searched = self.query.searches_values();
         self.each_topic(&prefix, |lister, name, id| {
             let (settings, work) = Work::of(|| is_searched.then(|| settings_text(tables, rights, name)).flatten());
@@ -147,7 +149,8 @@ impl Lister<'_, '_> {
         prefix: &[u8],
         mut visit: impl FnMut(&mut Self, &str, Uuid) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let (rights, (first, _)) = (self.rights, split_cursor(&self.query.start));
+        let rights = self.rights;
+        let (first, _) = split_cursor(&self.query.start);
         let topics = self.tables.topics_from(prefix.max(first));
         for (name, id) in topics.take_while(|(name, _)| name.as_bytes().starts_with(prefix)) {
             // The check is charged afterwards, so each page gets past its first topic.

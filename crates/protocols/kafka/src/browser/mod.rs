@@ -50,7 +50,9 @@ impl Browser for KafkaBrowser {
     }
 
     fn login<'a>(&'a self, _: &'a Caller, user: &'a str, password: &'a str) -> BoxFuture<'a, BrowseResult<Login>> {
-        let (shared, user, password) = (Arc::clone(&self.0), user.to_owned(), password.to_owned());
+        let shared = Arc::clone(&self.0);
+        let user = user.to_owned();
+        let password = password.to_owned();
         Box::pin(async move {
             let checked = tokio::task::spawn_blocking(move || login::log_in(&shared, user, &password));
             checked.await.map_err(|error| BrowseError::new(BrowseErrorKind::Unavailable, error))?
@@ -78,7 +80,8 @@ impl Browser for KafkaBrowser {
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
         let view = readable_state(&self.0.member)?;
         let rights = login::rights(&self.0, Tables(&view), caller)?;
-        let (tables, observed) = (Tables(&view), || self.0.balance.observed());
+        let tables = Tables(&view);
+        let observed = || self.0.balance.observed();
         let entry = entries::read(tables, &rights, collection, name)?;
         let grid = match collection {
             TOPICS => grid::of_topic(tables, &rights, &String::from_utf8_lossy(name), &observed()),

@@ -52,7 +52,8 @@ impl Contacts {
     pub(crate) fn take_over(&mut self, now: Instant) {
         self.took_over_at = Some(now);
         let fetches = self.brokers.iter().filter_map(|(&broker, contact)| Some((broker, contact.last_fetch?)));
-        (self.searches, self.resigned_at) = (fetches.collect(), None);
+        self.searches = fetches.collect();
+        self.resigned_at = None;
     }
 
     /// This member is no longer the active controller.
@@ -83,7 +84,8 @@ impl Contacts {
     /// Notes a heartbeat of a broker that has applied the record at `offset`.
     pub(crate) fn heartbeat(&mut self, tables: Tables<'_>, broker: i32, offset: i64, now: Instant) {
         let Some(contact) = self.entry(tables, broker) else { return };
-        (contact.has_reported, contact.last_heartbeat) = (true, Some(now));
+        contact.has_reported = true;
+        contact.last_heartbeat = Some(now);
         let since = contact.waiting.filter(|(before, _)| *before == offset).map_or(now, |(_, since)| since);
         let has_work = tables.quorum().is_some_and(|quorum| offset < quorum.end_offset - 1);
         contact.waiting = has_work.then_some((offset, since));
@@ -139,7 +141,8 @@ impl Contacts {
     fn entry(&mut self, tables: Tables<'_>, broker: i32) -> Option<&mut Contact> {
         let epoch = tables.quorum()?.epoch;
         if epoch != self.epoch {
-            (self.epoch, self.brokers) = (epoch, BTreeMap::new());
+            self.epoch = epoch;
+            self.brokers = BTreeMap::new();
         }
         if !self.brokers.contains_key(&broker) {
             tables.broker(broker)?;

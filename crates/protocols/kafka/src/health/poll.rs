@@ -34,16 +34,19 @@ pub(crate) async fn check_replicas(shared: &Arc<Shared>) {
         return;
     }
     shared.findings.send_replace(Findings::default());
-    let (mut check, mut connections) = (ReplicaCheck::default(), BTreeMap::new());
+    let mut check = ReplicaCheck::default();
+    let mut connections = BTreeMap::new();
     let mut rounds = interval(period);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         rounds.tick().await;
-        let (view, mut requests) = (shared.member.view(), JoinSet::new());
+        let view = shared.member.view();
+        let mut requests = JoinSet::new();
         let tables = Tables(&view);
         let partitions = check.begin_round(tables);
         for broker in tables.brokers() {
-            let (id, request) = (broker.broker_id, request(tables, &partitions, broker.broker_id));
+            let id = broker.broker_id;
+            let request = request(tables, &partitions, broker.broker_id);
             let connection = connections.remove(&id);
             let is_needed = !request.topics.is_empty() || connection.is_some() || check.has_failed(id);
             if is_needed && !broker.fenced && check.is_due(id) {
@@ -98,7 +101,8 @@ async fn ask(
         None => connect(&shared, &broker).await?,
     };
     let response = exchange(&mut connection, &request, LIST_OFFSETS_VERSION).await?;
-    let (view, mut offsets) = (shared.member.view(), BTreeMap::new());
+    let view = shared.member.view();
+    let mut offsets = BTreeMap::new();
     for topic in response.topics {
         let Some(id) = Tables(&view).topic_id(&topic.name) else { continue };
         for partition in topic.partitions {

@@ -77,7 +77,9 @@ fn copy_rows(state: &State, mut import: Import) -> Result<ImportedRows, ImportEr
     for table in &SPECS {
         let mut rows = state.prefix(table.id, &[]);
         while let Some((key, row)) = rows.next() {
-            let (created, modified, version) = (row.created(), row.modified(), row.version());
+            let created = row.created();
+            let modified = row.modified();
+            let version = row.version();
             import.put(
                 table.id,
                 key,
@@ -104,7 +106,8 @@ fn read(wanted: &ImportArguments, now: SystemTime) -> Result<Metadata, String> {
     let mut lines = completeness::check(newest, &replicas, wanted.allow_incomplete, now)?;
     let mut state = newest.state.clone();
     lines.extend(adapt::adapt(&mut state)?);
-    let (epoch, end_offset) = (newest.epoch, newest.end_offset);
+    let epoch = newest.epoch;
+    let end_offset = newest.end_offset;
     let quorum = Quorum { cluster_id, epoch, start_offset: end_offset, end_offset, ..Quorum::default() };
     let mut transaction = state.begin(0);
     transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);

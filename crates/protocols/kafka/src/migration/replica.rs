@@ -67,7 +67,8 @@ impl<'f> Replica<'f> {
             replica.read_segment(*start, file)?;
         }
         if let Some((reached, file)) = folder.reached.as_ref().filter(|(reached, _)| *reached > replica.end_offset) {
-            let (end, file) = (replica.end_offset, file.display());
+            let end = replica.end_offset;
+            let file = file.display();
             replica.cut = Some(format!("the log ends at offset {end}, but {file} shows that it had reached {reached}"));
         }
         // Each node that has run has a segment, even if it is empty. An export has none, and knows no election.
@@ -93,7 +94,8 @@ impl<'f> Replica<'f> {
     }
 
     fn read_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), String> {
-        let (mut next, mut has_footer) = (0, false);
+        let mut next = 0;
+        let mut has_footer = false;
         let is_cut = batches::for_each(&snapshot.file, |batch| {
             next = end_of(&batch, next)?;
             // Kafka's own snapshots have the time at which they were written.
@@ -105,7 +107,8 @@ impl<'f> Replica<'f> {
         if is_cut || !has_footer {
             return Err(format!("{}: the end of the snapshot is missing. Copy it again", snapshot.file.display()));
         }
-        (self.end_offset, self.epoch) = (snapshot.end_offset, snapshot.epoch);
+        self.end_offset = snapshot.end_offset;
+        self.epoch = snapshot.epoch;
         Ok(())
     }
 
@@ -130,7 +133,8 @@ impl<'f> Replica<'f> {
                     self.epoch
                 ));
             }
-            (self.end_offset, self.epoch) = (next, batch.epoch);
+            self.end_offset = next;
+            self.epoch = batch.epoch;
             self.apply(&batch)
         })?;
         self.cut = is_cut.then(|| format!("{} ends within the batch at offset {next}", file.display()));

@@ -47,7 +47,8 @@ impl Log {
     }
 
     fn elect(mut self, leader: i32, voters: &[i32]) -> Log {
-        (self.epoch, self.leader) = (self.epoch + 1, leader);
+        self.epoch += 1;
+        self.leader = leader;
         let voters = voters.iter().map(|id| ChangeVoter::default().with_voter_id(*id)).collect();
         let change = LeaderChangeMessage::default().with_leader_id(leader.into()).with_voters(voters);
         self.append(true, control(2, &change))
@@ -64,7 +65,8 @@ impl Log {
     }
 
     fn append(mut self, is_control: bool, record: BatchRecord) -> Log {
-        let (base_offset, epoch) = (self.batches.len().try_into().unwrap(), self.epoch);
+        let base_offset = self.batches.len().try_into().unwrap();
+        let epoch = self.epoch;
         self.batches.push(encode_batch(&Batch { base_offset, epoch, timestamp: 0, is_control, records: vec![record] }));
         self
     }
@@ -181,7 +183,8 @@ fn wrong_folders_and_controllers_are_refused() {
     assert!(import_from(folder.path()).is_err_and(|error| error.contains("this is no metadata log")));
     assert!(controller("3000@host:9093", "C").is_err() && controller("host:9093:x", "C").is_err());
     let log = Log::new(&[1, 2, 3]);
-    let (one, other) = (log.at(1), log.at(2));
+    let one = log.at(1);
+    let other = log.at(2);
     other.write("../meta.properties", "node.id=2\ncluster.id=another\n");
     assert_refused(&[&one, &other], "belongs to cluster another");
     assert!(import_from(&other.folder()).is_err_and(|error| error.contains("--cluster-id names cluster cluster")));
@@ -198,7 +201,8 @@ fn the_newest_log_of_a_majority_is_imported() {
     // The first leader has the longest log, and still takes itself for the leader.
     let deposed = common.clone().topic("never").topic("committed").topic("here").at(1);
     let elected = common.clone().elect(2, &voters).topic("new");
-    let (leader, follower) = (elected.at(2), elected.at(3));
+    let leader = elected.at(2);
+    let follower = elected.at(3);
     for nodes in [&[&deposed, &follower][..], &[&leader, &deposed], &[&follower, &leader, &deposed]] {
         let imported = attempt(nodes, false).unwrap();
         assert_eq!(topics(&imported), ["new", "old"]);
@@ -233,7 +237,8 @@ fn the_folder_of_a_follower_or_a_broker_alone_is_refused() {
 fn a_voter_whose_disk_was_formatted_is_no_part_of_the_majority() {
     let voter = |id: i32| Voter { id, directory: Uuid::from_u128(id.unsigned_abs().into()), ..Voter::default() };
     let log = Log::new(&[1, 2, 3]).append(true, voters(&[1, 2, 3].map(voter)));
-    let (follower, other) = (log.at(2), log.at(3));
+    let follower = log.at(2);
+    let other = log.at(3);
     other.write("../meta.properties", "node.id=3\ncluster.id=cluster\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAw\n");
     assert_says(&attempt(&[&follower, &other], false).unwrap(), "has every acknowledged change");
     other.write("../meta.properties", "node.id=3\ncluster.id=cluster\ndirectory.id=3Db5QLSqSZieL3rJBUUegA\n");
@@ -247,7 +252,8 @@ fn a_voter_whose_disk_was_formatted_is_no_part_of_the_majority() {
 #[test]
 fn a_log_without_its_end_counts_for_nothing() {
     let log = Log::new(&[1]).topic("one").topic("two");
-    let (bytes, last) = (log.batches.concat(), log.batches[3].len());
+    let bytes = log.batches.concat();
+    let last = log.batches[3].len();
     for missing in 1..last {
         let node = log.at(1);
         node.write(FIRST_SEGMENT, &bytes[..bytes.len() - missing]);
@@ -274,7 +280,8 @@ fn a_log_without_its_end_counts_for_nothing() {
 #[test]
 fn no_changed_byte_of_a_log_loses_a_record_without_a_word() {
     let log = Log::new(&[1]).topic("one").topic("two").topic("three");
-    let (node, bytes) = (log.at(1), log.batches.concat());
+    let node = log.at(1);
+    let bytes = log.batches.concat();
     for (at, zero) in (0..bytes.len()).flat_map(|at| [(at, false), (at, true)]) {
         let mut damaged = bytes.clone();
         damaged[at] = if zero { 0 } else { damaged[at] ^ 0x81 };
@@ -309,7 +316,8 @@ fn gaps_behind_a_snapshot_and_a_cut_snapshot_are_refused() {
     }
     assert_refused(&[&node(&whole, &[])], "no segment of the log");
     // A snapshot of Kafka, copied without any other file of its folder.
-    let (mut rest, mut dated) = (&whole[..], Vec::new());
+    let mut rest = &whole[..];
+    let mut dated = Vec::new();
     while !rest.is_empty() {
         dated.extend(encode_batch(&Batch { timestamp: 5, ..decode_batch(&mut rest).unwrap() }));
     }
@@ -366,7 +374,8 @@ fn the_refusal_names_each_acl_for_an_address_range() {
 
 /// Whether a change of a topic's setting succeeds.
 fn alter(leader: &mut Leader, topic: &str, name: &str, value: &str) -> bool {
-    let (key, version) = (ApiKey::IncrementalAlterConfigs as i16, IncrementalAlterConfigsRequest::VERSIONS.max);
+    let key = ApiKey::IncrementalAlterConfigs as i16;
+    let version = IncrementalAlterConfigsRequest::VERSIONS.max;
     let request = encoded(&configure(2, topic, name, 0, value));
     let Reply::Answer(answer) = leader.request("User:a", key, version, request, CAUGHT_UP) else { panic!("no answer") };
     decoded::<IncrementalAlterConfigsRequest>(answer).responses[0].error_code == 0
@@ -423,7 +432,9 @@ fn a_cluster_of_kafka_3_9_keeps_its_guards_and_its_tiered_topics() {
 #[test]
 fn a_rolling_move_needs_the_folder_of_the_active_controller() {
     let (first, second) = retiring(&[1, 2, 3]);
-    let (three, two, one) = (first.at(3), second.at(2), second.clone().topic("late").at(1));
+    let three = first.at(3);
+    let two = second.at(2);
+    let one = second.clone().topic("late").at(1);
     assert_refused(&[&three, &two], "voter 3 runs on as a broker");
     assert_says(&attempt(&[&three, &two], true).unwrap(), "WARNING: acknowledged changes may be missing");
     assert_eq!(topics(&attempt(&[&three, &two, &one], false).unwrap()), ["late"]);
@@ -439,7 +450,8 @@ fn retiring(voters: &[i32]) -> (Log, Log) {
 fn old_folders_of_former_voters_do_not_make_up_for_a_cut_log() {
     let (first, second) = retiring(&[1, 2, 3]);
     let last = second.clone().topic("kept").topic("lost");
-    let (one, bytes) = (last.at(1), last.batches.concat());
+    let one = last.at(1);
+    let bytes = last.batches.concat();
     one.write(FIRST_SEGMENT, &bytes[..bytes.len() - 1]);
     assert_refused(&[&first.at(3), &second.at(2), &one], "ends within the batch at offset 4");
 }
@@ -447,7 +459,10 @@ fn old_folders_of_former_voters_do_not_make_up_for_a_cut_log() {
 #[test]
 fn a_majority_without_the_former_voters_needs_no_leader() {
     let (first, second) = retiring(&[1, 2, 3, 4, 5]);
-    let (three, two, four, five) = (first.at(3), second.at(2), second.at(4), second.at(5));
+    let three = first.at(3);
+    let two = second.at(2);
+    let four = second.at(4);
+    let five = second.at(5);
     assert_says(&attempt(&[&three, &two, &four, &five], false).unwrap(), "has every acknowledged change");
     assert_refused(&[&three, &two, &four], "voter 3 runs on as a broker");
 }

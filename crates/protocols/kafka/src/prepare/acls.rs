@@ -60,7 +60,9 @@ impl Decision<'_, '_> {
 
     pub(super) fn delete_acls(&mut self, request: &DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
         self.check_authorizer()?;
-        let (mut results, mut removed, mut room) = (Vec::new(), BTreeSet::new(), MATCHED_BYTES);
+        let mut results = Vec::new();
+        let mut removed = BTreeSet::new();
+        let mut room = MATCHED_BYTES;
         for filter in &request.filters {
             let matching = check_filter(filter).map(|()| self.matching(filter));
             let (code, message) = outcome(&matching);
@@ -94,8 +96,9 @@ impl Decision<'_, '_> {
             }
             false
         };
-        let (acls, kind, principal) =
-            (&self.cluster.acls, filter.resource_type_filter, filter.principal_filter.as_deref());
+        let acls = &self.cluster.acls;
+        let kind = filter.resource_type_filter;
+        let principal = filter.principal_filter.as_deref();
         match (filter.resource_name_filter.as_deref().filter(|_| kind != ANY), filter.pattern_type_filter) {
             (None, _) => acls.all().iter().any(collect),
             (Some(name), MATCHING) => acls.any_covering((kind, name), None, collect),

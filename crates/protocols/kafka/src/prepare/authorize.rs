@@ -88,7 +88,8 @@ impl Decision<'_, '_> {
         if !applies(self.cluster.tables, rules, operation) || super_users.any(|user| user.trim() == principal) {
             return true;
         }
-        let (acls, resource) = (&self.cluster.acls, (resource_type, name));
+        let acls = &self.cluster.acls;
+        let resource = (resource_type, name);
         let is_of_resource =
             |entry: &AccessControlEntryRecord| entry.resource_type == resource_type && covers(entry, name);
         let host = as_in_java(&self.request.host);

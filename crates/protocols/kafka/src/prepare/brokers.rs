@@ -94,7 +94,8 @@ impl Decision<'_, '_> {
         let mut record = registration(request);
         if let Some(again) = again {
             record.broker_epoch = again.broker_epoch;
-            (record.fenced, record.in_controlled_shutdown) = (again.fenced, again.in_controlled_shutdown);
+            record.fenced = again.fenced;
+            record.in_controlled_shutdown = again.in_controlled_shutdown;
         } else {
             let last_epoch = known.as_ref().map_or(-2, |known| known.broker_epoch);
             let is_clean = self.request.version >= KNOWS_CLEAN_STOP && request.previous_broker_epoch == last_epoch;
@@ -170,7 +171,8 @@ impl Decision<'_, '_> {
         request: &BrokerHeartbeatRequest,
         is_caught_up: bool,
     ) -> Result<Next, ApiError> {
-        let (id, offset) = (broker.broker_id, request.current_metadata_offset);
+        let id = broker.broker_id;
+        let offset = request.current_metadata_offset;
         let session = self.cluster.tables.session_state(id);
         let next = self.next_state(broker, session.as_ref(), request, is_caught_up)?;
         let present = match session {
@@ -276,7 +278,8 @@ impl Decision<'_, '_> {
         &mut self,
         request: &AllocateProducerIdsRequest,
     ) -> Result<AllocateProducerIdsResponse, ApiError> {
-        let (broker_id, broker_epoch) = (request.broker_id.0, request.broker_epoch);
+        let broker_id = request.broker_id.0;
+        let broker_epoch = request.broker_epoch;
         self.broker_in_epoch(broker_id, broker_epoch)?;
         let start = self.cluster.tables.producer_ids().map_or(0, |block| block.next_producer_id);
         let next_producer_id = start.checked_add(PRODUCER_BLOCK.into()).ok_or(ResponseError::UnknownServerError)?;
@@ -317,7 +320,8 @@ pub(crate) fn has_room_for<'b>(
     rules: &Rules,
 ) -> bool {
     let Some(limit) = rules.registration_bytes else { return true };
-    let (mut others, mut before) = (0, 0);
+    let mut others = 0;
+    let mut before = 0;
     for broker in brokers {
         *(if broker.broker_id == request.broker_id.0 { &mut before } else { &mut others }) += row_value(broker).len();
     }

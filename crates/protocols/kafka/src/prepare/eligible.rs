@@ -29,7 +29,8 @@ impl Decision<'_, '_> {
                 return Ok(decided);
             }
             self.records.clear();
-            (self.progress.clearing, self.progress.clearing_since) = (prefixes, self.next_offset());
+            self.progress.clearing_since = self.next_offset();
+            self.progress.clearing = prefixes;
         }
         while self.progress.clearing_rounds < ROUNDS {
             self.once(Walk::ClearEligible, Decision::clear_eligible)?;

@@ -102,7 +102,9 @@ pub(super) fn begin(
         skip_log(transaction, &mut quorum);
     }
     if is_restored || begins_again || quorum.term != context.term || quorum.leader != leader {
-        (quorum.leader, quorum.voters, quorum.term) = (leader, voters, context.term);
+        quorum.leader = leader;
+        quorum.voters = voters;
+        quorum.term = context.term;
         quorum.epoch += 1;
         append_epoch(transaction, &mut quorum);
     } else if quorum.voters != voters {
@@ -171,7 +173,8 @@ fn raise_epochs(transaction: &mut Transaction<'_>, quorum: &mut Quorum) -> bool 
         }
     };
     if is_last {
-        (quorum.raised_to, quorum.raised_at) = (Vec::new(), 0);
+        quorum.raised_to = Vec::new();
+        quorum.raised_at = 0;
     } else {
         quorum.raised_at = revision;
         transaction.put(QUORUM, &[], &row_value(quorum), LeaseId::NONE);

@@ -67,7 +67,8 @@ impl Decision<'_, '_> {
         update: &FeatureUpdateKey,
         levels: &BTreeMap<String, i16>,
     ) -> Result<Option<Record>, ApiError> {
-        let (name, level) = (&*update.feature, update.max_version_level);
+        let name = &*update.feature;
+        let level = update.max_version_level;
         let refused = |cause: String| {
             let message = format!("Invalid update version {level} for feature {name}. {cause}");
             ApiError::new(ResponseError::InvalidUpdateVersion, message)

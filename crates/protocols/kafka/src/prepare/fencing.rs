@@ -78,7 +78,8 @@ impl Decision<'_, '_> {
     fn go_on_fencing(&mut self, broker: i32, fencing: &mut Fencing) -> Result<(), ApiError> {
         if !fencing.has_moved_leaders {
             self.walk_from(&[], &mut fencing.key, mover(leaving(broker), |partition| partition.leader == broker))?;
-            (fencing.has_moved_leaders, fencing.key) = (true, Vec::new());
+            fencing.has_moved_leaders = true;
+            fencing.key = Vec::new();
         }
         self.walk_from(&[], &mut fencing.key, mover(leaving(broker), |partition| partition.isr.contains(&broker)))
     }

@@ -50,12 +50,15 @@ impl LoadRules for KafkaLoadRules {
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         match table {
             QUORUM if key.is_empty() => {
-                let (present, loaded): (Quorum, Quorum) = (read(present)?, read(loaded?)?);
-                let (epoch, end_offset) = (present.epoch.max(loaded.epoch), present.end_offset.max(loaded.end_offset));
+                let present: Quorum = read(present)?;
+                let loaded: Quorum = read(loaded?)?;
+                let epoch = present.epoch.max(loaded.epoch);
+                let end_offset = present.end_offset.max(loaded.end_offset);
                 Some(row_value(&Quorum { epoch, start_offset: end_offset, end_offset, ..loaded }))
             }
             PARTITIONS => {
-                let (present, mut loaded): (PartitionRecord, PartitionRecord) = (read(present)?, read(loaded?)?);
+                let present: PartitionRecord = read(present)?;
+                let mut loaded: PartitionRecord = read(loaded?)?;
                 loaded.leader_epoch = loaded.leader_epoch.max(present.leader_epoch);
                 loaded.partition_epoch = loaded.partition_epoch.max(present.partition_epoch);
                 Some(row_value(&loaded))

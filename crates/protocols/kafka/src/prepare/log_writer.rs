@@ -124,7 +124,8 @@ pub(crate) fn voters(members: &[Voter]) -> BatchRecord {
     let text = |text: &String| StrBytes::from_string(text.clone());
     let voters = members.iter().map(|member| {
         let endpoints = member.endpoints.iter().map(|endpoint| {
-            let (name, host) = (text(&endpoint.name), text(&endpoint.host));
+            let name = text(&endpoint.name);
+            let host = text(&endpoint.host);
             Endpoint::default().with_name(name).with_host(host).with_port(endpoint.port)
         });
         VotersRecordVoter::default()

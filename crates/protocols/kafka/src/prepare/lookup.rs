@@ -25,7 +25,8 @@ pub(crate) fn look_up(
     (principal, host): (&str, &str),
     frame: &Frame,
 ) -> Option<(Bytes, Report)> {
-    let (principal, host) = (principal.to_owned(), host.to_owned());
+    let principal = principal.to_owned();
+    let host = host.to_owned();
     let request = Request { principal, host, version: frame.version, ..Request::default() };
     let mut decision = Decision::new(tables, rules, request);
     let answer = match frame.key {

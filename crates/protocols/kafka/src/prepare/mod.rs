@@ -272,7 +272,8 @@ impl Kafka {
         let before = transaction.state().clone();
         let quorum = Tables(&before).quorum().expect("the log has begun before anything else is decided");
         let mut decision = Decision::resume(Tables(&before), &self.rules, request, progress);
-        (decision.term, decision.results) = (context.term, results);
+        decision.term = context.term;
+        decision.results = results;
         decision.writer = Some(LogWriter::new(transaction, quorum));
         let decided = decide(&mut decision);
         let cursor = decision.is_paused.then(|| decision.cursor());
@@ -371,7 +372,8 @@ impl<'s, 't> Decision<'s, 't> {
     }
 
     fn cursor(&mut self) -> Bytes {
-        (self.progress.report, self.progress.random) = (self.report(), self.random.0);
+        self.progress.report = self.report();
+        self.progress.random = self.random.0;
         self.progress.encode(&self.results)
     }
 

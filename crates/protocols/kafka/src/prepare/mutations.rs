@@ -21,7 +21,8 @@ impl Mutations {
     }
 
     pub(super) fn save(&self, progress: &mut Progress) {
-        (progress.report.mutations, progress.is_throttled) = (self.count, self.is_throttled);
+        progress.report.mutations = self.count;
+        progress.is_throttled = self.is_throttled;
     }
 
     /// Pays for the partitions of one topic. As in Kafka, a client without debt can pay for any number.

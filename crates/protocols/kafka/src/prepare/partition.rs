@@ -131,7 +131,8 @@ impl<'c> Change<'c> {
             let left = brokers.iter().copied().filter(|broker| !self.removing.contains(broker));
             left.collect::<Vec<_>>()
         };
-        let (isr, replicas) = (without_removed(&self.isr), without_removed(&self.replicas));
+        let isr = without_removed(&self.isr);
+        let replicas = without_removed(&self.replicas);
         // Without new replicas to wait for, fewer replicas than before must all be in sync.
         let is_smaller = self.adding.len() < self.removing.len();
         let must_be_in_sync = if is_smaller { &replicas } else { &self.adding };
@@ -141,7 +142,8 @@ impl<'c> Change<'c> {
         {
             return;
         }
-        (self.isr, self.replicas) = (isr, replicas);
+        self.isr = isr;
+        self.replicas = replicas;
         self.removing.clear();
         self.adding.clear();
     }

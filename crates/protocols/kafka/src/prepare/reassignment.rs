@@ -92,7 +92,9 @@ impl Decision<'_, '_> {
         // The client has not started a move of Conclave, so its reassignment begins at the replicas from before that move.
         if let Some(moving) = self.cluster.tables.move_of(partition).filter(|moving| moving.can_be_cancelled(partition))
         {
-            (change.replicas, change.adding, change.removing) = (moving.replicas, Vec::new(), Vec::new());
+            change.replicas = moving.replicas;
+            change.adding = Vec::new();
+            change.removing = Vec::new();
         }
         let removing = without(&change.replicas, &target);
         let adding = without(&target, &change.replicas);

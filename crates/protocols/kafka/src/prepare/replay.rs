@@ -107,7 +107,8 @@ fn remove_topic(transaction: &mut Transaction<'_>, topic: Uuid) -> Result<(), &'
     let name = Tables(transaction.state()).topic_name(topic).ok_or("a topic")?;
     transaction.delete(TOPICS, topic.as_bytes());
     transaction.delete(TOPIC_NAMES, name.as_bytes());
-    let (first, last) = (partition_key(topic, 0), partition_key(topic, i32::MAX));
+    let first = partition_key(topic, 0);
+    let last = partition_key(topic, i32::MAX);
     transaction.delete_range(PARTITIONS, Bound::Included(&first), Bound::Included(&last));
     for (setting, _) in Tables(transaction.state()).settings(TOPIC, &name) {
         transaction.delete(SETTINGS, &setting_key(TOPIC, &name, &setting));

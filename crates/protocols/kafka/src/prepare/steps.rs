@@ -130,7 +130,8 @@ impl Decision<'_, '_> {
             self.progress.done.push(walk as u8);
             self.progress.walk = 0;
         } else {
-            (self.progress.walk, self.progress.key) = (walk as u8, key);
+            self.progress.walk = walk as u8;
+            self.progress.key = key;
         }
         worked
     }

@@ -127,7 +127,8 @@ pub(super) fn check_replay(leader: &Leader) {
     assert_eq!(next, quorum.end_offset);
     assert_eq!(rebuilt(logged), expected);
     let bytes = snapshot(&leader.state);
-    let (mut input, mut snapped) = (&bytes[..], Vec::new());
+    let mut input = &bytes[..];
+    let mut snapped = Vec::new();
     while !input.is_empty() {
         let batch = decode_batch(&mut input).unwrap();
         let records = batch.records.iter().filter(|_| !batch.is_control);

@@ -112,7 +112,8 @@ impl Decision<'_, '_> {
         if !topic.assignments.is_empty() {
             return self.assigned_partitions(topic);
         }
-        let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
+        let partitions = topic.num_partitions;
+        let replicas = topic.replication_factor;
         if replicas == 0 || i32::from(replicas) < BY_DEFAULT {
             let message = "Replication factor must be larger than 0, or -1 to use the default value.";
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));

@@ -24,7 +24,8 @@ fn recorded_records_are_written_with_the_same_bytes() {
     let mut seen = 0;
     for line in RECORDED.lines() {
         let [name, version, key, value] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-        let (version, value) = (version.parse().unwrap(), bytes(value));
+        let version = version.parse().unwrap();
+        let value = bytes(value);
         let mut written = Vec::new();
         match name {
             "LeaderChangeMessage" => {

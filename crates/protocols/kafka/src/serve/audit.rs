@@ -33,7 +33,8 @@ pub(super) async fn begin(member: &Handle, principal: &str, host: &str, frame: &
     if member.meter().is_some_and(|meter| host.parse::<IpAddr>() != Ok(meter.address.ip())) {
         audit = audit.address(&host);
     }
-    let (audit, frame) = (audit.user(principal).operation(&format!("{:?}", frame.key)), frame.clone());
+    let audit = audit.user(principal).operation(&format!("{:?}", frame.key));
+    let frame = frame.clone();
     let describe = move || {
         if is_dry_run(&frame) {
             audit.discard();
@@ -64,7 +65,9 @@ pub(super) fn end(audit: Audit, member: &Handle, frame: &Frame, decided: &Result
         Err(SubmitError::Failed(failure)) => return audit.end(failure.into()),
         Err(_) => return audit.end(Outcome::Failed),
     };
-    let (audit, key, version) = (audit.revision(member.view().revision()), frame.key, frame.version);
+    let audit = audit.revision(member.view().revision());
+    let key = frame.key;
+    let version = frame.version;
     spawn_blocking(move || {
         let Some(codes) = error_codes(key, version, &answer) else { return };
         audit.end(match (codes.contains(&0), codes.iter().any(|code| *code != 0)) {

@@ -32,7 +32,8 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, shutdown:
 }
 
 async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdown: Receiver<bool>) -> io::Result<()> {
-    let (client, meter) = (connection.client, Arc::clone(&connection.meter));
+    let client = connection.client;
+    let meter = Arc::clone(&connection.meter);
     let Some(mut caller) = ClientInfo::new(shared, &connection) else { return Ok(()) };
     let mut transport = Transport::new(connection, caller.member.share().clone(), shared.settings.receive_timeout);
     if let Some(users) = &shared.auth.users {

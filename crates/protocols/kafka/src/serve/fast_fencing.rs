@@ -111,7 +111,9 @@ impl Witness for Shared {
 }
 
 fn is_reached_by(shared: &Shared, broker: i32) -> bool {
-    let (view, now, is_active) = (shared.member.view(), Instant::now(), *shared.active.borrow());
+    let view = shared.member.view();
+    let now = Instant::now();
+    let is_active = *shared.active.borrow();
     if is_active {
         shared.contacts().is_following(Tables(&view), broker, now)
     } else {
@@ -147,9 +149,12 @@ async fn probe_listeners(listeners: &[Endpoint], source: Option<IpAddr>) -> Prob
 /// Waits until each partition of the broker has a successor that was heard after `lost_at`. An open connection proves no life, since that
 /// of a dead host stays open. `false`: the broker is back, its session has ended, or this member is no longer the controller.
 async fn await_successors(shared: &Shared, broker: i32, lost_at: Instant) -> bool {
-    let (began, session) = (Instant::now(), Tables(&shared.member.view()).session(broker));
+    let began = Instant::now();
+    let session = Tables(&shared.member.view()).session(broker);
     shared.end_fetches.notify_waiters();
-    let (mut searched, mut at_risk, mut is_late) = (None, None, false);
+    let mut searched = None;
+    let mut at_risk = None;
+    let mut is_late = false;
     loop {
         sleep(SUCCESSOR_INTERVALS[usize::from(is_late)]).await;
         let has_session = session.is_some() && Tables(&shared.member.view()).session(broker) == session;
@@ -160,7 +165,8 @@ async fn await_successors(shared: &Shared, broker: i32, lost_at: Instant) -> boo
         alive.retain(|other| shared.detector.is_connected(other));
         if searched.as_ref() != Some(&alive) {
             searched = Some(alive.clone());
-            let (view, rules) = (shared.member.view(), shared.settings.rules.clone());
+            let view = shared.member.view();
+            let rules = shared.settings.rules.clone();
             let search = move || partition_at_risk_without(Tables(&view), &rules, broker, |id| alive.contains(&id));
             let Ok(found) = spawn_blocking(search).await else { return false };
             at_risk = found;

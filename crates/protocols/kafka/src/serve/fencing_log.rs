@@ -42,7 +42,8 @@ impl Causes {
 pub(super) async fn log_fencing(shared: &Shared) {
     let mailbox = shared.member.mailbox().without_large_values();
     mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
-    let (term, mut next) = (shared.member.status().term, shared.quorum().map_or(0, |quorum| quorum.end_offset));
+    let term = shared.member.status().term;
+    let mut next = shared.quorum().map_or(0, |quorum| quorum.end_offset);
     loop {
         if let Delivery::Lost { .. } = mailbox.recv().await {
             mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
@@ -107,7 +108,8 @@ mod tests {
         assert_eq!(fenced_since(leader.tables(), 2, &mut 0), [], "its epoch has not begun");
         leader.term = 2;
         leader.begin(3001, CLUSTER);
-        let (own, mut next) = (fence(&mut leader, 2), 0);
+        let own = fence(&mut leader, 2);
+        let mut next = 0;
         assert_eq!(fenced_since(leader.tables(), 2, &mut next), [own]);
         assert_eq!(fenced_since(leader.tables(), 2, &mut next), []);
     }

@@ -82,7 +82,8 @@ async fn read(
     partition: &FetchPartition,
     held: &mut RequestMemory,
 ) -> (PartitionData, Option<Quorum>) {
-    let (broker, epoch) = (broker_of(request), partition.current_leader_epoch);
+    let broker = broker_of(request);
+    let epoch = partition.current_leader_epoch;
     shared.contacts().fetched(Tables(&shared.member.view()), broker, epoch, Instant::now());
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let mut deadline = tokio::time::Instant::now() + wait;
@@ -202,7 +203,8 @@ fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quo
     if Tables(&shared.member.view()).broker(broker).is_none() {
         return;
     }
-    let (view, now) = (shared.member.view(), Instant::now());
+    let view = shared.member.view();
+    let now = Instant::now();
     if shared.contacts().awaits_heartbeat(Tables(&view), broker, now)
         && let Some(session) = Tables(&view).session(broker)
     {

@@ -51,7 +51,8 @@ pub(super) async fn heartbeat(
 
 /// Notes the sign of life, if it comes from the registered incarnation of the broker.
 fn renew(shared: &Shared, request: &BrokerHeartbeatRequest) {
-    let (view, broker) = (shared.member.view(), request.broker_id.0);
+    let view = shared.member.view();
+    let broker = request.broker_id.0;
     if Tables(&view).broker(broker).is_none_or(|known| known.broker_epoch != request.broker_epoch) {
         return;
     }
@@ -66,7 +67,8 @@ fn renew(shared: &Shared, request: &BrokerHeartbeatRequest) {
 
 /// Remembers that a broker asks to be fenced. One that starts asks for it too, but is fenced already.
 fn note_fence_request(shared: &Shared, request: &BrokerHeartbeatRequest) {
-    let (broker, epoch) = (request.broker_id.0, request.broker_epoch);
+    let broker = request.broker_id.0;
+    let epoch = request.broker_epoch;
     let known = Tables(&shared.member.view()).broker(broker).filter(|known| known.broker_epoch == epoch);
     if known.is_some_and(|known| request.want_shut_down || request.want_fence && !known.fenced) {
         shared.fence_causes.note(broker, epoch, Cause::Asked);

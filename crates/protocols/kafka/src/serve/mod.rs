@@ -72,7 +72,8 @@ impl OpenedFrontEnd for Service {
         let active = shared.active.subscribe();
         let browser = Arc::new(KafkaBrowser(Arc::clone(&shared)));
         let view = KafkaView { shared: Arc::clone(&shared), active, browser };
-        let (connected, stopping) = (Arc::clone(&shared), shutdown.clone());
+        let connected = Arc::clone(&shared);
+        let stopping = shutdown.clone();
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())
         });

@@ -72,7 +72,8 @@ impl ClientInfo {
         let user = match connection.wire.peer().filter(|_| !shared.settings.has_sasl()) {
             None => "ANONYMOUS".to_owned(),
             Some(peer) => shared.auth.principals.user(&peer.subject).or_else(|| {
-                let (client, subject) = (connection.client, &peer.subject);
+                let client = connection.client;
+                let subject = &peer.subject;
                 warn!(%client, subject, "authentication failed: no rule of kafka.tls_principal_rules matches the subject");
                 None
             })?,
@@ -104,7 +105,8 @@ impl ClientInfo {
         self.has_wrong_cluster_id = true;
         let own = shared.quorum().map_or_else(String::new, |quorum| quorum.cluster_id);
         let named = request.cluster_id.as_deref().unwrap_or_default();
-        let (broker, host) = (broker_of(request), self.address);
+        let broker = broker_of(request);
+        let host = self.address;
         warn!(broker, %host, "broker refused: its cluster ID is {named}, not {own}");
     }
 
@@ -154,7 +156,9 @@ pub(super) async fn answer(
         ApiKey::DescribeCluster => encode(&describe_cluster(shared, &body(frame)), version),
         ApiKey::Envelope => encode(&forwarded(shared, &caller.member, &body(frame)).await, version),
         ApiKey::DescribeAcls | ApiKey::DescribeConfigs => {
-            let (shared, sender, frame) = (Arc::clone(shared), caller.sender(), frame.clone());
+            let shared = Arc::clone(shared);
+            let sender = caller.sender();
+            let frame = frame.clone();
             spawn_blocking(move || describe(&shared, &sender, &frame)).await.ok()?
         }
         // Authentication is over, or there is none.
@@ -191,7 +195,8 @@ fn may_ask(shared: &Shared, caller: &mut ClientInfo, key: ApiKey) -> bool {
         ApiKey::DescribeCluster => Operation::Alter,
         _ => return true,
     };
-    let (settings, host) = (&shared.settings, caller.address.to_string());
+    let settings = &shared.settings;
+    let host = caller.address.to_string();
     let is_allowed =
         if key == ApiKey::Envelope && (settings.has_sasl() || settings.listener.tls.client_authorities.is_some()) {
             may_forward(Tables(&shared.member.view()), &settings.rules, &caller.principal, &host)
@@ -255,7 +260,8 @@ pub(super) async fn read_frame(bytes: Bytes) -> Result<Frame, FrameError> {
 /// Has the leader decide the changes of in-sync sets, one part after the other.
 async fn decide_in_parts(shared: &Shared, sender: &RequestContext, frame: &Frame) -> Result<Bytes, ResponseError> {
     let part_bytes = PART_BYTES.min(shared.member.limits().request_bytes / 2);
-    let (body, version) = (frame.body.clone(), frame.version);
+    let body = frame.body.clone();
+    let version = frame.version;
     let parts = if body.len() <= part_bytes {
         vec![body]
     } else {
@@ -295,7 +301,8 @@ async fn decide_within_quota(
         Some(quota) => Some((quota, Arc::clone(&shared.buckets).lock_owned().await)),
         None => None,
     };
-    let (shared, frame) = (Arc::clone(shared), frame.clone());
+    let shared = Arc::clone(shared);
+    let frame = frame.clone();
     // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
     let decided = tokio::spawn(async move {
         let Some((quota, mut buckets)) = limited else {
@@ -430,7 +437,8 @@ fn code_of(error: &SubmitError) -> ResponseError {
 /// An answer with nothing but this error. `None` for requests of tools that have no such answer: they ask another member once the
 /// connection closes.
 fn refusal(frame: &Frame, error: ResponseError) -> Option<Bytes> {
-    let (version, code) = (frame.version, error.code());
+    let version = frame.version;
+    let code = error.code();
     match frame.key {
         ApiKey::Fetch => encode(&FetchResponse::default().with_error_code(code), version),
         ApiKey::FetchSnapshot => encode(&FetchSnapshotResponse::default().with_error_code(code), version),

@@ -44,7 +44,8 @@ impl Quota {
                 |name: Option<&str>| QuotaEntity { entity_type: kind.to_owned(), entity_name: name.map(str::to_owned) };
             [Some(entity(Some(name))), Some(entity(None)), None]
         };
-        let (users, clients) = (choices("user", user), choices("client-id", client));
+        let users = choices("user", user);
+        let clients = choices("client-id", client);
         let mut pairs = users.iter().flat_map(|user| clients.iter().map(move |client| (user, client)));
         pairs.find_map(|(of_user, of_client)| {
             let entity = of_user.iter().chain(of_client).cloned().collect();
@@ -109,8 +110,10 @@ mod tests {
         let find =
             |leader: &Leader, principal, client| Quota::find(leader.tables(), &Settings::default(), principal, client);
         assert!(find(&leader, "User:ada", "app").is_none());
-        let (user, any_user) = (("user", Some("ada")), ("user", None));
-        let (client, any_client) = (("client-id", Some("app")), ("client-id", None));
+        let user = ("user", Some("ada"));
+        let any_user = ("user", None);
+        let client = ("client-id", Some("app"));
+        let any_client = ("client-id", None);
         // With each: whether another user, and another client ID, share the bucket.
         let rising: [(&[_], _); 8] = [
             (&[any_client], (true, false)),
@@ -141,7 +144,8 @@ mod tests {
     #[test]
     fn a_bucket_refills_at_its_rate_and_other_clients_do_not_push_its_debt_out() {
         let quota = |name: usize| Quota { rate: 2.0, burst: 22.0, bucket: name.to_be_bytes().to_vec() };
-        let (mut buckets, start) = (Buckets::default(), Instant::now());
+        let mut buckets = Buckets::default();
+        let start = Instant::now();
         buckets.spend(&quota(0), 30, start);
         (1..=BUCKETS + 1).for_each(|other| buckets.spend(&quota(other), 1, start));
         assert_eq!(buckets.0.len(), BUCKETS);

@@ -51,7 +51,8 @@ impl Transport {
         if self.is_closed().await? {
             return Ok(None);
         }
-        let (client, time_limit) = (self.client, self.time_limit);
+        let client = self.client;
+        let time_limit = self.time_limit;
         let head = async {
             let length = self.socket.read_u32().await? as usize;
             // A length beyond all limits is refused without a wait for the key.

@@ -11,7 +11,8 @@ const SET_MIN_IN_SYNC: &str =
 
 /// This member has become the active controller.
 pub(super) fn log_for_epoch(shared: &Shared) {
-    let (view, rules) = (shared.member.view(), &shared.settings.rules);
+    let view = shared.member.view();
+    let rules = &shared.settings.rules;
     let tables = Tables(&view);
     match rules.authorization.filter(|_| tables.has_access_entries()) {
         Some(false) => warn!(

@@ -116,7 +116,8 @@ impl BalanceSettings {
     pub(crate) fn with(&self, assignments: &[Assignment]) -> Result<BalanceSettings, String> {
         let mut changed = self.clone();
         assignments.iter().try_for_each(|assignment| changed.assign(assignment))?;
-        let (low, high) = (changed.disk_low_percent, changed.disk_high_percent);
+        let low = changed.disk_low_percent;
+        let high = changed.disk_high_percent;
         if low > high {
             return Err(format!("disk_low={low} exceeds disk_high={high}: set both"));
         }
@@ -141,7 +142,8 @@ impl BalanceSettings {
     }
 
     fn assign(&mut self, assignment: &Assignment) -> Result<(), String> {
-        let (key, value) = (assignment.plain_key(), assignment.value.trim());
+        let key = assignment.plain_key();
+        let value = assignment.value.trim();
         if key == EXCLUDE_TOPICS {
             self.exclude_topics = topics(value)?;
             return Ok(());

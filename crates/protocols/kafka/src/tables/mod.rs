@@ -328,7 +328,8 @@ impl<'s> Tables<'s> {
 
     /// How many partitions a topic has.
     pub(crate) fn partition_count(self, topic: Uuid) -> usize {
-        let (first, last) = (partition_key(topic, 0), partition_key(topic, i32::MAX));
+        let first = partition_key(topic, 0);
+        let last = partition_key(topic, i32::MAX);
         self.0.count(PARTITIONS, Bound::Included(&first), Bound::Included(&last))
     }
 

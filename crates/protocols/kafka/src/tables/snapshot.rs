@@ -92,7 +92,8 @@ impl Writer<'_> {
         }
         let records = std::mem::take(&mut self.records);
         let count = i64::try_from(records.len()).expect("a batch has few records");
-        let (base_offset, epoch) = (self.next_offset, self.quorum.epoch);
+        let base_offset = self.next_offset;
+        let epoch = self.quorum.epoch;
         let batch = Batch { base_offset, epoch, timestamp: self.timestamp, is_control, records };
         self.out.extend_from_slice(&encode_batch(&batch));
         self.next_offset += count;

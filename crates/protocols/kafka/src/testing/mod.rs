@@ -38,7 +38,9 @@ pub(crate) struct Leader {
 impl Leader {
     /// A leader that has begun the log.
     pub(crate) fn new(rules: Rules, cluster_id: &str) -> Leader {
-        let (kafka, state, budget) = (Kafka::new(rules), State::new(&SPECS), (u64::MAX, u64::MAX));
+        let kafka = Kafka::new(rules);
+        let state = State::new(&SPECS);
+        let budget = (u64::MAX, u64::MAX);
         let mut leader = Leader { kafka, state, term: 1, budget, steps: Vec::new(), random: 0 };
         leader.begin(3001, cluster_id);
         leader
@@ -75,7 +77,8 @@ impl Leader {
 
     /// Does all steps of a command.
     pub(crate) fn command(&mut self, command: &Command) -> Reply {
-        let (command, mut cursor) = (command.encode(), Bytes::new());
+        let command = command.encode();
+        let mut cursor = Bytes::new();
         loop {
             if let Some(reply) = self.advance(&command, &mut cursor) {
                 return reply;
@@ -92,7 +95,8 @@ impl Leader {
     }
 
     pub(crate) fn request(&mut self, principal: &str, key: i16, version: i16, body: Bytes, read_offset: i64) -> Reply {
-        let (principal, host) = (principal.into(), "127.0.0.1".into());
+        let principal = principal.into();
+        let host = "127.0.0.1".into();
         self.command(&Command::Request {
             principal,
             host,

@@ -95,7 +95,8 @@ pub fn run(seed: u64, steps: usize) -> Result<ReplicationOutcome, String> {
 /// How the partitions changed in the last steps up to this one. The same seed does the same again.
 fn history(seed: u64, end: usize) -> String {
     let mut world = Simulation::of_seed(seed);
-    let (mut last, mut lines) = (BTreeMap::new(), Vec::new());
+    let mut last = BTreeMap::new();
+    let mut lines = Vec::new();
     for step in 0..=end {
         // The last step breaks a rule. The caller reports it.
         let _ = world.step();
@@ -395,7 +396,8 @@ impl Simulation {
         }
         if answer.should_shut_down {
             let broker = self.brokers.get_mut(&id).expect("all brokers stay");
-            (broker.epoch, broker.clean_epoch) = (None, epoch);
+            broker.epoch = None;
+            broker.clean_epoch = epoch;
             for replica in broker.replicas.values_mut() {
                 *replica = Replica { log: std::mem::take(&mut replica.log), ..Replica::default() };
             }
@@ -415,7 +417,8 @@ impl Simulation {
         if registered.error_code == 0 {
             ask(&mut self.controller, &heartbeat(id, registered.broker_epoch, false, false));
             let broker = self.brokers.get_mut(&id).expect("all brokers stay");
-            (broker.epoch, broker.clean_epoch) = (Some(registered.broker_epoch), -1);
+            broker.epoch = Some(registered.broker_epoch);
+            broker.clean_epoch = -1;
         }
     }
 

@@ -46,7 +46,8 @@ pub(crate) fn plan_topic(
 ) -> CreateTopicsRequest {
     let mut request = create_topic(topic, &[], settings).with_validate_only(true);
     for topic in &mut request.topics {
-        (topic.num_partitions, topic.replication_factor) = (partitions, replicas);
+        topic.num_partitions = partitions;
+        topic.replication_factor = replicas;
     }
     request
 }

@@ -59,7 +59,8 @@ pub(super) fn translate(
             })
         };
         let peer = (PEER_PORT..).map(|port| Address::on(&address.host, port)).find(|peer| !is_taken(peer));
-        let (peer, clients) = (peer.expect("there are few controllers"), [(PROTOCOL_NAME, address.clone())].into());
+        let peer = peer.expect("there are few controllers");
+        let clients = [(PROTOCOL_NAME, address.clone())].into();
         document.members.push(ListedMember { id, name: format!("m{id}"), peer, clients });
     }
     document.member = document.members[own].name.clone();

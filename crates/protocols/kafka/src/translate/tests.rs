@@ -119,8 +119,10 @@ fn a_node_that_is_broker_too_keeps_only_what_its_controller_had() {
 fn all_controllers_get_the_same_members() {
     let servers = |list: &str| format!("controller.quorum.voters=\ncontroller.quorum.bootstrap.servers={list}\n");
     let on = |host: &str| Arguments { host: Some(host.into()), ..Arguments::default() };
-    let (first, second) = (servers("b:9093,a:9093,[::1]:9093"), servers("[::1]:9093, A:9093, b:9093"));
-    let (one, other) = (attempt(&first, on("a")).unwrap(), attempt(&second, on("::1")).unwrap());
+    let first = servers("b:9093,a:9093,[::1]:9093");
+    let second = servers("[::1]:9093, A:9093, b:9093");
+    let one = attempt(&first, on("a")).unwrap();
+    let other = attempt(&second, on("::1")).unwrap();
     assert_eq!(one.members("kafka"), other.members("kafka"));
     assert_states(&one, &[("member", "m2")]);
     assert_states(&other, &[("member", "m1"), ("listen.kafka", "[::]:9093")]);
@@ -143,7 +145,8 @@ fn all_controllers_get_the_same_members() {
 fn certificates_are_demanded_as_before() {
     let lines =
         format!("{TLS}ssl.truststore.location=/ca.crt\nssl.truststore.type=PEM\nssl.keystore.password=hidden\n");
-    let (certificate, authorities) = ("kafka.tls_certificate", "kafka.tls_client_authorities");
+    let certificate = "kafka.tls_certificate";
+    let authorities = "kafka.tls_client_authorities";
     assert_states(
         &check(&lines),
         &[(certificate, "/etc/kafka/node.pem"), (authorities, ""), ("peers.tls_authorities", "members.pem")],

@@ -43,7 +43,9 @@ pub(crate) fn split(body: &Bytes, version: i16, part_bytes: usize) -> Result<Vec
     }
     let input = &mut &body[..];
     let head = take(input, REQUEST_HEAD_BYTES)?;
-    let (mut parts, mut topics, mut partitions) = (Vec::new(), Array::default(), Array::default());
+    let mut parts = Vec::new();
+    let mut topics = Array::default();
+    let mut partitions = Array::default();
     let mut close = |topics: &mut Array| {
         let mut part = Vec::new();
         topics.write_behind(head, &mut part);

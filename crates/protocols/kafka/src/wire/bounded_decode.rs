@@ -143,15 +143,18 @@ impl Buf for CheckingBuffer {
     /// other numbers of one byte pass.
     fn try_get_u8(&mut self) -> Result<u8, TryGetError> {
         if self.bytes.remaining() != self.remaining {
-            (self.number, self.bits) = (0, 0);
+            self.number = 0;
+            self.bits = 0;
         }
         let byte = self.bytes.try_get_u8()?;
         self.remaining = self.bytes.remaining();
         self.number |= u64::from(byte & 0x7f) << self.bits;
         self.bits += 7;
         if byte & 0x80 == 0 || self.bits == 35 {
-            let (number, bits) = (self.number, self.bits);
-            (self.number, self.bits) = (0, 0);
+            let number = self.number;
+            let bits = self.bits;
+            self.number = 0;
+            self.bits = 0;
             self.count(LENGTH_WEIGHT)?;
             // A length is written plus one.
             if bits > 7 && number > self.remaining.min(self.longest) as u64 + 1 {

@@ -53,7 +53,8 @@ impl Frame {
         let Some((&[key_high, key_low, version_high, version_low], _)) = bytes.split_first_chunk() else {
             return Err(FrameError::Invalid(anyhow::anyhow!("{} bytes are too short for a header", bytes.len())));
         };
-        let (key, version) = (i16::from_be_bytes([key_high, key_low]), i16::from_be_bytes([version_high, version_low]));
+        let key = i16::from_be_bytes([key_high, key_low]);
+        let version = i16::from_be_bytes([version_high, version_low]);
         let Some(api) = Api::find(key, version) else {
             let correlation_id = bytes.get(4..8).map(|mut id| id.get_i32());
             return Err(match correlation_id.filter(|_| key == ApiKey::ApiVersions as i16) {

@@ -19,7 +19,8 @@ const LONG_SESSION: (&str, &str) = ("kafka.session_timeout", "10m");
 
 /// Kills broker 2 while broker 1 lives. Returns the decision that fences it, its address, and the connection of broker 1.
 async fn kill_second_broker(member: &Member) -> (DecisionRecord, String, Client) {
-    let (mut witness, mut killed) = (member.connect().await, member.connect().await);
+    let mut witness = member.connect().await;
+    let mut killed = member.connect().await;
     // A bound port that does not listen refuses connections, and no other test can take it.
     let port = TcpSocket::new_v4().unwrap();
     port.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -52,7 +53,8 @@ async fn a_broker_without_connections_whose_port_refuses_is_fenced() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_in_sync_replica_keeps_its_session_if_an_unclean_election_would_follow() {
     let member = Member::start(&[LONG_SESSION, ("kafka.unclean_elections", "true")]).await;
-    let (mut behind, mut rejected) = (member.connect().await, member.connect().await);
+    let mut behind = member.connect().await;
+    let mut rejected = member.connect().await;
     let port = TcpSocket::new_v4().unwrap();
     port.bind(([127, 0, 0, 1], 0).into()).unwrap();
     rejected.start_broker(2, port.local_addr().unwrap()).await;
@@ -73,7 +75,8 @@ async fn the_last_in_sync_replica_keeps_its_session_if_an_unclean_election_would
 async fn a_dead_broker_is_fenced_at_once_only_if_a_replica_in_sync_shows_life() {
     for is_silent in [true, false] {
         let member = Member::start(&[LONG_SESSION]).await;
-        let (mut follower, mut killed) = (member.connect().await, member.connect().await);
+        let mut follower = member.connect().await;
+        let mut killed = member.connect().await;
         let port = TcpSocket::new_v4().unwrap();
         port.bind(([127, 0, 0, 1], 0).into()).unwrap();
         follower.start_broker(1, member.address).await;
@@ -129,7 +132,8 @@ async fn a_leader_that_cannot_read_the_evidence_fences_a_dead_broker_too() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_lives_is_not_fenced_when_it_loses_its_connections() {
     let member = Member::start(&[LONG_SESSION]).await;
-    let (mut witness, mut tried) = (member.connect().await, member.connect().await);
+    let mut witness = member.connect().await;
+    let mut tried = member.connect().await;
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     witness.start_broker(1, member.address).await;
     let epoch = tried.start_broker(2, port.local_addr().unwrap()).await;

@@ -14,7 +14,8 @@ async fn a_follower_is_the_active_controller_if_the_leader_serves_no_brokers() {
     cluster.advertise(0, "kafka", None);
     let [one, two, three] = cluster.start_array().await;
     let handles = [one.handle(), two.handle(), three.handle()];
-    let (first, controllers) = (Some(NodeId(1)), [two, three].map(Member::new));
+    let first = Some(NodeId(1));
+    let controllers = [two, three].map(Member::new);
     let first_leads = || handles.iter().all(|handle| handle.status().leader == first);
     eventually("a broker starts while the first member leads", async || {
         if !first_leads() {

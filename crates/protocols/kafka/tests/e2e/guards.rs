@@ -76,7 +76,8 @@ async fn rules_map_the_subject_of_a_certificate_to_its_user() {
     .await;
     let holder = |name: &str| {
         let [certificate, key] = authority.sign(name, "127.0.0.1", None).map(Into::into);
-        let (client_authorities, clients) = (Some(file("authority.pem").into()), ClientCertificates::Required);
+        let client_authorities = Some(file("authority.pem").into());
+        let clients = ClientCertificates::Required;
         MutualTls::new(tls::Settings {
             certificate,
             key,

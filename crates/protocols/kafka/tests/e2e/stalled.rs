@@ -54,7 +54,8 @@ pub(crate) async fn start_broker(members: &[Member]) -> i64 {
 #[tokio::test(flavor = "multi_thread")]
 #[allow(clippy::await_holding_lock, reason = "only the core thread waits for the lock")]
 async fn a_leader_that_no_majority_confirms_is_not_the_active_controller() {
-    let (lock, (entered, mut stalled)) = (Arc::new(RwLock::new(())), unbounded_channel());
+    let lock = Arc::new(RwLock::new(()));
+    let (entered, mut stalled) = unbounded_channel();
     let mut cluster = cluster(3, &[("kafka.session_timeout", "10m"), ("kafka.fast_fencing", "false")]);
     for (place, plan) in cluster.plans.iter_mut().enumerate() {
         plan.set_protocol(Arc::new(Stalling { place, entered: entered.clone(), lock: Arc::clone(&lock) }));

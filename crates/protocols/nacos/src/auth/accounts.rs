@@ -200,7 +200,8 @@ async fn secrets(shared: &Shared, password: &str) -> Result<Secrets, Error> {
 
 /// A refusal of the leader is [`Error::Invalid`].
 async fn submit(shared: &Shared, caller: &Caller, name: &str, change: Change) -> Result<(), Error> {
-    let (max_accounts, max_grants) = (shared.settings.auth.max_accounts, shared.settings.auth.max_grants);
+    let max_accounts = shared.settings.auth.max_accounts;
+    let max_grants = shared.settings.auth.max_grants;
     let command = AccountCommand { name: name.to_owned(), max_accounts, max_grants, change: Some(change) };
     let reply = caller.submit(Kind::Account(command)).await?;
     match AccountReply::decode(reply.bytes)? {

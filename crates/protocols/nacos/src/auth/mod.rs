@@ -367,7 +367,8 @@ mod tests {
         let mut settings = AuthSettings { previous_token_key_file: Some("key".to_owned()), ..AuthSettings::default() };
         assert!(settings.check().unwrap().contains("nacos.previous_token_key_until"));
         settings.previous_token_key_until = Some("9000-01-01".to_owned());
-        let (auth, end) = (Auth::open(&settings, folder.path()).unwrap(), settings.previous_key_end().unwrap() * 1000);
+        let auth = Auth::open(&settings, folder.path()).unwrap();
+        let end = settings.previous_key_end().unwrap() * 1000;
         assert!(settings.check().is_none() && auth.previous_key(end - 1).is_some() && auth.previous_key(end).is_none());
     }
 }

@@ -61,7 +61,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_hash_fits_only_its_password() {
-        let (passwords, longest) = (Passwords::new(4, 1), "x".repeat(PASSWORD_BYTES_MAX));
+        let passwords = Passwords::new(4, 1);
+        let longest = "x".repeat(PASSWORD_BYTES_MAX);
         let hash = passwords.hash(&longest).await.unwrap();
         assert_eq!(passwords.matches(&longest, Some(&hash)).await, Ok(true));
         assert_eq!(passwords.matches(&format!("{longest}y"), Some(&hash)).await, Ok(false));

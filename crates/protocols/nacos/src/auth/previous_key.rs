@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn the_tokens_of_each_version_fit_their_key_and_choose_its_reading() {
         for (text, token) in TOKENS {
-            let (key, token) = (PreviousKey::new(&format!("{text}\r\n")).unwrap(), Token::read(token).unwrap());
+            let key = PreviousKey::new(&format!("{text}\r\n")).unwrap();
+            let token = Token::read(token).unwrap();
             assert!(key.has_signed(&token) && token.is_signed_by(key.bytes()), "{text}");
             assert!(!PreviousKey::new(&format!("AAAA{text}")).unwrap().has_signed(&token), "{text}");
         }

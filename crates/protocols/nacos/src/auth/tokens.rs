@@ -94,11 +94,13 @@ mod tests {
 
     #[test]
     fn a_token_fits_only_its_key_and_its_claims() {
-        let (own, other) = (token_of("app"), token_of("nacos"));
+        let own = token_of("app");
+        let other = token_of("nacos");
         let token = Token::read(&own).unwrap();
         assert_eq!((token.claims.user.as_str(), token.claims.expiry_seconds), ("app", 7));
         assert!(token.is_signed_by(b"key") && !token.is_signed_by(b"other"));
-        let (claims, signature) = (other.rsplit_once('.').unwrap().0, own.rsplit_once('.').unwrap().1);
+        let claims = other.rsplit_once('.').unwrap().0;
+        let signature = own.rsplit_once('.').unwrap().1;
         for changed in [format!("{claims}.{signature}"), format!("{claims}.")] {
             assert!(!Token::read(&changed).unwrap().is_signed_by(b"key"));
         }

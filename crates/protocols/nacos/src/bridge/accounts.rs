@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn copied_users_follow_the_old_servers_and_keep_their_tokens_while_other_users_stay() {
-        let (mut state, all) = (bridged(), ["nacos", "a", "b", "c", "d"]);
+        let mut state = bridged();
+        let all = ["nacos", "a", "b", "c", "d"];
         let is_done = |state: &mut State, name: &str, change| {
             let command =
                 AccountCommand { name: name.to_owned(), max_accounts: 9, max_grants: 9, change: Some(change) };

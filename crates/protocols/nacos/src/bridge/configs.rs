@@ -110,7 +110,8 @@ async fn replace(run: &Run, key: &ConfigKey, present: Option<Config>, found: Opt
     if present.as_ref().map(compared) == found.as_ref().map(compared) {
         return Ok(());
     }
-    let (retention, max_variants) = (retention(&run.shared), run.shared.settings.config.max_variants as u64);
+    let retention = retention(&run.shared);
+    let max_variants = run.shared.settings.config.max_variants as u64;
     let (cas_md5, variant) = present.map(|present| (present.md5, present.variant)).unwrap_or_default();
     let change = if let Some(config) = found {
         let must_exist = !cas_md5.is_empty();

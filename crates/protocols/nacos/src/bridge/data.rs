@@ -130,7 +130,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_forwarded_change_is_checked_again_if_the_bridge_has_ended() {
-        let (mut state, key) = (bridged(), ConfigKey::new("", "G", "a").encode());
+        let mut state = bridged();
+        let key = ConfigKey::new("", "G", "a").encode();
         let publish = |policy: Policy, cas_md5: &str, md5: &str| {
             let config = Config { md5: md5.to_owned(), ..Config::default() };
             let writes = vec![Write { key: key.clone(), config, cas_md5: cas_md5.to_owned(), ..Write::default() }];
@@ -158,7 +159,8 @@ pub(super) mod tests {
 
     #[test]
     fn configurations_have_one_owner_at_a_time() {
-        let (mut state, key) = (bridged(), ConfigKey::new("", "G", "a").encode());
+        let mut state = bridged();
+        let key = ConfigKey::new("", "G", "a").encode();
         let publish = Publish { writes: vec![Write { key, ..Write::default() }], ..Publish::default() };
         let bridge = bridge::bridge(&state).unwrap();
         let both = |state: &mut State| {

@@ -130,7 +130,9 @@ async fn lead(shared: &Arc<Shared>, bridge: &Bridge) {
         .and_then(|()| Ok((connect(&bridge.old, QUICK_TIMEOUT)?, connect(&bridge.old, READ_TIMEOUT)?)));
     match sources {
         Ok((quick, patient)) => {
-            let (shared, bridge, health) = (Arc::clone(shared), bridge.clone(), Mutex::default());
+            let shared = Arc::clone(shared);
+            let bridge = bridge.clone();
+            let health = Mutex::default();
             let run = Arc::new(Run {
                 shared,
                 bridge,
@@ -210,12 +212,13 @@ impl Run {
         let is_copied = earlier.is_copied || health.iter().all(|health| health.refusals.is_some());
         let refusals: BTreeSet<String> =
             health.iter().filter_map(|health| health.refusals.as_ref()).flat_map(Findings::refusals).collect();
-        let (refused_count, refusals) = (refusals.len() as u64, refusals.into_iter().take(NAMED_REFUSALS));
+        let refused_count = refusals.len() as u64;
+        let refusals = refusals.into_iter().take(NAMED_REFUSALS);
         let refusals = refusals.map(|line| format!("{line:.1000}")).collect();
         drop(health);
         let services = old_services(&self.shared.member.view(), &self.bridge);
-        let (old_count, old_services) =
-            (services.len() as u64, services.iter().take(NAMED_SERVICES).map(service_subject).collect());
+        let old_count = services.len() as u64;
+        let old_services = services.iter().take(NAMED_SERVICES).map(service_subject).collect();
         let time_milliseconds = earlier.time_milliseconds;
         let examined_milliseconds =
             self.examined_milliseconds.load(Ordering::Relaxed).max(earlier.examined_milliseconds);
@@ -354,7 +357,8 @@ pub(crate) fn summarize(state: &State, summary: Summary) -> Summary {
     let mut broken = BRIDGE_BROKEN.critical().with_count(failure(&report).is_some().into());
     let mut refused = BRIDGE_REFUSALS.warning().with_count(report.refused_count);
     let mut old = OLD_APPLICATIONS.warning().with_count(report.old_count);
-    (broken.subjects, refused.subjects) = (vec![SUBJECT.to_owned()], vec![SUBJECT.to_owned()]);
+    broken.subjects = vec![SUBJECT.to_owned()];
+    refused.subjects = vec![SUBJECT.to_owned()];
     old.subjects = report.old_services;
     summary.problem(broken).problem(refused).problem(old)
 }

@@ -309,7 +309,8 @@ fn overridden(state: &State, name: &ServiceName) -> BTreeSet<Address> {
 
 /// Leaves out the commands that would change nothing, or replace a client's own instance. The members check the health themselves.
 fn service_changes(state: &State, name: &ServiceName, wanted: Vec<Action>) -> Vec<Action> {
-    let (present, mut listed) = (registry::service(state, name), registry::publications(state, name));
+    let present = registry::service(state, name);
+    let mut listed = registry::publications(state, name);
     listed.retain(|listed| listed.publisher == Publisher::Persistent);
     let mut changes = Vec::new();
     for action in wanted {

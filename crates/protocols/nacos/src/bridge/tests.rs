@@ -198,7 +198,8 @@ fn both_sides_list_each_running_client_while_clients_move_and_leaders_change() {
 
 #[test]
 fn the_last_copies_linger_and_others_end_at_once() {
-    let (mut plan, copies) = (Plan::default(), vec![(instance(1), false), (instance(2), false)]);
+    let mut plan = Plan::default();
+    let copies = vec![(instance(1), false), (instance(2), false)];
     assert_eq!(plan.step(0, &Here { own: Vec::new(), copies }, &[row(1)]).copies, Some(vec![instance(1)]));
     let here = Here { own: Vec::new(), copies: vec![(instance(1), false)] };
     assert_eq!(plan.step(1, &here, &[]), Steps::default());
@@ -208,7 +209,8 @@ fn the_last_copies_linger_and_others_end_at_once() {
 
 #[test]
 fn a_registration_that_inherits_the_metadata_of_a_copy_is_not_deregistered() {
-    let (mut plan, own) = (Plan::default(), vec![(instance(1), Life::Connection)]);
+    let mut plan = Plan::default();
+    let own = vec![(instance(1), Life::Connection)];
     let [(Verb::Register, copy)] = &plan.step(0, &Here { own, copies: Vec::new() }, &[]).requests[..] else { panic!() };
     assert!(copy.instance.metadata.contains_key(ORIGIN));
     let old = [copy.clone()];
@@ -224,8 +226,10 @@ fn a_registration_that_inherits_the_metadata_of_a_copy_is_not_deregistered() {
 #[test]
 fn the_copies_stay_while_the_clients_of_a_restarted_server_return() {
     for own in [vec![(instance(9), Life::Connection)], Vec::new()] {
-        let (mut plan, copies) = (Plan::default(), [1, 2, 3].map(|port| (instance(port), false)).into());
-        let (here, mut old) = (Here { own, copies }, vec![row(1), row(2), row(3)]);
+        let mut plan = Plan::default();
+        let copies = [1, 2, 3].map(|port| (instance(port), false)).into();
+        let here = Here { own, copies };
+        let mut old = vec![row(1), row(2), row(3)];
         let registered = plan.step(0, &here, &old).requests;
         old.extend(registered.into_iter().map(|(_, copy)| copy));
         plan.step(500, &here, &old);
@@ -238,7 +242,8 @@ fn the_copies_stay_while_the_clients_of_a_restarted_server_return() {
 
 #[test]
 fn a_refused_deregistration_is_repeated_and_its_copy_is_not_copied_back() {
-    let (mut plan, own) = (Plan::default(), vec![(instance(1), Life::Beats)]);
+    let mut plan = Plan::default();
+    let own = vec![(instance(1), Life::Beats)];
     let (_, copy) = plan.step(0, &Here { own, copies: Vec::new() }, &[]).requests.remove(0);
     for now in [500, 5000] {
         let steps = plan.step(now, &Here::default(), std::slice::from_ref(&copy));
@@ -271,7 +276,8 @@ fn the_copy_of_another_ensemble_counts_as_an_instance_of_the_old_servers() {
 #[test]
 fn a_persistent_copy_that_loses_its_mark_gets_it_again_and_ends_with_its_instance() {
     let here = Here { own: vec![(instance(1), Life::Persistent)], copies: Vec::new() };
-    let (mut plan, unmarked) = (Plan::default(), [Old { is_ephemeral: false, ..row(1) }]);
+    let mut plan = Plan::default();
+    let unmarked = [Old { is_ephemeral: false, ..row(1) }];
     assert_eq!(plan.step(0, &here, &unmarked).requests, [], "this row has never been a copy");
     let (_, copy) = plan.step(TICK, &here, &[]).requests.remove(0);
     assert_eq!(plan.clone().step(2 * TICK, &here, &[row(1)]).requests, [], "an ephemeral row belongs to a client");

@@ -53,7 +53,8 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
             return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
         }
         // A search in names decodes only the rows that match.
-        let (stored, mut is_decoded) = (view.get(CONFIGS, found.key), in_values);
+        let stored = view.get(CONFIGS, found.key);
+        let mut is_decoded = in_values;
         let searched = stored.filter(|_| in_values).map(decode::<Config>);
         let content = searched.as_ref().map_or("", |config| config.content.as_str());
         let flow = scan.offer_at(found.cursor, found.name, content.as_bytes(), |row| {
@@ -129,8 +130,10 @@ pub(super) fn readable(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseR
 }
 
 pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
-    let ((key, variant), view) = (readable(shared, caller, name)?, caller.member.view());
-    let (config, checksums) = (rows::config(&view, &key, &variant), rows::checksums(&view, &key));
+    let (key, variant) = readable(shared, caller, name)?;
+    let view = caller.member.view();
+    let config = rows::config(&view, &key, &variant);
+    let checksums = rows::checksums(&view, &key);
     if config.is_none() && (variant != Variant::Formal || checksums.variants.is_empty()) {
         return Err(not_found());
     }
@@ -144,7 +147,8 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
     if let Some(config) = config {
         entry = with_details(entry, &config);
         entry.value_type = optional(&config.details.kind).map(str::to_owned);
-        (entry.value, entry.version) = (Some(config.content.into_bytes()), config.md5);
+        entry.value = Some(config.content.into_bytes());
+        entry.version = config.md5;
         entry.can_delete = entry.can_put;
     }
     entry.subject = Some(key.subject());
@@ -206,7 +210,8 @@ pub(super) fn listeners(shared: &Shared, name: &[u8]) -> Option<ItemClients> {
 
 /// This member's listeners of all configurations. The cursor is the place in the sorted list, because several can have one key and one address.
 pub(super) fn list_listeners(shared: &Shared, state: &State, query: &Query) -> Listing {
-    let (mut listeners, mut scan) = (shared.configs.listeners(state, |_| true), Scan::new(query));
+    let mut listeners = shared.configs.listeners(state, |_| true);
+    let mut scan = Scan::new(query);
     listeners.sort_by(|one, other| (&one.key, &one.address).cmp(&(&other.key, &other.address)));
     _ = listeners.into_iter().enumerate().try_for_each(|(place, listener)| {
         let subject = listener.key.subject();
@@ -273,7 +278,8 @@ pub(super) async fn put(
     let expected = expected.filter(|md5| !md5.is_empty());
     let Target { key, variant, view, current } = Target::checked(shared, caller, name, expected.as_deref()).await?;
     let content = String::from_utf8(value).map_err(|_| invalid("the content is not UTF-8: Nacos stores only text"))?;
-    let (searched, md5) = ((key.clone(), variant.clone()), md5_of(&content));
+    let searched = (key.clone(), variant.clone());
+    let md5 = md5_of(&content);
     let restored = shared.passes.run(move || history::with_md5(&view, &searched.0, &searched.1, &md5)).await?;
     if restored.is_none() && current.as_ref().is_some_and(is_encrypted) {
         return Err(invalid(
@@ -294,7 +300,8 @@ pub(super) async fn put(
         }
         Variant::Beta | Variant::Formal => String::new(),
     };
-    let (cas_md5, source_user) = (expected.unwrap_or_default(), AUTHOR.to_owned());
+    let cas_md5 = expected.unwrap_or_default();
+    let source_user = AUTHOR.to_owned();
     let publication = Publication { key, content, details, tag, beta_addresses, cas_md5, source_user };
     Ok(config::publish_if_unchanged(shared, caller, publication).await?)
 }

@@ -85,11 +85,13 @@ impl Step<'_> {
 
 /// The changes of a variant, the newest first. `nacos.history_versions` bounds their number.
 fn steps<'a>(state: &'a State, key: &ConfigKey, variant: &Variant) -> Vec<Step<'a>> {
-    let (key, variant) = (key.encode(), variant.name());
+    let key = key.encode();
+    let variant = variant.name();
     let (table, row_key) = place(&key, &variant);
     // The content after the change that comes next.
     let mut after = state.get(table, &row_key).map(|row| (decode::<ConfigHead>(row).md5, Source::Present(row)));
-    let (mut rows, mut steps) = (state.prefix(HISTORY, &key), Vec::new());
+    let mut rows = state.prefix(HISTORY, &key);
+    let mut steps = Vec::new();
     while let Some((_, row)) = rows.next_back() {
         let VersionHead { id, operation, config } = decode(row);
         if config.variant != variant {

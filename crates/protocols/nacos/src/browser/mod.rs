@@ -110,7 +110,8 @@ impl Browser for Shared {
 
     fn list(&self, caller: &browser::Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
         let caller = identify(self, caller)?;
-        let (view, user) = (caller.member.view(), caller.user.as_deref());
+        let view = caller.member.view();
+        let user = caller.user.as_deref();
         match collection {
             CONFIGURATIONS => Ok(configs::list(&view, user, query)),
             SERVICES => Ok(naming::list_services(&view, user, query)),

@@ -51,7 +51,8 @@ pub(super) fn full_title(state: &State, id: &str) -> String {
 
 /// All IDs with their titles: the public namespace, and then the others by their titles.
 pub(super) fn titles(state: &State) -> Vec<(String, String)> {
-    let (mut rows, mut titles) = (state.prefix(NAMESPACES, b""), vec![(PUBLIC.to_owned(), PUBLIC.to_owned())]);
+    let mut rows = state.prefix(NAMESPACES, b"");
+    let mut titles = vec![(PUBLIC.to_owned(), PUBLIC.to_owned())];
     while let Some((id, _)) = rows.next() {
         let id = String::from_utf8_lossy(id);
         titles.push((id.to_string(), full_title(state, &id)));
@@ -62,7 +63,8 @@ pub(super) fn titles(state: &State) -> Vec<(String, String)> {
 
 /// The IDs of the namespaces with this name. `nacos.max_namespaces` bounds the pass.
 pub(super) fn ids_named(state: &State, name: &str) -> Vec<String> {
-    let (mut rows, mut ids) = (state.prefix(NAMESPACES, b""), Vec::new());
+    let mut rows = state.prefix(NAMESPACES, b"");
+    let mut ids = Vec::new();
     while let Some((id, stored)) = rows.next() {
         if decode::<Named>(stored).name == name {
             ids.push(String::from_utf8_lossy(id).into_owned());
@@ -84,7 +86,8 @@ pub(super) fn resolve(state: &State, typed: &str) -> String {
 
 /// The sentences about a typed namespace that is no ID of a created one.
 pub(super) fn notices(state: &State, typed: &str) -> Vec<Notice> {
-    let (id, shown) = (resolve(state, typed), shortened(typed));
+    let id = resolve(state, typed);
+    let shown = shortened(typed);
     if id == typed {
         return unknown_notices(state, typed);
     }
@@ -115,7 +118,8 @@ pub(super) fn unknown_notices(state: &State, id: &str) -> Vec<Notice> {
 
 pub(super) fn list(shared: &Shared, caller: &Caller, query: &Query) -> BrowseResult<Listing> {
     authorize(shared, caller, Action::Read, Resource::Any)?;
-    let (view, mut scan) = (caller.member.view(), Scan::new(query));
+    let view = caller.member.view();
+    let mut scan = Scan::new(query);
     let rights = ReadRights::of(&view, caller.user.as_deref());
     // The public namespace has no row, and the empty cursor.
     let mut flow = scan.offer_at(&[], PUBLIC.as_bytes(), &[], |row| describe(&view, &rights, row, &public()));

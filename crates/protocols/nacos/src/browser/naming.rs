@@ -60,7 +60,8 @@ pub(super) fn parse_service(name: &[u8]) -> BrowseResult<ServiceName> {
 
 /// The reading of the name that exists, or else the first one.
 pub(super) fn parse_instance(caller: &Caller, name: &[u8]) -> BrowseResult<(ServiceName, Address)> {
-    let ([namespace, group, rest], view) = (split(name).ok_or_else(no_instance)?, caller.member.view());
+    let [namespace, group, rest] = split(name).ok_or_else(no_instance)?;
+    let view = caller.member.view();
     let mut readings = rest.rmatch_indices('/').take(NAME_READINGS).filter_map(|(slash, _)| {
         Some((ServiceName::new(namespace, group, &rest[..slash]), parse_address(&rest[slash + 1..])?))
     });
@@ -221,7 +222,8 @@ pub(super) fn held_by_connection(shared: &Shared, connection: u64) -> Fields {
 pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
     let service = parse_service(name)?;
     let settings = naming::service(shared, caller, &service)?.ok_or_else(|| BrowseError::not_found("service"))?;
-    let (mut all, may_write) = (naming::instances(shared, caller, &service)?, may_write(shared, caller, &service));
+    let mut all = naming::instances(shared, caller, &service)?;
+    let may_write = may_write(shared, caller, &service);
     // A table that is cut still has the instances that take no calls.
     all.sort_by_key(|listed| listed.instance.healthy && listed.instance.enabled);
     let instances = all.iter().map(|listed| {

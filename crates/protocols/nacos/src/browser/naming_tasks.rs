@@ -104,11 +104,13 @@ impl Present {
     /// The change and its preview, after the checks of the port.
     fn edit(&self, shared: &Shared, request: &TaskRequest) -> BrowseResult<(Edit, Preview)> {
         let limit = shared.settings.naming.metadata_bytes;
-        let (metadata, old) = (parse_metadata(request.text(METADATA), limit)?, self.number());
+        let metadata = parse_metadata(request.text(METADATA), limit)?;
+        let old = self.number();
         let mut preview = Preview { token: self.token(), ..Preview::default() };
         let has_new_metadata = metadata != self.metadata;
         if has_new_metadata {
-            let (old, new) = (json(&self.metadata), json(&metadata));
+            let old = json(&self.metadata);
+            let new = json(&metadata);
             preview.differences.push(Difference { title: METADATA_TITLE.into(), old, new });
         }
         let edit = match &self.subject {
@@ -248,7 +250,8 @@ mod tests {
 
     #[test]
     fn an_override_has_only_the_keys_that_an_operator_has_set() {
-        let (present, overridden) = (of(r#"{"version":"1","zone":"a","x":"1","y":"1"}"#), of(r#"{"x":"1","y":"1"}"#));
+        let present = of(r#"{"version":"1","zone":"a","x":"1","y":"1"}"#);
+        let overridden = of(r#"{"x":"1","y":"1"}"#);
         let wanted = of(r#"{"version":"1","zone":"b","x":"1","new":""}"#);
         assert_eq!(new_override(&present, &overridden, wanted), Ok(of(r#"{"zone":"b","x":"1","new":""}"#)));
         assert!(new_override(&present, &overridden, of(" ")).unwrap_err().message.contains("\"version\""));
@@ -256,7 +259,8 @@ mod tests {
 
     #[test]
     fn bad_metadata_are_refused_without_a_quotation() {
-        let (deep, large) = (format!("{{\"a\":{}", "[".repeat(10_000)), format!("{{{}}}", " ".repeat(20_000)));
+        let deep = format!("{{\"a\":{}", "[".repeat(10_000));
+        let large = format!("{{{}}}", " ".repeat(20_000));
         for text in ["secret", r#"["secret"]"#, r#""secret""#, r#"{"a":"secret",}"#, r#"{"a":1}"#, &deep, &large] {
             let error = parse_metadata(text, 1000).unwrap_err();
             assert!(error.kind == BrowseErrorKind::Invalid && !error.message.contains("secret"), "{error}");

@@ -107,7 +107,9 @@ impl Tree {
         } else {
             ServiceName::of_key(key).map(|service| [service.namespace, service.group, service.name])?
         };
-        let (mut name, mut folders, mut key_bytes) = (String::new(), Vec::new(), 0);
+        let mut name = String::new();
+        let mut folders = Vec::new();
+        let mut key_bytes = 0;
         for (place, part) in parts.iter().enumerate() {
             name += if place == 0 && self == Tree::Configurations { shown_id(part) } else { part.as_str() };
             key_bytes += part.len() + 1;
@@ -142,7 +144,8 @@ impl Tree {
         query: &Query,
         mut offer: impl FnMut(&mut Scan<'_>, &Found<'_>) -> ControlFlow<()>,
     ) -> Listing {
-        let (rights, mut scan) = (ReadRights::of(state, user), Scan::new(query));
+        let rights = ReadRights::of(state, user);
+        let mut scan = Scan::new(query);
         let walk =
             Walk { tree: self, state, query, rights, prefix: scan.prefix().to_vec(), readable_rows: Cell::new(0) };
         let key_prefix = self.key_prefix(&walk.prefix);
@@ -194,7 +197,9 @@ impl Walk<'_> {
         mut cursor: Cursor,
         offer: &mut impl FnMut(&mut Scan<'_>, &Found<'_>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let (state, key_prefix, is_deleted) = (self.state, self.tree.key_prefix(&self.prefix), table == HISTORY);
+        let state = self.state;
+        let key_prefix = self.tree.key_prefix(&self.prefix);
+        let is_deleted = table == HISTORY;
         let before = state.count(table, Unbounded, Excluded(&cursor.anchor)).max(cursor.position);
         if before >= state.len(table) {
             return ControlFlow::Continue(());
@@ -203,7 +208,8 @@ impl Walk<'_> {
         while let Some(key) = next.take().filter(|key| key.starts_with(&key_prefix)) {
             let path = self.tree.path(&key).expect("the leader writes only keys that have all parts");
             let (level, is_readable) = self.level(&path);
-            let (name, start) = (&path.name.as_bytes()[..level.name_bytes], &key[..level.key_bytes]);
+            let name = &path.name.as_bytes()[..level.name_bytes];
+            let start = &key[..level.key_bytes];
             let end = end_of(start);
             if is_readable && !(is_deleted && state.prefix(CHECKSUMS, start).next().is_some()) {
                 let own = Cursor { table: cursor.table, anchor: key.clone(), position: 0 }.encode();
@@ -213,7 +219,8 @@ impl Walk<'_> {
                     scan.offer_at(&own, name, &[], |row| self.folder(row))?;
                 }
                 self.readable_rows.set(self.readable_rows.get() + 1);
-                (cursor.anchor, cursor.position) = (end.clone(), 0);
+                cursor.anchor = end.clone();
+                cursor.position = 0;
             } else {
                 cursor.position = state.count(table, Unbounded, Excluded(&key));
                 scan.skip(&cursor.encode())?;
@@ -251,8 +258,8 @@ impl Walk<'_> {
 
     /// Describes a folder. Every user may know the names of all namespaces, as on the ports.
     fn folder(&self, row: Row) -> Row {
-        let (id, mut row) =
-            (String::from_utf8_lossy(&row.name[..row.name.len() - 1]).into_owned(), row.kind(RowKind::Folder));
+        let id = String::from_utf8_lossy(&row.name[..row.name.len() - 1]).into_owned();
+        let mut row = row.kind(RowKind::Folder);
         if !id.contains('/') {
             let texts: Description = self.state.get(NAMESPACES, id.as_bytes()).map(decode).unwrap_or_default();
             row = Row { display_name: namespaces::display_name(self.state, &id), ..row }
@@ -267,7 +274,8 @@ impl Walk<'_> {
 
     /// The folder or the item that stands for a row, and whether the list has it. The scan goes on behind it.
     fn level(&self, path: &Path) -> (Level, bool) {
-        let ([namespace, group, own_name], name) = (&path.parts, path.name.as_bytes());
+        let [namespace, group, own_name] = &path.parts;
+        let name = path.name.as_bytes();
         let outermost = |is_meant: &dyn Fn(&[u8]) -> bool| {
             path.folders.iter().copied().find(|folder| is_meant(&name[..folder.name_bytes])).unwrap_or(path.item)
         };
@@ -339,7 +347,8 @@ mod tests {
 
     #[test]
     fn a_page_that_ends_among_hidden_items_names_none_and_goes_on() {
-        let (state, query) = (with_secrets(), Query { folder: b"dev/G/".to_vec(), limit: 10, ..Query::default() });
+        let state = with_secrets();
+        let query = Query { folder: b"dev/G/".to_vec(), limit: 10, ..Query::default() };
         let names = |page: &Listing| page.rows.iter().map(|row| row.name.clone()).collect::<Vec<_>>();
         let first = page(&state, &query);
         let start = first.next.clone().expect("the hidden items use up the budget");
@@ -351,7 +360,8 @@ mod tests {
 
     #[test]
     fn a_guessed_prefix_or_cursor_tells_nothing_about_hidden_names() {
-        let (state, query) = (with_secrets(), Query { folder: b"dev/G/".to_vec(), limit: 10, ..Query::default() });
+        let state = with_secrets();
+        let query = Query { folder: b"dev/G/".to_vec(), limit: 10, ..Query::default() };
         let with_prefix = |prefix: &str| page(&state, &Query { prefix: prefix.into(), ..query.clone() });
         assert_eq!(with_prefix("secret-1234"), with_prefix("secret-x"));
         // One hidden name lies behind the first guess, and none behind the second.

@@ -179,7 +179,8 @@ impl Client {
             }
             let login = self.log_in(username, password).await?;
             let Ok(Login { access_token }) = login.json() else {
-                let (request, status) = (login.request, login.status);
+                let request = login.request;
+                let status = login.status;
                 let failure =
                     Failure::Broken(format!("{request}: login failed with status {status}: check the password"));
                 let is_short = refusal.is_none() || matches!(status.as_u16(), 404 | 502..=504);
@@ -207,7 +208,8 @@ impl Client {
 
     /// Asks one server after another until one answers.
     pub(super) async fn send(&self, call: Call<'_>, token: Option<&str>) -> Result<Answer, Failure> {
-        let (first, mut problems) = (self.place.load(Ordering::Relaxed), Vec::new());
+        let first = self.place.load(Ordering::Relaxed);
+        let mut problems = Vec::new();
         for place in (first..first + self.servers.len()).map(|place| place % self.servers.len()) {
             let server = &self.servers[place];
             let request = format!("{} {}{}{}", call.method, server.authority, server.context_path, call.path);
@@ -261,7 +263,8 @@ impl Server {
         call: Call<'_>,
         token: Option<&str>,
     ) -> Result<(hyper::http::response::Parts, Bytes), Problem> {
-        let (kept, mut answered) = (lock(&self.idle).pop(), None);
+        let kept = lock(&self.idle).pop();
+        let mut answered = None;
         if let Some(mut sender) = kept
             && sender.ready().await.is_ok()
         {
@@ -271,7 +274,8 @@ impl Server {
         let (response, sender) = match answered {
             Some(answered) => answered,
             None => {
-                let (request, mut sender) = (self.request(call, token)?, self.connect().await?);
+                let request = self.request(call, token)?;
+                let mut sender = self.connect().await?;
                 (sender.send_request(request).await?, sender)
             }
         };
@@ -284,7 +288,8 @@ impl Server {
     }
 
     fn request(&self, call: Call<'_>, token: Option<&str>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
-        let (mut target, mut body) = (format!("{}{}", self.context_path, call.path), encode(call.parameters));
+        let mut target = format!("{}{}", self.context_path, call.path);
+        let mut body = encode(call.parameters);
         let mut request = Request::builder().method(call.method).header(header::HOST, &self.authority);
         if self.ensemble_id != 0 {
             request = request.header(SENDER, self.ensemble_id);

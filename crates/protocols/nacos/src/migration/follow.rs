@@ -47,7 +47,8 @@ pub(crate) fn command() -> ProtocolCommand {
 }
 
 async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResult {
-    let (members, options) = (&*members, &arguments.options);
+    let members = &*members;
+    let options = &arguments.options;
     let standing = ask(members, STATUS, None).await?;
     if let Some(addresses) = &arguments.source {
         return begin(members, addresses, options, &standing).await;
@@ -153,7 +154,8 @@ async fn wait(
     patience: Duration,
     is_reached: fn(&Standing) -> bool,
 ) -> Result<Standing, CommandError> {
-    let (mut answered, mut is_failing) = (Instant::now(), false);
+    let mut answered = Instant::now();
+    let mut is_failing = false;
     loop {
         match ask(members, STATUS, None).await {
             Ok(standing) if is_reached(&standing) => return Ok(standing),

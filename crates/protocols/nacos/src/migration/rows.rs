@@ -74,7 +74,8 @@ impl Rows {
         let Some(config) = self.checked(key, variant, source) else { return };
         let subject = convert::variant_subject(key, variant);
         let settings = self.settings.config;
-        let (bytes, limit) = (config.content.len(), settings.max_content_bytes);
+        let bytes = config.content.len();
+        let limit = settings.max_content_bytes;
         if bytes > limit {
             self.findings.notes.push(format!(
                 "{subject:?} has {bytes} bytes: raise nacos.max_content_bytes = {limit}, or it cannot be published again"
@@ -148,7 +149,8 @@ impl Rows {
 
     /// The numbers of the copied items, all refusals, and all remarks.
     pub(super) fn report(&self) -> String {
-        let (state, counts) = (&self.state, registry::counts(&self.state));
+        let state = &self.state;
+        let counts = registry::counts(&self.state);
         let [namespaces, configs, variants, versions] =
             [NAMESPACES, CONFIGS, VARIANTS, HISTORY].map(|table| state.len(table));
         let betas = variants - self.tagged;
@@ -174,7 +176,9 @@ impl Rows {
         for table in tables {
             let mut rows = state.prefix(table.id, &[]);
             while let Some((key, row)) = rows.next() {
-                let (created, modified, version) = (row.created(), row.modified(), row.version());
+                let created = row.created();
+                let modified = row.modified();
+                let version = row.version();
                 let numbers = RowNumbers { created, modified, version, lease: row.lease() };
                 import.put(table.id, key, &[row.value()], numbers)?;
             }

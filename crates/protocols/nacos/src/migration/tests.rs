@@ -53,7 +53,8 @@ fn answer(path: &str, query: &BTreeMap<String, String>, has_vanished: &mut bool)
 
 async fn import(router: axum::Router) -> Rows {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (username, password) = (Some("nacos".to_owned()), Some("secret".to_owned()));
+    let username = Some("nacos".to_owned());
+    let password = Some("secret".to_owned());
     let old = OldServers {
         addresses: listener.local_addr().unwrap().to_string(),
         username,

@@ -32,7 +32,8 @@ pub(super) fn add(
     config: Config,
     retention: Retention,
 ) {
-    let (operation, time_milliseconds) = (operation.to_owned(), transaction.time_milliseconds());
+    let operation = operation.to_owned();
+    let time_milliseconds = transaction.time_milliseconds();
     insert(
         transaction,
         key,
@@ -45,7 +46,8 @@ pub(super) fn add(
 pub(super) fn insert(transaction: &mut Transaction<'_>, key: &[u8], version: Version, retention: Retention) {
     let version = Version { id: next_id(transaction), ..version };
     let Version { id, time_milliseconds, .. } = version;
-    let (row_key, before) = (version_key(key, id), bytes(transaction.state()));
+    let row_key = version_key(key, id);
+    let before = bytes(transaction.state());
     transaction.put(HISTORY, &row_key, &version.encode_to_vec(), LeaseId::NONE);
     let order = [time_milliseconds.to_be_bytes().as_slice(), row_key.as_slice()].concat();
     transaction.put(HISTORY_ORDER, &id.to_be_bytes(), &order, LeaseId::NONE);
@@ -64,8 +66,8 @@ pub(super) fn bytes(state: &State) -> u64 {
 /// Half of the quota that all other data leaves. The history gives way to that data, so a removal frees space when it is scarce.
 pub(crate) fn room(state: &State, limits: &Limits) -> u64 {
     let history = bytes(state);
-    let (own, all) =
-        (node::bytes_used(state, PROTOCOL, &SPECS) - history, limits.counted_bytes(state).saturating_sub(history));
+    let own = node::bytes_used(state, PROTOCOL, &SPECS) - history;
+    let all = limits.counted_bytes(state).saturating_sub(history);
     let in_reserve = limits.quota_reserve_bytes().saturating_sub(own + limits.row_overhead(state, &SPECS));
     let in_shared = limits.quota_hard_bytes.saturating_sub(all).max(in_reserve);
     limits.quota_bytes_of(PROTOCOL).map_or(in_shared, |quota| in_shared.min(quota.saturating_sub(own))) / 2

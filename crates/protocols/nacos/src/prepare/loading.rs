@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn a_load_lowers_no_id_and_leaves_no_cluster_without_its_administrator() {
-        let (low, high) = (255_u64.to_be_bytes(), 256_u64.to_be_bytes());
+        let low = 255_u64.to_be_bytes();
+        let high = 256_u64.to_be_bytes();
         assert_eq!(Loading.merge(COUNTERS, b"id", &high, Some(&low)), Some(high.to_vec()));
         assert_eq!(Loading.merge(COUNTERS, b"id", &high, None), Some(high.to_vec()));
         assert_eq!(Loading.merge(COUNTERS, b"id", &low, Some(&high)), None);

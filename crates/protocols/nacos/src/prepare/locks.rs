@@ -90,7 +90,8 @@ pub(crate) fn expire(context: &Context, transaction: &mut Transaction<'_>, lease
     {
         let subject = format!("lock/{key}");
         let evidence = format!("connection {owner}, duration {duration_milliseconds} ms, fencing token {token}");
-        let (action, cause) = ("expired", "no release within the duration");
+        let action = "expired";
+        let cause = "no release within the duration";
         let decision = Decision { subject: &subject, action, cause, evidence: &evidence, is_routine: false };
         DECISIONS.record(context, transaction, decision);
     }
@@ -108,7 +109,9 @@ mod tests {
     const CONTEXT: Context = Context { random: 0, origin: NodeId(1), term: 1, expiry: None };
 
     fn ask(state: &mut State, owner: &str, key: &str, operation: Operation) -> Result<u64, String> {
-        let (key, owner, operation) = (key.to_owned(), owner.to_owned(), Some(operation));
+        let key = key.to_owned();
+        let owner = owner.to_owned();
+        let operation = Some(operation);
         let mut transaction = state.begin(0);
         let command = LockCommand { key, owner, address: String::new(), max_locks: 1, operation };
         let decided = decide(&CONTEXT, &mut transaction, command);

@@ -124,7 +124,8 @@ impl Move {
 
 pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, request: Move) -> Outcome {
     let Some(change) = request.change else { return Verdict::Unknown.into() };
-    let (present, time_milliseconds) = (bridge::bridge(transaction.state()), transaction.time_milliseconds());
+    let present = bridge::bridge(transaction.state());
+    let time_milliseconds = transaction.time_milliseconds();
     let is_in_force = |bridge: &Bridge| request.guard == [bridge.session, bridge.generation];
     if !request.guard.is_empty() && !present.as_ref().is_some_and(is_in_force) {
         return Verdict::Absent.into();
@@ -215,7 +216,8 @@ fn drop_met_conditions(state: &State, publish: &mut Publish) {
     if is_bridged(state) || publish.writes.iter().all(is_copied) {
         publish.policy = Policy::Overwrite.into();
         for write in &mut publish.writes {
-            (write.cas_md5, write.must_exist) = (String::new(), false);
+            write.cas_md5 = String::new();
+            write.must_exist = false;
         }
     }
 }

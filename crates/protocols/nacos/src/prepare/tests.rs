@@ -62,7 +62,8 @@ fn stored(state: &State, data_id: &str) -> Config {
 
 /// The operation and the content of each version, oldest first.
 fn history(state: &State, data_id: &str) -> Vec<String> {
-    let (mut rows, mut versions) = (state.prefix(HISTORY, &key(data_id).encode()), Vec::new());
+    let mut rows = state.prefix(HISTORY, &key(data_id).encode());
+    let mut versions = Vec::new();
     while let Some((_, row)) = rows.next() {
         let version: Version = decode(row);
         versions.push(format!("{} {}", version.operation, version.config.content));

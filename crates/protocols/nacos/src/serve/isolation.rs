@@ -13,7 +13,8 @@ const LONGEST_PAUSE: u32 = 16;
 
 /// Runs as long as the member does.
 pub(super) async fn run(shared: Arc<Shared>) {
-    let (mut status, timeout) = (shared.member.status_changes(), shared.settings.config.isolation_timeout);
+    let mut status = shared.member.status_changes();
+    let timeout = shared.settings.config.isolation_timeout;
     while status.wait_for(|status| !status.can_read).await.is_ok() {
         let mut pause = timeout;
         while tokio::time::timeout(pause, status.wait_for(|status| status.can_read)).await.is_err() {

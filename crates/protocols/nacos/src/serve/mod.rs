@@ -82,7 +82,8 @@ pub(crate) struct Caller {
 impl Caller {
     /// A caller without a user, labels or a session.
     pub(crate) fn new(member: Handle, peer: SocketAddr) -> Caller {
-        let (address, labels) = (peer.ip(), Arc::default());
+        let address = peer.ip();
+        let labels = Arc::default();
         Caller { address, user: None, labels, member, stream: StreamId::NONE, session: None }
     }
 
@@ -149,7 +150,8 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
     background.spawn(isolation::run(Arc::clone(&shared)));
     background.spawn(naming::run(Arc::clone(&shared)));
 
-    let (limits, client_memory_bytes) = (shared.settings.connection, shared.member.limits().client_memory_bytes);
+    let limits = shared.settings.connection;
+    let client_memory_bytes = shared.member.limits().client_memory_bytes;
     let settings = ::grpc::Settings {
         section: "nacos",
         max_streams_per_connection: limits.max_streams,
@@ -166,7 +168,8 @@ async fn run(shared: Arc<Shared>, incoming: Incoming) {
     };
     let exhausted = Status::resource_exhausted("too many open calls: limits.client_memory_bytes exceeded");
     let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
-    let (traffic, shutdown) = (Arc::clone(&shared.traffic), shared.shutdown.clone());
+    let traffic = Arc::clone(&shared.traffic);
+    let shutdown = shared.shutdown.clone();
     let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);
     ::grpc::serve(incoming, settings, traffic, shutdown, open).await;
 }

@@ -37,7 +37,8 @@ pub(crate) async fn list(shared: &Shared, caller: &Caller) -> Result<Vec<Namespa
     let view = newest_view(shared).await;
     let _charge =
         caller.member.share().try_reserve(usize::try_from(view.table_bytes(NAMESPACES)).unwrap_or(usize::MAX))?;
-    let (mut rows, mut namespaces) = (view.prefix(NAMESPACES, b""), vec![Namespace::public(&view)]);
+    let mut rows = view.prefix(NAMESPACES, b"");
+    let mut namespaces = vec![Namespace::public(&view)];
     while let Some((id, row)) = rows.next() {
         namespaces.push(Namespace::new(&view, &String::from_utf8_lossy(id), decode(row)));
     }
@@ -107,7 +108,8 @@ pub(crate) fn checked(
     if name.trim().is_empty() {
         return Err(Error::Missing("namespaceName"));
     }
-    let (bytes, limit) = (name.len() + description.len(), shared.settings.config.max_details_bytes);
+    let bytes = name.len() + description.len();
+    let limit = shared.settings.config.max_details_bytes;
     if bytes > limit {
         return Err(Error::TooLarge(format!(
             "the name and the description have {bytes} bytes: the limit is nacos.max_details_bytes = {limit}"

@@ -70,7 +70,8 @@ impl PortAdvice {
 
 /// Looks for signs of a wrong port in a request of HTTP/1.
 pub(super) fn note_http_request(transport: &Transport, path: &str) {
-    let (shared, client) = (&transport.shared, transport.peer);
+    let shared = &transport.shared;
+    let client = transport.peer;
     let advice = &shared.advice;
     if transport.port == GRPC_PORT {
         shared.counters.wrong_ports.fetch_add(1, Ordering::Relaxed);
@@ -136,7 +137,8 @@ pub(super) fn page(transport: &Transport, headers: &HeaderMap) -> Response {
 
 /// It has no markup, and no text of a client.
 fn advice_text(transport: &Transport) -> String {
-    let (advice, counters) = (&transport.shared.advice, &transport.shared.counters);
+    let advice = &transport.shared.advice;
+    let counters = &transport.shared.counters;
     let mut lines = vec![
         format!("Conclave serves Nacos clients on port {}, and their gRPC calls on port {}.", advice.main, advice.grpc),
         format!("{}.", advice.missing_port()),

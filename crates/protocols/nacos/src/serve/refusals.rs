@@ -23,7 +23,8 @@ pub(crate) struct Refusals {
 impl Refusals {
     /// Notes a refusal. Says whether it gets a log line.
     pub(crate) fn note(&self, now_milliseconds: u64, subject: impl FnOnce() -> String) -> bool {
-        let (subject, mut recent) = (subject(), self.recent.lock().unwrap_or_else(PoisonError::into_inner));
+        let subject = subject();
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, time| time.abs_diff(now_milliseconds) < KEPT_MILLISECONDS);
         if recent.len() < SUBJECTS_MAX || recent.contains_key(&subject) {
             recent.insert(subject, now_milliseconds);

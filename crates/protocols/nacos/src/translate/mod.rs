@@ -108,7 +108,8 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
     let is_variable = |name: &str| [':', '}'].iter().any(|end| text.contains(&format!("${{{name}{end}")));
     let mut settings = SourceSettings::default();
     for (place, mut setting) in found.into_iter().enumerate() {
-        let (name, is_option) = (keys::plain(&setting.name), place >= in_file);
+        let name = keys::plain(&setting.name);
+        let is_option = place >= in_file;
         if let Some((property, value)) = container::property(&setting).filter(|_| is_option) {
             settings.insert(&keys::plain(property), SourceSetting { value, ..setting });
         } else if keys::is_known(&name) || !(is_option || is_variable(&setting.name)) {
@@ -159,7 +160,8 @@ fn placeholder(value: &str) -> Option<Placeholder<'_>> {
 
 /// Replaces placeholders, up to the first one without a value. Also returns a variable whose default it has taken.
 fn resolved(mut value: &str, variables: &Variables, takes_default: bool) -> (String, Option<String>) {
-    let (mut text, mut guessed) = (String::new(), None);
+    let mut text = String::new();
+    let mut guessed = None;
     while let Some(Placeholder { before, variable, default, behind }) = placeholder(value) {
         match (variables.get(variable), default) {
             (Some(given), _) => text.extend([before, given]),

@@ -90,7 +90,8 @@ impl Payload {
         const EMPTY: &[u8] = br#""hosts":[]"#;
         let json = &self.body.value;
         let end = memchr::memmem::find(json, EMPTY)? + EMPTY.len();
-        let (json_bytes, mut head) = (json.len() - "[]".len() + bytes, Vec::new());
+        let json_bytes = json.len() - "[]".len() + bytes;
+        let mut head = Vec::new();
         encoding::message::encode(2, &self.metadata, &mut head);
         let any_bytes = encoding::key_len(2) + prost::length_delimiter_len(json_bytes) + json_bytes;
         for (tag, length) in [(3, any_bytes), (2, json_bytes)] {
@@ -161,7 +162,9 @@ pub(crate) fn object(head: &[u8], fields: &impl Serialize) -> Vec<u8> {
 
 /// An upper bound on the number of values in a JSON text.
 pub(crate) fn count_values(json: &[u8]) -> usize {
-    let (mut count, mut is_in_string, mut is_escaped) = (1, false, false);
+    let mut count = 1;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for byte in json {
         match byte {
             _ if is_escaped => is_escaped = false,
@@ -195,7 +198,8 @@ mod tests {
     fn a_message_around_a_list_equals_the_whole_message() {
         let message = |hosts: &str| Payload::new("A", format!(r#"{{"name":"\"hosts\":[]","hosts":{hosts},"a":1}}"#));
         for bytes in (80..130).chain(16_330..16_390) {
-            let (hosts, [before, behind]) = ("1".repeat(bytes), message("[]").around_hosts(bytes).unwrap());
+            let hosts = "1".repeat(bytes);
+            let [before, behind] = message("[]").around_hosts(bytes).unwrap();
             let whole = grpc::unary::encode(&message(&hosts)).unwrap();
             assert_eq!([&before[..], hosts.as_bytes(), &behind[..]].concat(), whole);
         }

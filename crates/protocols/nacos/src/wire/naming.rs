@@ -95,7 +95,8 @@ pub(crate) struct Host {
 
 impl Host {
     pub(crate) fn new(service: &ServiceName, listed: Listed) -> Host {
-        let (ephemeral, instance) = (listed.is_ephemeral(), listed.instance);
+        let ephemeral = listed.is_ephemeral();
+        let instance = listed.instance;
         let intervals = Intervals::of(&instance.metadata);
         Host {
             instance_id: instance_id(service, &instance),

@@ -115,7 +115,8 @@ async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
 async fn a_new_password_or_a_deletion_ends_the_tokens_of_a_user() {
     let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
     let (admin, first) = create_users(&member).await;
-    let (change, read) = ("/nacos/v3/auth/user?username=app&newPassword=other", format!("{CONFIG}&tenant=dev"));
+    let change = "/nacos/v3/auth/user?username=app&newPassword=other";
+    let read = format!("{CONFIG}&tenant=dev");
     assert_eq!(status(&member, &admin, "PUT", "/nacos/v3/auth/user?username=app&newPassword=secret").await, 200);
     assert_eq!(status(&member, &first, "GET", &read).await, 200, "the same password keeps the tokens");
     assert_eq!(status(&member, &first, "PUT", change).await, 200);
@@ -167,7 +168,8 @@ async fn no_client_can_lock_the_others_out_of_a_cluster_without_authentication()
 async fn a_token_expires() {
     let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.token_ttl", "1s")]).await;
     member.http("POST", "/nacos/v3/auth/user/admin", &[("password", "secret")]).await;
-    let (began, token) = (SystemTime::now(), token(&member, "nacos", "secret").await);
+    let began = SystemTime::now();
+    let token = token(&member, "nacos", "secret").await;
     let read = format!("{CONFIG}&accessToken={token}");
     crate::eventually("the token expires", async || {
         member.http("GET", &read, &[]).await.text().contains(r#""message":"token expired!""#)
@@ -204,7 +206,8 @@ async fn lock(client: &Client, operation: &str, milliseconds: i64) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_passes_on_at_its_expiry_with_a_greater_fencing_token() {
     let member = Member::alone(&[]).await;
-    let (first, second) = (Client::connect(&member, "lock").await, Client::connect(&member, "lock").await);
+    let first = Client::connect(&member, "lock").await;
+    let second = Client::connect(&member, "lock").await;
     let earlier = lock(&first, "ACQUIRE", 100).await["fencingToken"].as_u64().unwrap();
     let mut later = None;
     crate::eventually("the lock is free", async || {

@@ -70,7 +70,8 @@ impl Console {
 
     /// The names of a whole list, which is read in pages of one row.
     fn names(&self, collection: &str, query: Query) -> Vec<String> {
-        let (mut query, mut names) = (Query { limit: 1, ..query }, Vec::new());
+        let mut query = Query { limit: 1, ..query };
+        let mut names = Vec::new();
         loop {
             let page = self.browser.list(&self.caller, collection, &query).unwrap();
             for row in &page.rows {
@@ -216,7 +217,8 @@ async fn the_history_has_the_content_after_each_change_and_a_restore_brings_back
 #[tokio::test]
 async fn a_beta_variant_is_edited_apart_from_the_formal_one() {
     let member = Member::alone(&[]).await;
-    let (console, beta) = (Console::operator(&member), "public/G/app@beta");
+    let console = Console::operator(&member);
+    let beta = "public/G/app@beta";
     publish(&member, &[("content", "formal")]).await;
     assert_eq!(console.put(beta, "for nobody", None).await, Err(Invalid));
     publish(&member, &[("content", "trial"), ("betaIps", "127.0.0.7")]).await;
@@ -259,7 +261,8 @@ async fn a_publication_reaches_a_listener_and_the_table_tells_its_version() {
     let member = Member::alone(&[]).await;
     let console = Console::operator(&member);
     console.put(APP, "one", None).await.unwrap();
-    let (mut client, first) = (Client::connect(&member, "config").await, console.version(APP));
+    let mut client = Client::connect(&member, "config").await;
+    let first = console.version(APP);
     let contexts = json!([{"group": "G", "dataId": "app", "md5": first}]);
     client.ok("ConfigBatchListenRequest", json!({"listen": true, "configListenContexts": contexts})).await;
     console.put(APP, "two", Some(&first)).await.unwrap();
@@ -279,7 +282,8 @@ async fn a_publication_reaches_a_listener_and_the_table_tells_its_version() {
 #[tokio::test]
 async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
     let member = without_checks().await;
-    let (console, service) = (Console::operator(&member), "public/G/a/b");
+    let console = Console::operator(&member);
+    let service = "public/G/a/b";
     for (name, port) in [("a/b", "80"), ("a/b", "81"), ("a", "80")] {
         let metadata = json!({"key": format!("secret-{port}")}).to_string();
         let form = [("serviceName", name), ("port", port), ("metadata", metadata.as_str())];
@@ -312,7 +316,8 @@ async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
     for (typed, expected) in
         [("2.5", Ok(())), ("heavy", Err(BrowseErrorKind::Invalid)), ("-1", Err(BrowseErrorKind::Invalid))]
     {
-        let (action, inputs) = (instance.actions[1].name.to_owned(), vec![("weight", typed.to_owned())]);
+        let action = instance.actions[1].name.to_owned();
+        let inputs = vec![("weight", typed.to_owned())];
         let change = Change::Act { name: first.clone().into(), action, argument: Vec::new(), inputs };
         assert_eq!(console.change("instances", change).await, expected, "{typed}");
     }
@@ -326,7 +331,8 @@ async fn an_instance_that_is_taken_offline_is_not_given_to_clients() {
 #[tokio::test]
 async fn a_held_lock_is_listed_with_its_owner() {
     let member = Member::alone(&[]).await;
-    let (console, client) = (Console::operator(&member), Client::connect(&member, "lock").await);
+    let console = Console::operator(&member);
+    let client = Client::connect(&member, "lock").await;
     let lock = json!({"key": "job", "expiredTime": 1_800_000, "lockType": "NACOS_LOCK"});
     client.ok("LockOperationRequest", json!({"lockInstance": lock, "lockOperationEnum": "ACQUIRE"})).await;
     assert_eq!(console.names("locks", folder("")), ["job"]);
@@ -360,7 +366,8 @@ async fn with_authentication_an_operator_logs_in_and_has_only_the_rights_of_the_
     assert_eq!(console.browser.list(&console.caller, CONFIGS, &folder("public/")).unwrap().total, None);
     assert_eq!((console.read(CONFIGS, APP), console.history(APP, None, 2)), (Err(NotAllowed), Err(NotAllowed)));
     assert_eq!(console.read("instances", "public/G/s/127.0.0.1:80@DEFAULT"), Err(NotAllowed));
-    let (entry, instance) = (console.read(CONFIGS, "dev/G/a").unwrap(), "dev/G/s/127.0.0.1:80@DEFAULT");
+    let entry = console.read(CONFIGS, "dev/G/a").unwrap();
+    let instance = "dev/G/s/127.0.0.1:80@DEFAULT";
     assert!(!entry.can_put && !entry.can_delete && console.read("instances", instance).unwrap().actions.is_empty());
     assert_eq!(console.put("dev/G/a", "two", Some(&entry.version)).await, Err(NotAllowed));
     assert_eq!(console.delete("dev/G/a", &entry.version).await, Err(NotAllowed));

@@ -87,7 +87,8 @@ impl Transport {
     }
 
     pub(crate) async fn call(&self, payload: Payload) -> Result<Message, Status> {
-        let (mut grpc, path) = (self.ready().await, PathAndQuery::from_static("/Request/request"));
+        let mut grpc = self.ready().await;
+        let path = PathAndQuery::from_static("/Request/request");
         let response = grpc.unary(Request::new(payload), path, ProstCodec::<Payload, Payload>::default());
         Ok(within(response).await?.into_inner().read())
     }
@@ -113,7 +114,8 @@ impl Transport {
 
     /// Opens the stream, and sends nothing.
     pub(crate) async fn stream(&self) -> Result<(mpsc::UnboundedSender<Payload>, Streaming<Payload>), Status> {
-        let (mut grpc, path) = (self.ready().await, PathAndQuery::from_static("/BiRequestStream/requestBiStream"));
+        let mut grpc = self.ready().await;
+        let path = PathAndQuery::from_static("/BiRequestStream/requestBiStream");
         let (sender, requests) = mpsc::unbounded_channel();
         let response =
             grpc.streaming(Request::new(UnboundedReceiverStream::new(requests)), path, ProstCodec::default());
@@ -158,7 +160,8 @@ impl Client {
         let setup = json!({"clientVersion": version, "tenant": "", "labels": labels, "abilityTable": {}});
         stream.send(Payload::new("ConnectionSetupRequest", &setup)).unwrap();
         assert_eq!(within(received.message()).await.unwrap().unwrap().read().type_name, "SetupAckRequest");
-        let ((pushed, pushes), responses) = (mpsc::unbounded_channel(), stream.clone());
+        let (pushed, pushes) = mpsc::unbounded_channel();
+        let responses = stream.clone();
         let reader = tokio::spawn(async move {
             while let Ok(Some(payload)) = received.message().await {
                 let push = payload.read();

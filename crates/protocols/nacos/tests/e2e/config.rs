@@ -148,7 +148,8 @@ async fn the_query_after_a_push_has_the_new_content_on_every_member() {
     let members = Member::three(&[]).await;
     let publisher = Client::connect(&members[0], "config").await;
     for (number, member) in members.iter().enumerate() {
-        let (mut client, data_id) = (Client::connect(member, "config").await, format!("a{number}"));
+        let mut client = Client::connect(member, "config").await;
+        let data_id = format!("a{number}");
         assert_eq!(listen(&client, "", &data_id, "").await, json!([]));
         publish(&publisher, &data_id, "one").await;
         client.acknowledged_push().await;
@@ -162,14 +163,16 @@ async fn a_member_that_is_behind_takes_no_client_back_to_old_content() {
     let [first, second, third] = Member::three(&[("nacos.confirm_timeout", "1s")]).await;
     publish(&Client::connect(&first, "config").await, "a", "one").await;
     publish(&Client::connect(&first, "config").await, "a", "two").await;
-    let (mut client, mut notified) = (Client::connect(&first, "config").await, Client::connect(&first, "config").await);
+    let mut client = Client::connect(&first, "config").await;
+    let mut notified = Client::connect(&first, "config").await;
     listen(&notified, "", "b", "").await;
     publish(&client, "b", "one").await;
     notified.acknowledged_push().await;
     listen(&notified, "", "b", ONE).await;
     publish(&client, "b", "two").await;
     notified.acknowledged_push().await;
-    let (second, _third) = (second.stop().await, third.stop().await);
+    let second = second.stop().await;
+    let _third = third.stop().await;
     first.until_alone().await;
     assert_eq!(query(&client, "a").await["md5"], TWO);
     // For all that the member knows, the others have rolled back to this content.

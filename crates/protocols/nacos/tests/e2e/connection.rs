@@ -128,8 +128,8 @@ async fn a_client_that_answers_no_detection_loses_its_stream() {
 async fn a_push_is_repeated_and_then_its_connection_is_closed() {
     let keys = [("nacos.push_timeout", "1s"), ("nacos.push_attempts", "2"), ("nacos.keepalive_interval", "1h")];
     let member = Member::alone(&keys).await;
-    let (mut listener, publisher) =
-        (Client::connect(&member, "config").await, Client::connect(&member, "config").await);
+    let mut listener = Client::connect(&member, "config").await;
+    let publisher = Client::connect(&member, "config").await;
     let listen = json!({"configListenContexts": [{"dataId": "a", "group": "G", "md5": ""}]});
     listener.ok("ConfigBatchListenRequest", listen).await;
     publisher.ok("ConfigPublishRequest", json!({"dataId": "a", "group": "G", "content": "one"})).await;

@@ -22,7 +22,8 @@ async fn wait_for_health(member: &Member, port: u16, is_healthy: bool) {
 /// Answers `GET /ready` with the header `X-Check: 1` with `status`, and other requests with 400.
 async fn serve_http(listener: TcpListener, status: Arc<AtomicU16>) {
     while let Ok((mut stream, _)) = listener.accept().await {
-        let (mut lines, mut head) = (BufReader::new(&mut stream).lines(), Vec::new());
+        let mut lines = BufReader::new(&mut stream).lines();
+        let mut head = Vec::new();
         while let Some(line) = lines.next_line().await.ok().flatten().filter(|line| !line.is_empty()) {
             head.push(line.to_lowercase());
         }
@@ -50,7 +51,8 @@ async fn a_tcp_check_on_one_of_three_members_follows_the_port_of_an_instance() {
 #[tokio::test]
 async fn an_http_check_sends_its_path_and_headers_and_follows_the_status() {
     let member = Member::alone(FAST_CHECKS).await;
-    let (listener, status) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicU16::new(200)));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let status = Arc::new(AtomicU16::new(200));
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(serve_http(listener, Arc::clone(&status)));
     let client = Client::connect(&member, "naming").await;

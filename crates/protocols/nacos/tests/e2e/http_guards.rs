@@ -99,7 +99,8 @@ async fn http_routes_refuse_a_client_without_a_login_and_a_user_of_another_names
     ] {
         assert_eq!(send(&member, &admin, "POST", path).await.status, 200, "{path}");
     }
-    let (app, detail) = (token("app").await, send(&member, &admin, "GET", "/v1/cs/configs?show=all").await.json());
+    let app = token("app").await;
+    let detail = send(&member, &admin, "GET", "/v1/cs/configs?show=all").await.json();
     let id = &detail["id"];
     assert_eq!(send(&member, "", "HEAD", "/actuator/health").await.status, 200);
     let greeting = send(&member, "stale", "GET", "/v1/ns/health/server").await.json();
@@ -108,7 +109,8 @@ async fn http_routes_refuse_a_client_without_a_login_and_a_user_of_another_names
     assert_refused(&member, "", &PERMITTED).await;
     assert_refused(&member, &app, &PERMITTED).await;
 
-    let (path, clone) = (format!("/nacos/v1/cs/configs?ids={}", id.as_str().unwrap()), json!([{"cfgId": id}]));
+    let path = format!("/nacos/v1/cs/configs?ids={}", id.as_str().unwrap());
+    let clone = json!([{"cfgId": id}]);
     for (method, call) in [("GET", "export=true"), ("DELETE", "delType=ids"), ("POST", "clone=true&tenant=dev")] {
         let path = format!("{path}&{call}&accessToken={app}");
         let answer = member.http_with(method, &path, &[], clone.to_string().into_bytes()).await;

@@ -58,8 +58,8 @@ async fn an_instance_of_one_version_is_listed_in_all() {
 #[tokio::test]
 async fn only_a_full_beat_registers_an_unknown_instance_and_beats_change_no_state() {
     let member = Member::alone(&[]).await;
-    let (light, third) =
-        (format!("PUT /v1/ns/instance/beat?{FIRST}"), format!("POST /v3/client/ns/instance?{FIRST}&heartBeat=true"));
+    let light = format!("PUT /v1/ns/instance/beat?{FIRST}");
+    let third = format!("POST /v3/client/ns/instance?{FIRST}&heartBeat=true");
     assert_eq!(ok(&member, &light, &[]).await["code"], 20404);
     assert_eq!(ok(&member, &third, &[]).await["code"], 21003);
 

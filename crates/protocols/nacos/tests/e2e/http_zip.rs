@@ -36,7 +36,8 @@ async fn content(member: &Member, data_id: &str) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_exported_zip_is_imported_by_each_policy() {
-    let (source, target) = (Member::alone(&[]).await, Member::alone(&[]).await);
+    let source = Member::alone(&[]).await;
+    let target = Member::alone(&[]).await;
     let form = [("dataId", "a"), ("group", "G"), ("content", "中: 1"), ("type", "yaml"), ("desc", "two\n\"lines\"")];
     assert_eq!(source.http("POST", "/nacos/v1/cs/configs", &form).await.status, 200);
     publish(&source, "b", "new").await;
@@ -59,7 +60,8 @@ async fn an_exported_zip_is_imported_by_each_policy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zip_beyond_one_request_is_imported_by_each_policy() {
-    let (member, text) = (Member::alone(&[]).await, "x".repeat(4000));
+    let member = Member::alone(&[]).await;
+    let text = "x".repeat(4000);
     let names: Vec<String> = (0..600).map(|number| format!("G/{number:03}")).collect();
     let archive = pack(&names.iter().map(|name| (name.as_str(), text.as_str())).collect::<Vec<_>>());
     publish(&member, "599", "old").await;
@@ -77,7 +79,8 @@ async fn a_zip_beyond_one_request_is_imported_by_each_policy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_zip_whose_change_exceeds_one_transaction_is_imported() {
-    let (member, large) = (Member::alone(&[]).await, "x".repeat(1900 << 10));
+    let member = Member::alone(&[]).await;
+    let large = "x".repeat(1900 << 10);
     for name in ["a", "b", "c", "d"] {
         publish(&member, name, &large).await;
     }

@@ -88,7 +88,8 @@ async fn a_push_without_an_acknowledgement_comes_again_with_the_newest_list() {
     let member = Member::alone(&[("nacos.push_timeout", "1s")]).await;
     let mut client = Client::connect(&member, "naming").await;
     client.ok("SubscribeServiceRequest", subscription("orders", "")).await;
-    let (lost, again) = (client.push().await, client.push().await);
+    let lost = client.push().await;
+    let again = client.push().await;
     assert_eq!(lost.body["serviceInfo"]["hosts"], again.body["serviceInfo"]["hosts"]);
     client.ok("InstanceRequest", registration("orders", 80)).await;
     pushed(&mut client, &[80]).await;
@@ -136,7 +137,8 @@ async fn a_subscriber_gets_the_enabled_instances_of_its_clusters() {
 async fn the_refusal_of_the_other_kind_names_the_kind_of_the_service() {
     let member = Member::alone(&[("nacos.health_checks", "false")]).await;
     let client = Client::connect(&member, "naming").await;
-    let (ephemeral, persistent) = ("InstanceRequest", "PersistentInstanceRequest");
+    let ephemeral = "InstanceRequest";
+    let persistent = "PersistentInstanceRequest";
     for (kind, first, second) in [("ephemeral", ephemeral, persistent), ("persistent", persistent, ephemeral)] {
         client.ok(first, registration(kind, 80)).await;
         let refusal = client.call(second, registration(kind, 81)).await;
@@ -202,7 +204,8 @@ async fn an_instance_is_listed_exactly_once_while_its_client_moves_to_another_me
 #[tokio::test]
 async fn an_address_of_two_living_clients_stays_until_both_have_deregistered() {
     let member = Member::alone(LONG_SESSIONS).await;
-    let (first, second) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
+    let first = Client::connect(&member, "naming").await;
+    let second = Client::connect(&member, "naming").await;
     first.ok("InstanceRequest", registration("orders", 80)).await;
     second.ok("InstanceRequest", registration("orders", 80)).await;
     eventually("superseded publications end", async || {
@@ -221,7 +224,8 @@ async fn without_a_leader_beats_are_refused_and_a_failed_registration_leads_to_a
     let instance = "serviceName=web&ip=127.0.0.1&port=80";
     ok(&last, &format!("POST /v1/ns/instance?{instance}"), &[]).await;
     let mut client = Client::connect(&last, "naming").await;
-    let (first, _second) = (first.stop().await, second.stop().await);
+    let first = first.stop().await;
+    let _second = second.stop().await;
     last.until_alone().await;
     let refused = ask(&last, &format!("PUT /v1/ns/instance/beat?{instance}"), &[]).await;
     assert!(refused.status == 503 && refused.text().contains("another member"), "{}", refused.text());
@@ -237,7 +241,8 @@ async fn without_a_leader_beats_are_refused_and_a_failed_registration_leads_to_a
 #[tokio::test]
 async fn the_list_of_a_large_service_has_each_change_at_once() {
     let member = Member::alone(LONG_SESSIONS).await;
-    let (client, other) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
+    let client = Client::connect(&member, "naming").await;
+    let other = Client::connect(&member, "naming").await;
     let listed = async || ports(&hosts(&client, "orders").await);
     let range = |from: u64, to: u64| (from..to).collect::<Vec<_>>();
     client.ok("BatchInstanceRequest", batch("orders", 1..41)).await;
@@ -289,7 +294,8 @@ async fn each_operation_on_a_service_needs_its_right() {
     ] {
         ok(&member, &format!("POST /v1/auth/{path}"), &[("accessToken", &admin)]).await;
     }
-    let (token, mut client) = (log_in("app").await, Client::connect(&member, "naming").await);
+    let token = log_in("app").await;
+    let mut client = Client::connect(&member, "naming").await;
     client.headers.insert("accessToken".to_owned(), token.clone());
     for (service, may_read, may_write) in [("own", true, true), ("seen", true, false), ("other", false, false)] {
         for (request, body, is_allowed) in [
@@ -340,8 +346,10 @@ async fn a_beat_at_a_follower_renews_the_lease_at_the_leader_and_writes_no_log_e
     let metadata = "preserved.heart.beat.timeout=119000,preserved.ip.delete.timeout=3600000";
     let instance = "serviceName=orders&ip=127.0.0.1&port=80";
     ok(follower, &format!("POST /v1/ns/instance?{instance}"), &[("metadata", metadata)]).await;
-    let (handle, service) = (follower.handle(), ServiceName::new("public", "DEFAULT_GROUP", "orders"));
-    let (view, address) = (handle.view(), registry::Address::new("127.0.0.1", 80, "DEFAULT"));
+    let handle = follower.handle();
+    let service = ServiceName::new("public", "DEFAULT_GROUP", "orders");
+    let view = handle.view();
+    let address = registry::Address::new("127.0.0.1", 80, "DEFAULT");
     let registry::Beat::Touch(lease, 5000) = registry::beat(&view, &service, &address) else { panic!("no lease") };
     let remaining = async || Duration::from_millis(handle.remaining(lease).await.unwrap().unwrap().ttl_milliseconds);
     // Without a renewal, the lease ends before this time. The leader hears of a beat only with the next heartbeat.

@@ -130,7 +130,8 @@ async fn a_new_password_keeps_the_tokens_on_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn names_in_any_script_are_served() {
     let member = without_checks().await;
-    let (tenant, mut client) = ("订".repeat(128), Client::connect(&member, "config").await);
+    let tenant = "订".repeat(128);
+    let mut client = Client::connect(&member, "config").await;
     let name = json!({"dataId": "订单.yml", "group": "组", "tenant": tenant});
     client.ok("ConfigBatchListenRequest", json!({"configListenContexts": [name]})).await;
     let form = [("dataId", "订单.yml"), ("group", "组"), ("tenant", &tenant), ("content", "1")];
@@ -266,7 +267,8 @@ async fn connections_with_long_heads_stay_within_the_memory_of_clients() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_with_long_bodies_take_no_more_memory_than_others() {
-    let (member, body) = (Member::with_memory(&[], 1 << 20).await, format!("a={}", "x".repeat(40_000)));
+    let member = Member::with_memory(&[], 1 << 20).await;
+    let body = format!("a={}", "x".repeat(40_000));
     let request = format!(
         "POST /nacos/v1/cs/configs?dataId=a&group=G&content=1 HTTP/1.1\r\nhost: a\r\n\
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{body}",

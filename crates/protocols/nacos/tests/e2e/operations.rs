@@ -49,7 +49,8 @@ async fn an_operator_sees_a_connection_and_moves_it() {
 #[tokio::test]
 async fn an_operator_sees_the_loads_of_all_members_and_evens_them_out() {
     let [full, asked, other] = Member::three(&[("nacos.balance_interval", "0s")]).await;
-    let (holder, mut client) = (Client::connect(&full, "lock").await, Client::connect(&full, "config").await);
+    let holder = Client::connect(&full, "lock").await;
+    let mut client = Client::connect(&full, "config").await;
     let lock = json!({"key": "job", "lockType": "NACOS_LOCK"});
     holder.ok("LockOperationRequest", json!({"lockInstance": lock, "lockOperationEnum": "ACQUIRE"})).await;
     eventually("the loads of all members", async || {
@@ -71,7 +72,8 @@ async fn an_operator_sees_the_loads_of_all_members_and_evens_them_out() {
 
 #[tokio::test]
 async fn a_member_with_all_clients_asks_some_to_move_and_names_no_address() {
-    let (members, mut clients) = (Member::three(&[("nacos.balance_interval", "20ms")]).await, Vec::new());
+    let members = Member::three(&[("nacos.balance_interval", "20ms")]).await;
+    let mut clients = Vec::new();
     for _ in 0..15 {
         clients.push(Client::connect(&members[0], "config").await);
     }
@@ -115,7 +117,8 @@ async fn the_pages_of_the_view_have_each_instance_once_and_why_knows_it() {
         ok(&member, "POST /v1/ns/instance?ephemeral=false&ip=127.0.0.1", &[("serviceName", service), ("port", port)])
             .await;
     }
-    let (mut start, mut names) = (Some(Vec::new()), Vec::new());
+    let mut start = Some(Vec::new());
+    let mut names = Vec::new();
     while let Some(cursor) = start {
         let mut page = Page::new(cursor, 2);
         member.view.resources("instances", &mut page);

@@ -56,10 +56,12 @@ async fn both_ports_serve_grpc_and_http_by_tls_and_log_a_client_without_it() {
     let certificate = Certificate::default();
     let member = certificate.member("auto").await;
     for address in [&member.address, &member.grpc_address] {
-        let (grpc, http) = (certificate.tunnel(address, "h2").await, certificate.tunnel(address, "http/1.1").await);
+        let grpc = certificate.tunnel(address, "h2").await;
+        let http = certificate.tunnel(address, "http/1.1").await;
         publishes_and_reads(&grpc, &http, address).await;
 
-        let ((mut plain, client), mut answer) = (connect(address).await, Vec::new());
+        let (mut plain, client) = connect(address).await;
+        let mut answer = Vec::new();
         plain.write_all(format!("GET {LIVENESS} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
         // The member may reset the connection.
         let _ = within(plain.read_to_end(&mut answer)).await;
@@ -107,7 +109,8 @@ async fn a_proxy_that_splits_or_shares_connections_has_log_lines() {
     let transport = Transport::to(&member.grpc_address).await;
     let checked = transport.call(Payload::new("ServerCheckRequest", &"{}")).await.unwrap();
     let port = checked.body["connectionId"].as_str().unwrap().rsplit_once('_').unwrap().1;
-    let (client, remedy) = (format!("client=127.0.0.1:{port}"), "A proxy must forward the gRPC port as TCP");
+    let client = format!("client=127.0.0.1:{port}");
+    let remedy = "A proxy must forward the gRPC port as TCP";
     transport.call(Payload::new("ConfigQueryRequest", &"{}")).await.unwrap();
     line_with(&["connection is unregistered", remedy, &client]).await;
 

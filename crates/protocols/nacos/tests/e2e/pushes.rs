@@ -21,7 +21,8 @@ fn large(instances: u16) -> Value {
 async fn subscribers_that_do_not_read_hold_up_no_answer_and_no_other_subscriber() {
     let keys = [LONG_SESSIONS[0], ("nacos.unread_timeout", "1h"), ("nacos.keepalive_interval", "1h")];
     let member = Member::with_memory(&keys, BUDGET_BYTES).await;
-    let (mut reader, mut stalled) = (Client::connect(&member, "naming").await, Vec::new());
+    let mut reader = Client::connect(&member, "naming").await;
+    let mut stalled = Vec::new();
     for (instances, subscribers) in [(40, 13), (41, 1), (42, 1), (43, 0)] {
         reader.ok("BatchInstanceRequest", large(instances)).await;
         for _ in 0..subscribers {
@@ -63,7 +64,8 @@ async fn a_list_is_pushed_although_the_cache_has_no_room_for_it() {
 #[tokio::test]
 async fn a_second_connection_with_the_same_instance_causes_no_push() {
     let member = Member::alone(LONG_SESSIONS).await;
-    let (mut client, moved) = (Client::connect(&member, "naming").await, Client::connect(&member, "naming").await);
+    let mut client = Client::connect(&member, "naming").await;
+    let moved = Client::connect(&member, "naming").await;
     client.ok("InstanceRequest", registration("orders", 80)).await;
     for (service, ports) in [("orders", &[80][..]), ("stock", &[])] {
         client.ok("SubscribeServiceRequest", subscription(service, "")).await;

@@ -63,7 +63,8 @@ fn conditions(words: &[Bytes]) -> Outcome<[bool; 4]> {
 
 fn set_ttl(writer: &mut Writer<'_, '_>, arguments: &[Bytes], time: Time, command: &str) -> Outcome {
     let [needs_none, needs_one, must_grow, must_shrink] = conditions(&arguments[2..])?;
-    let (key, deadline) = (&arguments[0], time.deadline(integer(&arguments[1])?, writer.now(), command)?);
+    let key = &arguments[0];
+    let deadline = time.deadline(integer(&arguments[1])?, writer.now(), command)?;
     let row = writer.reader().row(key)?;
     let Some(data) = writer.reader().data(row.as_ref())? else { return Ok(Value::Integer(0)) };
     let is_refused = match row.as_ref().and_then(|row| Entry::header_of(row).deadline_unix_milliseconds) {
@@ -126,8 +127,9 @@ pub(super) fn end_lease(context: &Context, transaction: &mut Transaction<'_>, le
         let kind = row.map_or("none", |row| Entry::header_of(row).data.type_name());
         let spread = row.and_then(Entry::spread_of);
         let evidence = format!("type {kind}, TTL {} ms", granted.ttl_milliseconds);
-        let (subject, action, cause) =
-            (tables::subject(&database.row_key(&key)), "expired", "no renewal or deletion within the TTL");
+        let subject = tables::subject(&database.row_key(&key));
+        let action = "expired";
+        let cause = "no renewal or deletion within the TTL";
         // A renewal of a key is a new grant, which the leader's facts about renewals do not count.
         let context = Context { expiry: None, ..*context };
         let decision = Decision { subject: &subject, action, cause, evidence: &evidence, is_routine: false };

@@ -166,7 +166,9 @@ pub(super) fn hdel(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome 
 }
 
 pub(super) fn hincrby(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (key, field, increment) = (&arguments[0], &arguments[1], integer(&arguments[2])?);
+    let key = &arguments[0];
+    let field = &arguments[1];
+    let increment = integer(&arguments[2])?;
     let row = writer.reader().row(key)?;
     let mut pairs = hash(&writer.reader(), row.as_ref())?;
     let before = find(&writer.reader(), &pairs, field)?.map_or(Some(0), resp::parse_integer);

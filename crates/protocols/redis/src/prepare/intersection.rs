@@ -20,7 +20,8 @@ const SUM: Aggregate = |score, next| zero_if_nan(score + next);
 
 /// The weight of each of `count` sorted sets, and the aggregate.
 fn options(reader: &Reader<'_>, mut words: &[Bytes], count: usize) -> Outcome<(Vec<f64>, Aggregate)> {
-    let (mut weights, mut aggregate) = (vec![1.0; count], SUM);
+    let mut weights = vec![1.0; count];
+    let mut aggregate = SUM;
     while let [name, rest @ ..] = words {
         let is_weights = option(name, &["weights", "aggregate"]).ok_or_else(Refusal::syntax)? == "weights";
         let values;
@@ -54,7 +55,8 @@ fn intersect(reader: &Reader<'_>, keys: &[Bytes], words: &[Bytes]) -> Outcome<Ve
     let (weights, aggregate) = options(reader, words, keys.len())?;
     let mut sources: Vec<_> = sets.into_iter().zip(weights).collect();
     sources.sort_by_key(|(set, _)| set.len());
-    let ((smallest, first_weight), mut found) = (&sources[0], Vec::new());
+    let (smallest, first_weight) = &sources[0];
+    let mut found = Vec::new();
     'members: for (score, member) in at(reader, smallest, 0..smallest.len()) {
         reader.spend(1)?;
         let mut score = zero_if_nan(score * first_weight);
@@ -72,8 +74,10 @@ pub(super) fn zinterstore(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> O
     let count = usize::try_from(integer(&arguments[1])?).ok().filter(|count| *count > 0);
     let count = count.ok_or_else(|| Refusal::error("ERR at least 1 input key is needed for 'zinterstore' command"))?;
     let (keys, words) = arguments[2..].split_at_checked(count).ok_or_else(Refusal::syntax)?;
-    let (key, reader) = (&arguments[0], writer.reader());
-    let (found, row) = (intersect(&reader, keys, words)?, reader.row(key)?);
+    let key = &arguments[0];
+    let reader = writer.reader();
+    let found = intersect(&reader, keys, words)?;
+    let row = reader.row(key)?;
     let is_unchanged = |present: &SortedSet<'_>| {
         let is_same = |(old, new): (&(f64, Bytes), &(f64, Bytes))| old.0.to_bits() == new.0.to_bits() && old.1 == new.1;
         present.len() == found.len() && at(&reader, present, 0..found.len()).iter().zip(&found).all(is_same)

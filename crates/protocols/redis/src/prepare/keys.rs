@@ -39,7 +39,8 @@ pub(super) fn flushdb(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome
     if options.len() > 1 || options.iter().any(|word| option(word, &["sync", "async"]).is_none()) {
         return Err(Refusal::syntax());
     }
-    let (table, prefix) = (writer.database.keys(), writer.database.prefix());
+    let table = writer.database.keys();
+    let prefix = writer.database.prefix();
     loop {
         let first = writer.reader().state.prefix(table, prefix).next().map(|(key, row)| (key.to_vec(), row.clone()));
         let Some((row_key, row)) = first else { return Ok(Value::ok()) };
@@ -84,7 +85,8 @@ pub(super) fn keys(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let pattern = &arguments[0];
     reader.spend(match_work(pattern, &[]))?;
     let prefix = pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default();
-    let (database, mut replies) = (reader.database, Replies::new(reader.limits));
+    let database = reader.database;
+    let mut replies = Replies::new(reader.limits);
     let mut rows = reader.state.prefix(database.keys(), &database.row_key(prefix));
     let advise = |refusal| advised(refusal, "SCAN lists any number of keys");
     while let Some((row_key, _)) = rows.next() {
@@ -136,12 +138,17 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let start = cursor.ok_or_else(|| Refusal::error("ERR invalid cursor"))?.to_be_bytes();
     let options = ScanOptions::parse(&arguments[1..])?;
     let database = reader.database;
-    let (first, end) = (database.row_key(FIRST_ELEMENT.min(&start)), database.row_key(FIRST_ELEMENT));
+    let first = database.row_key(FIRST_ELEMENT.min(&start));
+    let end = database.row_key(FIRST_ELEMENT);
     let mut rows = reader.state.range(database.scan_order(), Bound::Included(&first), Bound::Excluded(&end));
     // A page ends early instead of failing, and leaves half of each limit to the script that may have asked.
     let work_kept = (reader.work_left() / 2).max(reader.work_left().saturating_sub(PAGE_WORK));
     let most_bytes = reader.limits.max_reply_bytes / 2;
-    let (mut found, mut bytes, mut seen, mut last, mut next) = (Vec::new(), 0, 0, None, 0);
+    let mut found = Vec::new();
+    let mut bytes = 0;
+    let mut seen = 0;
+    let mut last = None;
+    let mut next = 0;
     while let Some((row_key, _)) = rows.next() {
         let (position, key) =
             split_scan_key(&row_key[database.prefix().len()..]).expect("each row begins with a cursor");
@@ -157,7 +164,8 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
             bytes += size_of::<Value>() + key.len();
             found.push(Value::bulk(key));
         }
-        (seen, last) = (seen + 1, Some(position));
+        seen += 1;
+        last = Some(position);
     }
     Ok(Value::Array(vec![Value::bulk(next.to_string()), Value::Array(found)]))
 }

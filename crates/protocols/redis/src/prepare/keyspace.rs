@@ -200,7 +200,9 @@ impl<'a, 'state> Writer<'a, 'state> {
 
     /// Checks the limits of a value that has grown, and spreads it if that is due.
     fn make_room(&mut self, key: &[u8], data: &Data<'_>) -> Outcome<Option<Spread>> {
-        let (elements, bytes, is_spread) = (data.elements(), data.bytes(), matches!(data, Data::Spread(_)));
+        let elements = data.elements();
+        let bytes = data.bytes();
+        let is_spread = matches!(data, Data::Spread(_));
         // A load keeps a token's row, but would not keep the rows of elements.
         let may_spread = self.transaction.state().formats() >= Spread::FORMATS && !key.starts_with(FENCING_TOKENS);
         self.limits.check_value(data.type_name(), bytes)?;

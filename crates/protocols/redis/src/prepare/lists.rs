@@ -48,7 +48,8 @@ fn remove(
 ) -> Outcome<()> {
     match &mut elements {
         List::Packed(elements) => {
-            let (mut places, mut unwanted) = (0.., unwanted.iter().peekable());
+            let mut places = 0..;
+            let mut unwanted = unwanted.iter().peekable();
             elements.retain(|_| {
                 let place = places.next();
                 unwanted.next_if(|(order, _)| Some(*order) == place).is_none()
@@ -71,12 +72,14 @@ pub(super) fn llen(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 
 pub(super) fn lindex(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let Some(row) = reader.row(&arguments[0])? else { return Ok(Value::Null) };
-    let (elements, index) = (list(reader, Some(&row))?, integer(&arguments[1])?);
+    let elements = list(reader, Some(&row))?;
+    let index = integer(&arguments[1])?;
     Ok(at(reader, &elements, places(index, index, elements.len())).pop().map_or(Value::Null, reply))
 }
 
 pub(super) fn lrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
-    let (start, stop) = (integer(&arguments[1])?, integer(&arguments[2])?);
+    let start = integer(&arguments[1])?;
+    let stop = integer(&arguments[2])?;
     let row = reader.row(&arguments[0])?;
     let elements = list(reader, row.as_ref())?;
     Ok(Value::Array(at(reader, &elements, places(start, stop, elements.len())).into_iter().map(reply).collect()))
@@ -84,7 +87,8 @@ pub(super) fn lrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 
 fn push(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End) -> Outcome {
     let row = writer.reader().row(&arguments[0])?;
-    let (present, pushed) = (list(&writer.reader(), row.as_ref())?, arguments[1..].iter().map(|element| &element[..]));
+    let present = list(&writer.reader(), row.as_ref())?;
+    let pushed = arguments[1..].iter().map(|element| &element[..]);
     let elements = match (present, end) {
         (List::Packed(present), End::Head) => List::Packed(pushed.rev().chain(present).collect()),
         (List::Packed(present), End::Tail) => List::Packed(present.into_iter().chain(pushed).collect()),
@@ -176,7 +180,8 @@ pub(super) fn brpop(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome
 
 /// It counts as a change for `WATCH` also if it removes nothing, as in Redis.
 pub(super) fn ltrim(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (start, stop) = (integer(&arguments[1])?, integer(&arguments[2])?);
+    let start = integer(&arguments[1])?;
+    let stop = integer(&arguments[2])?;
     let Some(row) = writer.reader().row(&arguments[0])? else { return Ok(Value::ok()) };
     let elements = list(&writer.reader(), Some(&row))?;
     let kept = places(start, stop, elements.len());
@@ -188,7 +193,8 @@ pub(super) fn ltrim(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome
 
 /// A positive count removes from the head, a negative one from the tail, and 0 removes all.
 pub(super) fn lrem(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (count, unwanted) = (integer(&arguments[1])?, &arguments[2]);
+    let count = integer(&arguments[1])?;
+    let unwanted = &arguments[2];
     let Some(row) = writer.reader().row(&arguments[0])? else { return Ok(Value::Integer(0)) };
     let elements = list(&writer.reader(), Some(&row))?;
     let mut found = at(&writer.reader(), &elements, 0..elements.len());

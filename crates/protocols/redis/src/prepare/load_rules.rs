@@ -56,7 +56,9 @@ mod tests {
     #[test]
     fn a_load_lowers_no_fencing_token() {
         let row = |text: &str| Data::String(text.as_bytes()).encode(None);
-        let (token, nine, ten) = (b"redisson_lock_token:{job}", row("9"), row("10"));
+        let token = b"redisson_lock_token:{job}";
+        let nine = row("9");
+        let ten = row("10");
         assert_eq!(RedisLoadRules.merge(KEYS, token, &ten, Some(&nine)), Some(row("10")));
         assert_eq!(RedisLoadRules.merge(KEYS, token, &ten, None), Some(row("10")));
         assert_eq!(RedisLoadRules.merge(SCAN_ORDER, &scan_key(token), b"", None), Some(Vec::new()));

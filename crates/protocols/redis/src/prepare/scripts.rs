@@ -49,7 +49,8 @@ fn keys_and_values(arguments: &[Bytes]) -> Outcome<(&[Bytes], &[Bytes])> {
 }
 
 fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_only: bool) -> Outcome {
-    let ((keys, values), limits) = (keys_and_values(arguments)?, writer.limits);
+    let (keys, values) = keys_and_values(arguments)?;
+    let limits = writer.limits;
     let database = writer.database;
     let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0 };
     let reply = script::run(source, keys, values, limits.of_scripts(), &mut calls);
@@ -95,7 +96,8 @@ pub(super) fn evalsha_ro(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Ou
 fn load(writer: &mut Writer<'_, '_>, source: &[u8]) -> Outcome<String> {
     writer.limits.check_script(source)?;
     writer.reader().spend(source.len() / BYTES_PER_WORK)?;
-    let (digest, transaction) = (script::sha1_hex(source), &mut *writer.transaction);
+    let digest = script::sha1_hex(source);
+    let transaction = &mut *writer.transaction;
     if transaction.state().get(SCRIPTS, digest.as_bytes()).is_some() {
         return Ok(digest);
     }

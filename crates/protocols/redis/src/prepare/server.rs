@@ -13,7 +13,8 @@ use crate::tables::{Database, MESSAGES};
 ///
 /// The reply is 0: the leader does not know the subscribers of other members.
 pub(super) fn publish(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (channel, message) = (&arguments[0], &arguments[1]);
+    let channel = &arguments[0];
+    let message = &arguments[1];
     writer.limits.check_name("channel", channel)?;
     writer.limits.check_value("message", message.len())?;
     writer.transaction.put(MESSAGES, channel, message, LeaseId::NONE);
@@ -22,7 +23,8 @@ pub(super) fn publish(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outco
 }
 
 pub(super) fn time(writer: &Writer<'_, '_>, _: &[Bytes]) -> Outcome {
-    let (seconds, microseconds) = (writer.now() / 1000, writer.now() % 1000 * 1000);
+    let seconds = writer.now() / 1000;
+    let microseconds = writer.now() % 1000 * 1000;
     Ok(Value::bulks([seconds.to_string(), microseconds.to_string()]))
 }
 

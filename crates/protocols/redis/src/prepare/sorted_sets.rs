@@ -182,11 +182,14 @@ fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[By
         Ok((score(&pair[0])?, &pair[1][..]))
     });
     let given = given.collect::<Outcome<Vec<Element<'_>>>>()?;
-    let (mut added, mut changed, mut last_score) = (0, 0, None);
+    let mut added = 0;
+    let mut changed = 0;
+    let mut last_score = None;
     // In parts, so that the sorted set is spread before searches in its row take long.
     for part in given.chunks(PACKED_ELEMENTS) {
         let row = writer.reader().row(key)?;
-        let (mut elements, changed_before) = (sorted_set(&writer.reader(), row.as_ref())?, changed);
+        let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
+        let changed_before = changed;
         for &(given, member) in part {
             let present = score_of(&writer.reader(), &elements, member)?;
             // Only an increment can fail here, and it is the only pair of its command.
@@ -287,7 +290,8 @@ impl RangeOptions {
 }
 
 fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Outcome {
-    let (from, to) = (&arguments[1], &arguments[2]);
+    let from = &arguments[1];
+    let to = &arguments[2];
     let (scores, ranks) = match options {
         RangeOptions { is_by_score: false, .. } => (None, (integer(from)?, integer(to)?)),
         RangeOptions { is_reversed: false, .. } => (Some(scores(from, to)?), (0, -1)),

@@ -30,7 +30,8 @@ pub(super) fn strlen(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
 }
 
 pub(super) fn getrange(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
-    let (start, stop) = (integer(&arguments[1])?, integer(&arguments[2])?);
+    let start = integer(&arguments[1])?;
+    let stop = integer(&arguments[2])?;
     let row = reader.row(&arguments[0])?;
     let bytes = string(reader, row.as_ref())?.unwrap_or_default();
     if stop < start && start < 0 {
@@ -64,7 +65,8 @@ struct SetOptions<'a> {
 impl<'a> SetOptions<'a> {
     fn parse(words: &'a [Bytes]) -> Outcome<SetOptions<'a>> {
         const NAMES: [&str; 10] = ["nx", "xx", "ifeq", "ifne", "ex", "px", "exat", "pxat", "keepttl", "get"];
-        let (mut options, mut words) = (SetOptions::default(), words.iter());
+        let mut options = SetOptions::default();
+        let mut words = words.iter();
         while let Some(word) = words.next() {
             let name = option(word, &NAMES).ok_or_else(Refusal::syntax)?;
             let place = match name {
@@ -99,7 +101,8 @@ impl<'a> SetOptions<'a> {
 }
 
 pub(super) fn set(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    let (key, options) = (&arguments[0], SetOptions::parse(&arguments[2..])?);
+    let key = &arguments[0];
+    let options = SetOptions::parse(&arguments[2..])?;
     let ttl = options.ttl(writer.now())?;
     let row = writer.reader().row(key)?;
     let needs_value = options.is_get || matches!(options.condition, Some(("ifeq" | "ifne", _)));

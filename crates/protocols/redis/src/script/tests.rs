@@ -30,7 +30,8 @@ impl Host for Commands {
 }
 
 fn run_on(commands: &mut Commands, source: &str) -> Result<Value, String> {
-    let (keys, arguments) = (["k1", "k2"].map(Bytes::from), ["30000", "owner", "ECHO"].map(Bytes::from));
+    let keys = ["k1", "k2"].map(Bytes::from);
+    let arguments = ["30000", "owner", "ECHO"].map(Bytes::from);
     run(source.as_bytes(), &keys, &arguments, Limits { steps: 200_000, ..Limits::DEFAULT }, commands)
 }
 

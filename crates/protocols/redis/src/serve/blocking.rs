@@ -83,7 +83,8 @@ impl Pop<'_> {
     }
 
     async fn wait(&self, ticket: Ticket<'_>, timeout: Option<Sleep>) -> Answer {
-        let (shared, member) = (self.shared, &self.client.member);
+        let shared = self.shared;
+        let member = &self.client.member;
         let mailbox = member.mailbox().without_large_values();
         let mut stopped = pin!(wait_for_shutdown(shared.shutdown.clone()));
         let mut timed_out = pin!(async {
@@ -100,7 +101,8 @@ impl Pop<'_> {
                 let row_key = self.database.row_key(key).into_owned();
                 mailbox.watch(self.database.keys(), Interest::Exact(row_key.into()), *token);
             }
-            let (filled, mut has_failed) = (self.lists(&member.view(), &leads), false);
+            let filled = self.lists(&member.view(), &leads);
+            let mut has_failed = false;
             if !filled.is_empty() {
                 match self.take(&filled).await {
                     // Another client was faster. Its change wakes this one.
@@ -135,7 +137,8 @@ impl Pop<'_> {
 
     /// Has the leader pop from one of these keys, unless the client has left.
     async fn take(&self, keys: &[Bytes]) -> Outcome {
-        let (member, departure) = (&self.client.member, &self.client.departure);
+        let member = &self.client.member;
+        let departure = &self.client.departure;
         let view = member.view();
         if departure.has_happened() {
             return Ok((Value::NullArray, view));
@@ -162,7 +165,8 @@ impl Pop<'_> {
 
     /// Returns an element to its end of the list. `lost_ttl` is a deadline for the key, if nothing has changed it since that revision.
     async fn put_back(&self, key: &Bytes, element: &Bytes, lost_ttl: Option<(u64, u64)>) -> Outcome {
-        let (member, mut database) = (&self.client.member, self.database);
+        let member = &self.client.member;
+        let mut database = self.database;
         let name = if self.known.name == "blpop" { "lpush" } else { "rpush" };
         let push = vec![name.into(), key.clone(), element.clone()];
         if let Some((deadline, revision)) = lost_ttl {

@@ -34,7 +34,8 @@ impl Shared {
 
     /// `PUBSUB`. A count that may be too low could give a lock to a second holder, so it is an error.
     pub(super) async fn pubsub(&self, subcommand: &[u8], arguments: &[Bytes]) -> Value {
-        let (own, name) = (self.server.pubsub_command(subcommand, arguments), subcommand.to_ascii_lowercase());
+        let own = self.server.pubsub_command(subcommand, arguments);
+        let name = subcommand.to_ascii_lowercase();
         if own.is_error() || name == b"help" {
             return own;
         }
@@ -59,13 +60,15 @@ impl Shared {
 
     async fn census(&self, name: &[u8], arguments: &[Bytes], timeout: Duration) -> Census {
         let question = Value::bulks([name].into_iter().chain(arguments.iter().map(|word| &word[..]))).to_bytes();
-        let (mut parts, status) = (vec![self.own_part(name, arguments)], self.member.status());
+        let mut parts = vec![self.own_part(name, arguments)];
+        let status = self.member.status();
         let serving = status.members.iter().filter(|member| member.id != status.id && member.client.contains_key(NAME));
         let mut missing: BTreeMap<_, _> = serving.map(|member| (member.id, &member.name)).collect();
         if !missing.is_empty() && question.len() > QUESTION_BYTES_MAX {
             return Census { parts, error: Some(too_large()) };
         }
-        let (mut answers, mut gone) = (self.member.ask_members(TOPIC, question, timeout), self.gone_members());
+        let mut answers = self.member.ask_members(TOPIC, question, timeout);
+        let mut gone = self.gone_members();
         while !missing.is_empty()
             && let Some((member, answer)) = answers.next().await
         {

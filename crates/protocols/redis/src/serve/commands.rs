@@ -70,7 +70,8 @@ impl Service for Shared {
     }
 
     async fn execute(&self, client: &Client, session: &mut Session, request: Request) -> Answer {
-        let (name, Session { database, transaction, awaited }) = (request.name(), session);
+        let name = request.name();
+        let Session { database, transaction, awaited } = session;
         // ioredis goes on after a refused `SELECT`. Its locks would stay in database 0, apart from those of newer connections.
         if name != "select" && awaited.as_ref().is_some_and(|(wanted, _)| wanted.is_enabled(&client.member.view())) {
             return Answer::Close;
@@ -242,7 +243,8 @@ fn selection(words: &[Bytes]) -> Option<Database> {
 /// A `SELECT` in a transaction that runs stays in force after it.
 pub(super) async fn exec(member: &Handle, database: &mut Database, batch: Batch) -> Outcome {
     let Batch { commands, watches, charges: _charges } = batch;
-    let (mut audit, mut last) = (Audit::of(audit::Kind::Write, member).operation("exec"), *database);
+    let mut audit = Audit::of(audit::Kind::Write, member).operation("exec");
+    let mut last = *database;
     for words in &commands {
         last = selection(words).unwrap_or(last);
         if audit.is_on()

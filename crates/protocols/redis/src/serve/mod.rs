@@ -55,7 +55,8 @@ pub(crate) fn start(
         shutdown: shutdown.clone(),
     });
     let messages = Messages::new(member, Arc::clone(&server));
-    let (member, presence) = (member.connection(PROTOCOL), Mutex::default());
+    let member = member.connection(PROTOCOL);
+    let presence = Mutex::default();
     let waiters = Waiters::new(settings.limits.max_waiters);
     let misplaced = Arc::default();
     let shared = Arc::new(Shared {

@@ -46,7 +46,8 @@ impl Shared {
     pub(super) async fn watch_presence(&self) {
         loop {
             sleep(TICK).await;
-            let (status, leads) = (self.member.status(), self.member.is_confirmed_leader());
+            let status = self.member.status();
+            let leads = self.member.is_confirmed_leader();
             let disconnected = status.members.iter().filter(|member| leads && !member.connected);
             self.presence().tick(has_leader(&status), disconnected.map(|member| member.id));
             if self.is_cut_off() {
@@ -62,7 +63,8 @@ impl Shared {
 
     /// The members that have no subscribers any more. Only the leader names any.
     pub(super) fn gone_members(&self) -> Vec<NodeId> {
-        let (status, leads) = (self.member.status(), self.member.is_confirmed_leader());
+        let status = self.member.status();
+        let leads = self.member.is_confirmed_leader();
         let disconnected = status.members.iter().filter(|member| leads && !member.connected);
         disconnected.map(|member| member.id).filter(|id| self.presence().is_gone(*id)).collect()
     }
@@ -83,7 +85,8 @@ mod tests {
 
     #[test]
     fn a_member_is_cut_off_long_before_it_is_gone_and_each_return_starts_the_time_again() {
-        let (mut presence, member) = (Presence::default(), NodeId(2));
+        let mut presence = Presence::default();
+        let member = NodeId(2);
         for _ in 0..2 {
             for ticks in 0..50 {
                 presence.tick(false, [member]);

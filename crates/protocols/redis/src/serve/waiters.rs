@@ -60,7 +60,8 @@ impl Waiters {
 
     /// `None` at the limit.
     pub(super) fn join<'a>(&'a self, database: Database, keys: &'a [Bytes]) -> Option<Ticket<'a>> {
-        let (mut lines, turn) = (self.lock(), Arc::new(Notify::new()));
+        let mut lines = self.lock();
+        let turn = Arc::new(Notify::new());
         lines.places = Some(lines.places + places(keys)).filter(|places| *places <= self.places_max)?;
         lines.waiters += 1;
         lines.last_number += 1;
@@ -120,7 +121,8 @@ mod tests {
     #[test]
     fn the_oldest_waiter_of_each_key_leads_its_line_and_is_woken_for_it() {
         let keys = ["a".into(), "b".into(), "a".into(), Bytes::from(vec![0; 300])];
-        let (waiters, mut random) = (Waiters::new(12), Random::new(6379));
+        let waiters = Waiters::new(12);
+        let mut random = Random::new(6379);
         let mut tickets: Vec<(Ticket<'_>, usize)> = Vec::new();
         for _ in 0..2000 {
             if tickets.is_empty() || random.below(2) == 0 {

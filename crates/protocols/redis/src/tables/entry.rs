@@ -192,7 +192,8 @@ mod tests {
 
     #[test]
     fn the_format_of_each_type_stays() {
-        let (a, b): (&[u8], &[u8]) = (b"a", b"bc");
+        let a: &[u8] = b"a";
+        let b: &[u8] = b"bc";
         let cases: [(Data<'_>, &[u8]); 4] = [
             (Data::String(b), b"\0\0\0\0\0\0\0\x01\x02bc"),
             (Data::Hash(vec![(a, b)]), b"\x01\0\0\0\0\0\0\x01\x02\0\0\0\x01a\0\0\0\x02bc"),

@@ -101,7 +101,8 @@ impl Spread {
 
     /// The fields and values of a hash, in the order of insertion.
     pub(crate) fn pairs<'s>(&self, state: &'s State) -> Vec<(Bytes, &'s [u8])> {
-        let (mut rows, mut pairs) = (state.prefix(ELEMENTS, &self.name_key(&[])), Vec::with_capacity(self.elements));
+        let mut rows = state.prefix(ELEMENTS, &self.name_key(&[]));
+        let mut pairs = Vec::with_capacity(self.elements);
         while let Some((key, row)) = rows.next() {
             pairs.push((split_number(row.value()), copy(&key[PREFIX_BYTES..])));
         }

@@ -16,7 +16,8 @@ use crate::member::{Member, cluster};
 use crate::{eventually, within};
 
 async fn until_waiting(member: &Member, count: usize) {
-    let (mut client, line) = (member.client().await, format!("blocked_clients:{count}\r\n"));
+    let mut client = member.client().await;
+    let line = format!("blocked_clients:{count}\r\n");
     eventually(&line, async || client.line("INFO clients").await.as_str().unwrap().contains(&line)).await;
 }
 
@@ -58,7 +59,8 @@ async fn waiters_get_elements_in_their_order_and_outlast_a_change_of_the_leader(
     members.sort_by_key(|member| !member.is_leader());
     let [leader, next, other] = &members;
     let mut first = waiter(leader, "PING\r\nBLPOP a 0\r\nECHO later", 1).await;
-    let (mut second, mut third) = (waiter(leader, "BLPOP b a b 8e15", 2).await, waiter(leader, "BLPOP a 0", 3).await);
+    let mut second = waiter(leader, "BLPOP b a b 8e15", 2).await;
+    let mut third = waiter(leader, "BLPOP a 0", 3).await;
     let mut elsewhere = waiter(other, "SELECT 1\r\nBRPOP a 0", 1).await;
     first.check(&[("", "PONG")]).await;
     eventually("a new leader", async || {
@@ -82,9 +84,11 @@ async fn waiters_get_elements_in_their_order_and_outlast_a_change_of_the_leader(
 #[tokio::test]
 async fn a_waiter_that_leaves_frees_its_place_and_takes_no_element() {
     let member = Member::alone(&[("redis.max_waiters", "2")]).await;
-    let (first, mut second) = (waiter(&member, "BLPOP a 0\r\nPING", 1).await, waiter(&member, "BLPOP a 0", 2).await);
+    let first = waiter(&member, "BLPOP a 0\r\nPING", 1).await;
+    let mut second = waiter(&member, "BLPOP a 0", 2).await;
     let is_reported = || member.view.summary().problems.iter().any(|problem| problem.kind == "waiter_limit");
-    let (mut client, many) = (member.client().await, format!("BLPOP{} 0", " k".repeat(129)));
+    let mut client = member.client().await;
+    let many = format!("BLPOP{} 0", " k".repeat(129));
     client.check(&[("BLPOP b 0", "-ERR too many clients wait: the limit is redis.max_waiters = 2")]).await;
     client.check(&[(&many, "-ERR too many keys*"), ("RPUSH b 1", "1"), ("BLPOP b 0", r#"["b", "1"]"#)]).await;
     assert!(is_reported());
@@ -130,11 +134,13 @@ impl Protocol for Held {
 
 #[tokio::test]
 async fn an_element_returns_with_its_ttl_if_the_client_leaves_during_the_pop() {
-    let (mut cluster, (pops, mut popping)) = (cluster(1, &[]), tokio::sync::mpsc::channel(1));
+    let mut cluster = cluster(1, &[]);
+    let (pops, mut popping) = tokio::sync::mpsc::channel(1);
     let held = Held { redis: FRONT_END.default_protocol(), has_popped: AtomicBool::new(false), pops };
     cluster.plans[0].set_protocol(Arc::new(held));
     let member = Member::new(cluster.start_one().await);
-    let (mut socket, mut client) = (TcpStream::connect(&member.address).await.unwrap(), member.client().await);
+    let mut socket = TcpStream::connect(&member.address).await.unwrap();
+    let mut client = member.client().await;
     client.check(&[("RPUSH a only", "1"), ("EXPIRE a 100000", "1")]).await;
     let before = member.handle().view().revision();
     socket.write_all(b"BLPOP a 0\r\n").await.unwrap();

@@ -77,7 +77,8 @@ async fn a_pipeline_is_answered_in_order_on_every_member() {
     let members = Member::three(&[]).await;
     let mut total = 0;
     for member in &members {
-        let (mut client, mut bytes) = (member.client().await, Vec::new());
+        let mut client = member.client().await;
+        let mut bytes = Vec::new();
         for _ in 0..20 {
             write_command(&["INCR", "total"], &mut bytes);
             bytes.extend(b"\r\n*0\r\nGET total\n");
@@ -118,7 +119,8 @@ async fn a_password_guards_every_command_until_auth() {
         ])
         .await;
 
-    let (large, mut bytes) = ("x".repeat(20_000), Vec::new());
+    let large = "x".repeat(20_000);
+    let mut bytes = Vec::new();
     write_command(&["HELLO", "3", "AUTH", "default", "secret"], &mut bytes);
     write_command(&["SET", "a", &large], &mut bytes);
     client.send_bytes(&bytes).await;

@@ -54,7 +54,9 @@ async fn a_connection_a_transaction_and_a_script_each_select_a_database() {
 #[tokio::test]
 async fn the_console_shows_each_database_as_a_folder() {
     let member = Member::alone(&[]).await;
-    let (mut client, browser, caller) = (member.client().await, member.view.browser().unwrap(), operator());
+    let mut client = member.client().await;
+    let browser = member.view.browser().unwrap();
+    let caller = operator();
     client.check(&dialogue("SET a zero => OK\nSELECT 2 => OK\nSET a two => OK\nRPUSH b x => 1")).await;
     assert!(client.shown("CLIENT INFO").await.contains(" db=2 "));
     let names = |collection, folder: &str| -> Vec<String> {
@@ -100,7 +102,8 @@ impl Protocol for Older {
 #[tokio::test]
 async fn database_0_is_served_during_an_upgrade_and_the_others_after_it() {
     const REFUSED: &str = "-ERR database 1 is not available yet*";
-    let (mut cluster, older) = (cluster(2, &[]), Arc::new(Older(FRONT_END.default_protocol())));
+    let mut cluster = cluster(2, &[]);
+    let older = Arc::new(Older(FRONT_END.default_protocol()));
     // With two members, neither founds the ensemble alone.
     cluster.plans[1].set_protocol(older);
     let [new, old] = cluster.start_array().await.map(Member::new);

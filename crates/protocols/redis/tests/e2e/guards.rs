@@ -43,7 +43,8 @@ async fn the_body_of_an_http_request_runs_no_command() {
 #[tokio::test]
 async fn a_half_sent_command_times_out_and_a_subscriber_stays() {
     let member = Member::alone(&[("redis.receive_timeout", "1s")]).await;
-    let (mut subscriber, mut client) = (member.client().await, member.client().await);
+    let mut subscriber = member.client().await;
+    let mut client = member.client().await;
     subscriber.check(&[("SUBSCRIBE news", r#"["subscribe", "news", 1]"#)]).await;
     client.send_bytes(b"*2\r\n$4\r\nECHO\r\n$60000\r\nhalf").await;
     assert!(client.is_closed().await);
@@ -54,7 +55,8 @@ async fn a_half_sent_command_times_out_and_a_subscriber_stays() {
 #[tokio::test]
 async fn commands_transactions_and_subscriptions_hold_memory_until_their_connection_ends() {
     let member = Member::alone(&[]).await;
-    let (mut client, large) = (member.client().await, "x".repeat(50_000));
+    let mut client = member.client().await;
+    let large = "x".repeat(50_000);
     client.check(&[("HELLO 3", "{*")]).await;
     client.ask(&["SUBSCRIBE", &large]).await;
     client.check(&[("MULTI", "OK")]).await;

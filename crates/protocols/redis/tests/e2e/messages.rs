@@ -8,7 +8,8 @@ use crate::member::Member;
 #[tokio::test]
 async fn subscribers_on_all_members_get_each_message_in_order() {
     let members = Member::three(&[]).await;
-    let (mut exact, mut fitting) = (members[0].client().await, members[1].client().await);
+    let mut exact = members[0].client().await;
+    let mut fitting = members[1].client().await;
     exact
         .check(&[("SUBSCRIBE +down other", r#"["subscribe", "+down", 1]"#), ("", r#"["subscribe", "other", 2]"#)])
         .await;
@@ -89,7 +90,8 @@ async fn subscriptions_beyond_a_limit_are_refused() {
 #[tokio::test]
 async fn a_subscriber_that_misses_a_message_is_closed() {
     let member = Member::alone(&[("redis.subscriber_bytes", "64KiB")]).await;
-    let (mut subscriber, mut publisher) = (member.client().await, member.client().await);
+    let mut subscriber = member.client().await;
+    let mut publisher = member.client().await;
     subscriber.check(&[("PSUBSCRIBE a a* *a", "[*"), ("", "[*"), ("", "[*")]).await;
     // The test has one thread, so the connection cannot send between the three copies of the message.
     assert_eq!(publisher.ask(&["PUBLISH", "a", &"x".repeat(40_000)]).await, Value::Integer(3));
@@ -101,7 +103,9 @@ async fn a_subscriber_that_misses_a_message_is_closed() {
 #[tokio::test]
 async fn subscribers_are_counted_over_all_members_or_not_at_all() {
     let [one, two, three] = Member::three(&[]).await;
-    let (mut client, mut first, mut second) = (one.client().await, two.client().await, three.client().await);
+    let mut client = one.client().await;
+    let mut first = two.client().await;
+    let mut second = three.client().await;
     first.check(&[("SUBSCRIBE lock", "[*"), ("PSUBSCRIBE l*", "[*")]).await;
     second.check(&[("SUBSCRIBE lock other", "[*"), ("", "[*"), ("PSUBSCRIBE l*", "[*")]).await;
     let counts = [
@@ -128,7 +132,8 @@ async fn subscribers_are_counted_over_all_members_or_not_at_all() {
 #[tokio::test]
 async fn a_member_that_is_cut_off_fails_ping_and_closes_its_subscribers() {
     let [one, two, three] = Member::three(&[]).await;
-    let (mut client, mut subscriber) = (one.client().await, one.client().await);
+    let mut client = one.client().await;
+    let mut subscriber = one.client().await;
     subscriber.check(&[("SUBSCRIBE lock", "[*")]).await;
     let plan = two.stop().await;
     three.stop().await;

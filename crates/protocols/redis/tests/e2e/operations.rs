@@ -37,8 +37,9 @@ async fn why_and_the_view_tell_of_a_lock_and_never_of_its_token() {
     }
     assert_eq!(why(&member, "other"), Err(UnknownSubject::NotFound("Redis key other".to_owned())));
 
-    let (mut keys, mut clients, mut page) =
-        (Page::new(Vec::new(), 9), Page::new(Vec::new(), 9), MetricsPage::default());
+    let mut keys = Page::new(Vec::new(), 9);
+    let mut clients = Page::new(Vec::new(), 9);
+    let mut page = MetricsPage::default();
     member.view.resources("keys", &mut keys);
     assert!(keys.items().len() == 2 && !format!("{keys:?}").contains("token"), "{keys:?}");
     member.view.clients(&mut clients);
@@ -54,7 +55,9 @@ async fn why_and_the_view_tell_of_a_lock_and_never_of_its_token() {
 #[tokio::test]
 async fn the_console_deletes_no_lock_that_was_renewed_meanwhile() {
     let member = Member::alone(&[]).await;
-    let (mut client, browser, caller) = (member.client().await, member.view.browser().unwrap(), operator());
+    let mut client = member.client().await;
+    let browser = member.view.browser().unwrap();
+    let caller = operator();
     let version = || browser.read(&caller, "keys", b"app:lock").unwrap().version;
     let delete = |expected| browser.change(&caller, "keys", Change::Delete { name: b"app:lock".to_vec(), expected });
     client.check(&[("SET app:lock token PX 3600000", "OK")]).await;
@@ -74,7 +77,9 @@ async fn the_console_deletes_no_lock_that_was_renewed_meanwhile() {
 #[tokio::test]
 async fn the_console_shows_collections_as_lines_and_does_not_edit_them() {
     let member = Member::alone(&[]).await;
-    let (mut client, browser, caller) = (member.client().await, member.view.browser().unwrap(), operator());
+    let mut client = member.client().await;
+    let browser = member.view.browser().unwrap();
+    let caller = operator();
     client.check(&[("HSET a:h f 1 g 2", "2"), ("RPUSH a:l x y", "2"), ("ZADD z 1.5 member", "1")]).await;
     for (name, text) in [("a:h", "f 1\ng 2\n"), ("a:l", "x\ny\n"), ("z", "1.5 member\n")] {
         let entry = browser.read(&caller, "keys", name.as_bytes()).unwrap();
@@ -95,7 +100,9 @@ async fn the_console_shows_collections_as_lines_and_does_not_edit_them() {
 #[tokio::test]
 async fn the_console_shows_and_searches_large_collections_until_they_expire() {
     let member = Member::alone(&[]).await;
-    let (mut client, browser, caller) = (member.client().await, member.view.browser().unwrap(), operator());
+    let mut client = member.client().await;
+    let browser = member.view.browser().unwrap();
+    let caller = operator();
     // The leader decides on the sorted set in the background.
     for (command, count, form) in [("HSET", 200, "f# v"), ("RPUSH", 200, "e#"), ("ZADD", 4096, "# m#")] {
         let lines: Vec<String> = (0..count).map(|number| form.replace('#', &number.to_string())).collect();

@@ -61,8 +61,9 @@ const RELEASE: &str = "
 #[tokio::test]
 async fn a_script_that_one_member_loaded_locks_on_the_others_and_wakes_their_subscribers() {
     let members = Member::three(&[]).await;
-    let (mut waiter, mut first, mut second) =
-        (members[0].client().await, members[1].client().await, members[2].client().await);
+    let mut waiter = members[0].client().await;
+    let mut first = members[1].client().await;
+    let mut second = members[2].client().await;
     let digest = waiter.ask(&["SCRIPT", "LOAD", ACQUIRE]).await;
     let acquire = |holder| ["EVALSHA", digest.as_str().unwrap(), "1", "job", holder];
     let release = |holder| ["EVAL", RELEASE, "1", "job", holder, "PUBLISH"];
@@ -86,7 +87,8 @@ async fn a_script_that_one_member_loaded_locks_on_the_others_and_wakes_their_sub
 async fn a_script_over_a_limit_is_rolled_back_with_its_messages() {
     let member =
         Member::alone(&[("redis.max_script_memory_bytes", "256KiB"), ("redis.max_script_steps", "200000")]).await;
-    let (mut client, mut subscriber) = (member.client().await, member.client().await);
+    let mut client = member.client().await;
+    let mut subscriber = member.client().await;
     subscriber.check(&[("SUBSCRIBE news", r#"["subscribe", "news", 1]"#)]).await;
     client.check(&[("SET job holder", "OK")]).await;
     for (excess, limit) in [

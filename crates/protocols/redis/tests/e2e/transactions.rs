@@ -6,7 +6,8 @@ use crate::member::Member;
 #[tokio::test]
 async fn a_transaction_runs_at_exec_and_not_after_a_refused_command() {
     let member = Member::alone(&[]).await;
-    let (mut client, mut other) = (member.client().await, member.client().await);
+    let mut client = member.client().await;
+    let mut other = member.client().await;
     let queued = [
         ("EXEC", "-ERR EXEC without MULTI"),
         ("DISCARD", "-ERR DISCARD without MULTI"),
@@ -36,7 +37,8 @@ async fn a_transaction_runs_at_exec_and_not_after_a_refused_command() {
 #[tokio::test]
 async fn a_change_on_another_member_stops_a_watching_transaction() {
     let members = Member::three(&[]).await;
-    let (mut client, mut other) = (members[0].client().await, members[1].client().await);
+    let mut client = members[0].client().await;
+    let mut other = members[1].client().await;
     let exec = |reply| [("MULTI", "OK"), ("SET a mine", "QUEUED"), ("EXEC", reply)];
     client.check(&[("WATCH a", "OK")]).await;
     other.check(&[("SET a theirs", "OK")]).await;
@@ -58,7 +60,8 @@ async fn a_change_on_another_member_stops_a_watching_transaction() {
 #[tokio::test]
 async fn a_transaction_beyond_the_size_of_a_request_is_discarded() {
     let member = Member::alone(&[("redis.max_request_bytes", "16KiB")]).await;
-    let (mut client, large) = (member.client().await, "x".repeat(10_000));
+    let mut client = member.client().await;
+    let large = "x".repeat(10_000);
     client.check(&[("MULTI", "OK")]).await;
     for reply in ["QUEUED", "-ERR the transaction is too large: the limit is redis.max_request_bytes = 16384"] {
         assert_eq!(show(&client.ask(&["SET", "a", &large]).await), reply);

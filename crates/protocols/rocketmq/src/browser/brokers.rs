@@ -94,7 +94,8 @@ fn set_row(state: &State, name: &str) -> Row {
 }
 
 fn broker_row(key: &[u8], value: &[u8]) -> Row {
-    let ((set, id), broker) = (tables::parts(key), tables::decode::<Broker>(value));
+    let (set, id) = tables::parts(key);
+    let broker = tables::decode::<Broker>(value);
     let name = format!("{set}/{}", broker.address);
     Row::new(&name)
         .subject(broker_subject(&broker.address))
@@ -111,7 +112,8 @@ fn broker_row(key: &[u8], value: &[u8]) -> Row {
 /// The replicas that the controller knows, also the dead ones.
 fn replicas(state: &State, name: &str, set: &ReplicaSet) -> Table {
     let rows = set.replicas.iter().map(|(id, replica)| {
-        let (is_in_sync, is_alive) = (set.in_sync.contains(id), tables::replica_lease(state, name, *id).is_some());
+        let is_in_sync = set.in_sync.contains(id);
+        let is_alive = tables::replica_lease(state, name, *id).is_some();
         Row::new(id.to_string())
             .field("address", replica.address.as_str())
             .field("master", set.master == Some(*id))

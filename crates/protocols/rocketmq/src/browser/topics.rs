@@ -89,7 +89,8 @@ pub(super) fn read(state: &State, name: &str) -> Option<Entry> {
     if !tables::is_name(name) {
         return None;
     }
-    let (mut totals, mut routes) = (Totals::default(), Vec::new());
+    let mut totals = Totals::default();
+    let mut routes = Vec::new();
     for set in tables::sets(state) {
         if let Some(stored) = state.get(TOPICS, &tables::key(&set, name.as_bytes())) {
             let queues: Queues = tables::decode(stored.value());

@@ -119,7 +119,8 @@ fn a_route_and_a_setting_read_one_setting_of_many() {
     let mut ensemble = Ensemble::new();
     ensemble.add("b", 2);
     for n in 0..1000 {
-        let (namespace, value) = (routes::ORDER.to_owned(), Some("b:4".to_owned()));
+        let namespace = routes::ORDER.to_owned();
+        let value = Some("b:4".to_owned());
         ensemble.decide(Kind::UpdateKvConfig(UpdateKvConfig { namespace, key: n.to_string(), value }));
     }
     let routes = Routes::new(&crate::settings::RocketMqSettings { order_messages: true, ..Default::default() });

@@ -236,10 +236,12 @@ fn take_over(transaction: &mut Transaction<'_>, name: &str, mut set: ReplicaSet,
         Ok(master) => master,
         Err(cause) => return Elected::Later(cause),
     };
-    (set.takeover, set.former_master) = (None, None);
+    set.takeover = None;
+    set.former_master = None;
     for replica in set.replicas.values_mut() {
         set.master_epoch = set.master_epoch.max(replica.position().map_or(0, |position| position.epoch));
-        (replica.is_new, replica.reported) = (false, None);
+        replica.is_new = false;
+        replica.reported = None;
     }
     let cause = format!("{}; all replicas are there, and this one has the newest messages", set.cause);
     appoint(transaction, name, set, master, EPOCH_GAP, &cause)
@@ -268,7 +270,8 @@ fn appoint(
 /// Replicas in sync have the messages of this set and no others.
 fn set_in_sync(set: &mut ReplicaSet, in_sync: Vec<u64>) {
     for (_, replica) in set.replicas.iter_mut().filter(|(id, _)| in_sync.contains(id)) {
-        (replica.is_new, replica.reported) = (false, None);
+        replica.is_new = false;
+        replica.reported = None;
     }
     set.in_sync = in_sync;
 }

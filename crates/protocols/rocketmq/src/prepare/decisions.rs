@@ -20,8 +20,10 @@ pub(super) fn watch_master<T>(
     let result = change(transaction);
     let after = tables::replica_set(transaction.state(), name);
     let is_deleted = before.is_some() && after.is_none();
-    let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
-    let (epoch, cause) = (after.master_epoch, after.cause.as_str());
+    let before = before.unwrap_or_default();
+    let after = after.unwrap_or_default();
+    let epoch = after.master_epoch;
+    let cause = after.cause.as_str();
     let (action, cause) = match (after.master_address(), &after.takeover) {
         _ if is_deleted => ("deleted".to_owned(), "a tool deleted all its replicas"),
         (_, Some(_)) if before.takeover.is_none() => ("waits for all its replicas to get a master".to_owned(), cause),
@@ -93,7 +95,8 @@ pub(super) fn record_removals(
         };
         let others = tables::count_of_set(state, tables::BROKERS, set) - 1;
         let evidence = format!("{observed}broker ID {}; other brokers in the route {others}", id.cast_signed());
-        let (subject, action) = (broker_subject(&broker.address), left_routes(set));
+        let subject = broker_subject(&broker.address);
+        let action = left_routes(set);
         let is_routine = matches!(removal, RemovalCause::Unregistered);
         let decision = Decision { subject: &subject, action: &action, cause, evidence: &evidence, is_routine };
         DECISIONS.record(context, transaction, decision);
@@ -105,7 +108,8 @@ pub(super) fn record_silent_replica(context: &Context, transaction: &mut Transac
     for (set, id) in tables::attached(transaction.state(), lease, tables::ALIVE) {
         let state = transaction.state();
         let Some((_, address)) = tables::live_replica(state, &set, id) else { continue };
-        let (subject, action) = (broker_subject(address), format!("counts as dead for replica {id} of set {set}"));
+        let subject = broker_subject(address);
+        let action = format!("counts as dead for replica {id} of set {set}");
         let evidence = format!("timeout {} ms", ttl_milliseconds(state, lease));
         let cause = "no heartbeat within the timeout";
         let decision = Decision { subject: &subject, action: &action, cause, evidence: &evidence, is_routine: false };

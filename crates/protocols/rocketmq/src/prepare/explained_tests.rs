@@ -36,7 +36,8 @@ impl Ensemble {
 fn each_change_of_the_master_is_recorded_once_with_its_evidence() {
     let mut ensemble = recording(Ensemble::with_replicas());
     assert_eq!(ensemble.problems(), [0; 4]);
-    let (cause, evidence) = ("its port refused".to_owned(), "3 probes".to_owned());
+    let cause = "its port refused".to_owned();
+    let evidence = "3 probes".to_owned();
     let down = BrokerDown {
         address: "one".to_owned(),
         cause,
@@ -140,7 +141,8 @@ fn pages_list_each_resource_once_from_any_cursor() {
         ensemble.decide(Kind::Register(Register { set: set.to_owned(), ..register(0, set, 1, &["T", "U"]) }));
     }
     let listed = |kind: &str, start: &[u8], limit: usize| {
-        let (mut all, mut start): (Vec<Resource>, _) = (Vec::new(), Some(start.to_vec()));
+        let mut all: Vec<Resource> = Vec::new();
+        let mut start = Some(start.to_vec());
         while let Some(first) = start {
             let mut page = Page::new(first, limit);
             page.fill(|query| crate::browser::list_all(&ensemble.state, kind, query));

@@ -34,7 +34,8 @@ impl Ensemble {
     /// The same for an encoded command.
     pub(crate) fn submit(&mut self, request: &[u8]) -> (Response, bool) {
         self.steps.clear();
-        let (mut cursor, mut is_written) = (Bytes::new(), false);
+        let mut cursor = Bytes::new();
+        let mut is_written = false;
         loop {
             let (step, wrote) = self.step(request, &cursor);
             is_written |= wrote;

@@ -106,7 +106,8 @@ impl Limits {
     /// Remembers a set that loses its topics. Beyond `rocketmq.brokers` such sets, one of them is forgotten.
     pub(super) fn remember(self, transaction: &mut Transaction<'_>, set: &str) {
         let state = transaction.state();
-        let (rows, is_new) = (rows_of(state, set) as u64, former_rows(state, set).is_none());
+        let rows = rows_of(state, set) as u64;
+        let is_new = former_rows(state, set).is_none();
         let first = state.prefix(CHANGES, &key(FORMER, &[])).next().map(|(key, _)| key.to_vec());
         if let Some(first) = first.filter(|_| is_new && state.len(CHANGES) > self.brokers) {
             transaction.delete(CHANGES, &first);

@@ -32,7 +32,9 @@ pub(super) fn register(
     mut register: Register,
     mut cursor: Cursor,
 ) -> Outcome {
-    let (set, id, mut broker) = (register.set.clone(), register.id, std::mem::take(&mut register.broker));
+    let set = register.set.clone();
+    let id = register.id;
+    let mut broker = std::mem::take(&mut register.broker);
     let known = tables::brokers(transaction.state(), &set);
     let of_address = known.iter().find(|(_, known)| known.address == broker.address);
     let of_id = known.iter().find(|(known, _)| *known == id).map(|(_, broker)| broker);
@@ -105,7 +107,8 @@ fn put_topics(
     let mut budget = TopicBudget::of(limits, transaction.state(), set);
     let written = transaction.work().rows_written;
     for (topic, told) in items.by_ref() {
-        let (key, state) = (key(set, topic.as_bytes()), transaction.state());
+        let key = key(set, topic.as_bytes());
+        let state = transaction.state();
         match told {
             TopicChange::Mapping(mapping) => {
                 let present = state.get(MAPPINGS, &key).map(state::Row::value);

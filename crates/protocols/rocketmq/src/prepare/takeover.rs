@@ -14,7 +14,8 @@ use crate::wire::Response;
 /// From now on the set waits for its replicas. A running master stays one, but gets no change of its replicas in sync.
 pub(super) fn begin(set: &mut ReplicaSet, is_complete: bool, cause: &str) {
     if set.takeover.is_none() {
-        let (master, in_sync) = (set.master.take(), std::mem::take(&mut set.in_sync));
+        let master = set.master.take();
+        let in_sync = std::mem::take(&mut set.in_sync);
         set.takeover = Some(Takeover { is_complete, imported: Vec::new(), master, in_sync });
         cause.clone_into(&mut set.cause);
     }
@@ -96,7 +97,8 @@ pub(super) fn adopt(context: &Context, transaction: &mut Transaction<'_>, adopt:
 /// A heartbeat of a new replica, or in a set that waits.
 pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, report: &ReportPosition) -> Response {
     let ReportPosition { cluster, address, timeout_milliseconds, heard, is_settled, candidates } = report;
-    let (name, id) = (&heard.set, heard.id);
+    let name = &heard.set;
+    let id = heard.id;
     let Some(mut set) = tables::replica_set(transaction.state(), name) else { return Response::default() };
     let before = set.clone();
     let living_at = live_replica(transaction.state(), name, id).map(|(_, address)| address.to_owned());
@@ -126,7 +128,8 @@ pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, repor
 
 /// Notes the end of a replica's log. A new replica may follow the master only if that has all its messages.
 pub(super) fn note_position(set: &mut ReplicaSet, heard: &Candidate, candidates: &[Candidate]) {
-    let (id, position) = (heard.id, Position::of(heard));
+    let id = heard.id;
+    let position = Position::of(heard);
     let Some(is_new) = set.replicas.get(&id).map(|replica| replica.is_new) else { return };
     let of_master = candidates.iter().find(|other| Some(other.id) == set.master).map(Position::of);
     let mut is_checked = position.is_empty();

@@ -82,8 +82,10 @@ impl Ensemble {
     fn heartbeat(&mut self, id: u64, broker: Broker, is_settled: bool) {
         self.running.retain(|(known, _)| *known != id);
         self.running.push((id, broker));
-        let (heard, candidates) = (Ensemble::heard((id, broker)), self.candidates());
-        let (cluster, address) = ("C".to_owned(), broker.address());
+        let heard = Ensemble::heard((id, broker));
+        let candidates = self.candidates();
+        let cluster = "C".to_owned();
+        let address = broker.address();
         self.decide(Kind::ReportPosition(ReportPosition {
             cluster,
             address,
@@ -100,7 +102,9 @@ impl Ensemble {
 
     /// What a broker asks when it starts. Returns the last answer.
     fn start(&mut self, broker: Broker, has_identity: bool) -> Response {
-        let (cluster, set, address) = ("C".to_owned(), "b".to_owned(), broker.address());
+        let cluster = "C".to_owned();
+        let set = "b".to_owned();
+        let address = broker.address();
         let id = if has_identity { broker.0 } else { self.set().next_id.max(1) };
         if !has_identity {
             let apply = ApplyId { cluster: cluster.clone(), set: set.clone(), id, check_code: format!("{address};1") };
@@ -187,7 +191,8 @@ fn no_order_of_starting_elects_a_broker_that_lacks_messages() {
 #[test]
 fn a_running_master_keeps_its_office_once_all_have_left_the_previous_controllers() {
     // The heartbeat of the slave is later than that of its master.
-    let (slave, master) = (Broker(1, 6, 410), Broker(2, 6, 400));
+    let slave = Broker(1, 6, 410);
+    let master = Broker(2, 6, 400);
     let mut ensemble = Ensemble::new();
     ensemble.import(&[slave, master]);
     ensemble.heartbeat(1, slave, true);
@@ -255,7 +260,8 @@ fn a_longer_log_without_epochs_is_not_passed_over() {
 
 #[test]
 fn a_broker_that_starts_without_its_messages_gives_none_up() {
-    let (master, behind) = (Broker(1, 6, 400), Broker(2, 5, 300));
+    let master = Broker(1, 6, 400);
+    let behind = Broker(2, 5, 300);
     // Without its whole store, and without the folder of its messages.
     for (emptied, has_identity, cause) in
         [(Broker(1, -1, 0), false, "broker-1 has no messages"), (Broker(1, 6, 0), true, "replica 2 has newer messages")]
@@ -283,7 +289,8 @@ fn a_broker_that_starts_without_its_messages_gives_none_up() {
 /// The successor of a master that wrote the first messages of its epoch alone writes under the same epoch.
 #[test]
 fn the_longer_log_of_a_deposed_master_does_not_win_within_an_epoch() {
-    let (deposed, successor) = (Broker(1, 6, 500), Broker(2, 6, 450));
+    let deposed = Broker(1, 6, 500);
+    let successor = Broker(2, 6, 450);
     let mut ensemble = Ensemble::new();
     let replicas = [deposed, successor].map(|broker| (broker.0, broker.address())).into();
     ensemble.decide(Kind::Import(Import { set: "b".to_owned(), replicas, in_sync: vec![2], ..Import::default() }));

@@ -101,7 +101,8 @@ pub(super) fn broker_down(address: &str, candidates: Vec<Candidate>) -> Kind {
 }
 
 pub(super) fn replica_up(id: u64, address: &str) -> Kind {
-    let (set, address) = ("b".to_owned(), address.to_owned());
+    let set = "b".to_owned();
+    let address = address.to_owned();
     Kind::ReplicaUp(ReplicaUp { set, id, address, timeout_milliseconds: 10_000, ..ReplicaUp::default() })
 }
 
@@ -203,7 +204,8 @@ fn a_deleted_topic_comes_back_if_the_broker_still_has_it() {
 fn settings_are_written_once_however_many_members_are_told() {
     let mut ensemble = Ensemble::new();
     let put = |value: Option<&str>| {
-        let (namespace, key) = (routes::ORDER.to_owned(), "T".to_owned());
+        let namespace = routes::ORDER.to_owned();
+        let key = "T".to_owned();
         Kind::UpdateKvConfig(UpdateKvConfig { namespace, key, value: value.map(str::to_owned) })
     };
     let written: Vec<bool> = [Some("b:4"), Some("b:4"), None, None].map(|value| ensemble.decide(put(value)).1).into();

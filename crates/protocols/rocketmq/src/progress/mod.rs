@@ -106,13 +106,16 @@ impl Progress {
             return;
         }
         if self.master_epoch != set.last_master_epoch() {
-            (self.acknowledged, self.pending) = (None, None);
+            self.acknowledged = None;
+            self.pending = None;
             self.replicas.values_mut().for_each(|replica| replica.missing_bytes = 0);
         }
         for replica in self.replicas.values_mut() {
-            (replica.waits_since, replica.target) = (None, None);
+            replica.waits_since = None;
+            replica.target = None;
         }
-        (self.master_epoch, self.unrouted_since) = (set.master_epoch, None);
+        self.master_epoch = set.master_epoch;
+        self.unrouted_since = None;
     }
 
     /// A replica starts: its earlier heartbeats tell nothing of its log.

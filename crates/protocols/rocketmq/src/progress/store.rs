@@ -47,8 +47,8 @@ impl StoreHealth {
     /// Takes an answer.
     pub(crate) fn answered(&mut self, figures: &Figures, now: Instant) -> Option<Fault> {
         self.answered_at = Some(now);
-        let (end, waiting) =
-            (number(&figures.commit_log_max_offset), least_bytes(&figures.remain_how_many_data_to_flush));
+        let end = number(&figures.commit_log_max_offset);
+        let waiting = least_bytes(&figures.remain_how_many_data_to_flush);
         let ends = self.unflushed.into_iter().chain([(end, now)]);
         self.unflushed = ends.filter(|_| waiting > 0.0).find(|(earlier, _)| waiting > end - earlier);
         if number(&figures.commit_log_disk_ratio).max(number(&figures.consume_queue_disk_ratio)) > DISK_RATIO_MAX {

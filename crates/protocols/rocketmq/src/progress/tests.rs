@@ -26,7 +26,8 @@ impl Trial {
         for _ in 0..seconds {
             self.now += Duration::from_secs(1);
             for &(id, max_offset, confirm_offset) in replicas {
-                let (is_routed_master, valid_for) = (self.is_routed, Duration::from_secs(6));
+                let is_routed_master = self.is_routed;
+                let valid_for = Duration::from_secs(6);
                 let heartbeat = Heartbeat { id, max_offset, confirm_offset, is_routed_master, valid_for };
                 self.progress.note(&self.set, heartbeat, self.now);
             }
@@ -35,7 +36,8 @@ impl Trial {
 
     fn change_master(&mut self, master: Option<u64>) {
         self.set.former_master = self.set.master.filter(|_| master.is_none());
-        (self.set.master, self.set.master_epoch) = (master, self.set.master_epoch + 1);
+        self.set.master = master;
+        self.set.master_epoch += 1;
     }
 
     fn objection(&self, id: u64, up: &[u64]) -> Option<String> {
@@ -165,7 +167,9 @@ fn a_master_that_stays_out_of_the_routes_is_a_problem() {
 
 /// The fault after answers that are 6 seconds apart.
 fn fault(answers: impl IntoIterator<Item = Value>) -> Option<Fault> {
-    let (mut health, mut now, mut fault) = (StoreHealth::default(), Instant::now(), None);
+    let mut health = StoreHealth::default();
+    let mut now = Instant::now();
+    let mut fault = None;
     for answer in answers {
         now += Duration::from_secs(6);
         fault = match serde_json::from_value(answer) {

@@ -182,7 +182,8 @@ impl Routes {
 
     fn encode(&self, state: &State, topic: &str, form: Form<'_>, limit: usize) -> Option<Result<Bytes, TooLarge>> {
         let sets = tables::sets(state);
-        let (mut route, mut exists) = (Route::default(), false);
+        let mut route = Route::default();
+        let mut exists = false;
         for set in &sets {
             if let Some(mapping) = tables::mapping(state, set, topic).and_then(|text| serde_json::from_slice(text).ok())
             {

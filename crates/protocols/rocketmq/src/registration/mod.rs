@@ -120,8 +120,13 @@ impl Registration {
         let speaks = defines_topics(&known, head.id, &head.broker);
         let prefix = tables::key(&head.set, &[]);
         let mut is_kept = vec![false; if deletes && speaks { tables::topic_count(state, &head.set) } else { 0 }];
-        let (mut key, mut has_news, mut topics, mut mappings) = (prefix.clone(), false, 0, 0);
-        let (mut unmapped, mut first_left_out, mut left_out) = (BTreeSet::new(), None, 0);
+        let mut key = prefix.clone();
+        let mut has_news = false;
+        let mut topics = 0;
+        let mut mappings = 0;
+        let mut unmapped = BTreeSet::new();
+        let mut first_left_out = None;
+        let mut left_out = 0;
         let version = body.read(&mut |name, item| {
             key.truncate(prefix.len());
             key.extend_from_slice(&name.as_bytes()[..name.len().min(NAME_BYTES + 1)]);
@@ -174,13 +179,17 @@ impl Checked {
     /// one. `state` is the one that the registration was compared with.
     pub(crate) fn commands(&self, state: &State, bytes_max: usize, send: &mut dyn FnMut(Bytes)) {
         let empty = Register { is_partial: true, ..self.head.clone() };
-        let (mut part, mut count, mut bytes) = (empty.clone(), 0, 0);
+        let mut part = empty.clone();
+        let mut count = 0;
+        let mut bytes = 0;
         let mut make_room = |part: &mut Register, needed: usize| {
             if count == TOPICS_MAX || (count > 0 && bytes + needed + TOPIC_BYTES > bytes_max) {
                 send(Kind::Register(std::mem::replace(part, empty.clone())).into_request());
-                (count, bytes) = (0, 0);
+                count = 0;
+                bytes = 0;
             }
-            (count, bytes) = (count + 1, bytes + needed + TOPIC_BYTES);
+            count += 1;
+            bytes = bytes + needed + TOPIC_BYTES;
         };
         // Mappings come first, so that no static topic has a route without its mapping.
         for takes_mappings in [true, false].into_iter().skip(usize::from(self.mappings == 0)) {

@@ -28,7 +28,8 @@ fn plain(count: usize) -> Frame {
 fn compressed(version: &str, topics: &[&str], mappings: &[&str]) -> Frame {
     let number = |number: usize| u32::try_from(number).unwrap().to_be_bytes().to_vec();
     let texts = |texts: &[&str]| texts.iter().flat_map(|text| [number(text.len()), text.as_bytes().into()]).collect();
-    let (topic_count, mapping_count) = (vec![number(topics.len())], vec![number(mappings.len())]);
+    let topic_count = vec![number(topics.len())];
+    let mapping_count = vec![number(mappings.len())];
     let parts = [texts(&[version]), topic_count, texts(topics), texts(&["[]"]), mapping_count, texts(mappings)];
     let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(&parts.concat().concat()).unwrap();
@@ -51,7 +52,8 @@ fn commands(checked: &Checked, bytes_max: usize) -> Vec<Register> {
 
 /// The most bytes that both passes hold at a time, and the refusal.
 fn peak(frame: &Frame) -> (u64, Option<String>) {
-    let (state, mut refusal) = (Ensemble::new().state, None);
+    let state = Ensemble::new().state;
+    let mut refusal = None;
     let used = allocation_counter::measure(|| match Registration::of(frame).unwrap().check(&state, false) {
         Ok(checked) => checked.commands(&state, 512 << 10, &mut drop),
         Err(remark) => refusal = Some(remark),
@@ -112,7 +114,8 @@ fn a_wrong_checksum_is_refused() {
 #[test]
 fn many_small_values_in_a_registration_take_little_memory() {
     let values = |count: usize| format!(r#"{{"topic":"T","x":[{}0]}}"#, r#"{"":0},"#.repeat(count));
-    let (fitting, large) = (values(30_000), values(160_000));
+    let fitting = values(30_000);
+    let large = values(160_000);
     let in_wrapper = |entry: &str| frame(&[], format!(r#"{{"topicConfigSerializeWrapper":{{{entry}}}}}"#).into());
     let cases = [
         (compressed(&fitting, &[], &[]), Some("the version has"), 128),
@@ -138,7 +141,8 @@ fn many_small_values_in_a_registration_take_little_memory() {
 fn the_memory_of_a_registration_does_not_grow_with_its_topics() {
     let lines: Vec<String> = (0..5 * TOPICS_MAX).map(|n| format!("{n:060} 4 4 6")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let (few, many) = (peak(&compressed("{}", &lines[..TOPICS_MAX + 1], &[])), peak(&compressed("{}", &lines, &[])));
+    let few = peak(&compressed("{}", &lines[..TOPICS_MAX + 1], &[]));
+    let many = peak(&compressed("{}", &lines, &[]));
     assert_eq!((few.1, many.1), (None, None));
     assert!(many.0 < few.0 + few.0 / 8 && many.0 < PASS_BYTES as u64 / 2, "{} and {} bytes", few.0, many.0);
 }
@@ -146,7 +150,9 @@ fn the_memory_of_a_registration_does_not_grow_with_its_topics() {
 #[test]
 fn a_repetition_allocates_nothing_for_its_topics_and_then_reads_none() {
     const COUNT: usize = 2000;
-    let (mut ensemble, frame, repetitions) = (Ensemble::new(), plain(COUNT), Repetitions::default());
+    let mut ensemble = Ensemble::new();
+    let frame = plain(COUNT);
+    let repetitions = Repetitions::default();
     let repeat = |state: &State| repetitions.check(Registration::of(&frame).unwrap(), state, false).unwrap();
     let before = ensemble.state.clone();
     repeat(&before).unwrap().commands(&before, usize::MAX, &mut |request| drop(ensemble.submit(&request)));

@@ -161,7 +161,8 @@ fn recipients(
 }
 
 fn log_change(name: &str, set: &ReplicaSet) {
-    let (epoch, cause) = (set.master_epoch, &set.cause);
+    let epoch = set.master_epoch;
+    let cause = &set.cause;
     if let Some((id, address)) = set.master_address() {
         info!("RocketMQ broker set {name} has a new master: replica {id}, {address}, epoch {epoch}. Cause: {cause}");
     } else {

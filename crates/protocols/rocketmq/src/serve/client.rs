@@ -132,7 +132,9 @@ impl Client {
                 Err(TooLarge(bytes)) => needed = bytes,
             }
         }
-        let (client, query, began) = (Arc::clone(self), Arc::new(query), Instant::now());
+        let client = Arc::clone(self);
+        let query = Arc::new(query);
+        let began = Instant::now();
         Reply::Later(Box::pin(async move {
             loop {
                 // The state may grow until the answer is encoded.
@@ -140,7 +142,8 @@ impl Client {
                 let Ok(charge) = timeout(client.shared.settings.receive_timeout, reserved).await else {
                     return (client.out_of_memory(), None);
                 };
-                let (query, member) = (Arc::clone(&query), client.member.clone());
+                let query = Arc::clone(&query);
+                let member = client.member.clone();
                 let encode = move || query(&member.view(), charge.bytes()).map(|answer| (answer, Some(charge)));
                 match client.on_thread(&client.shared.readers, encode).await {
                     Ok(answered) => {

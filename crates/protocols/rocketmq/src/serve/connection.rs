@@ -96,11 +96,13 @@ impl ConnectionState {
     async fn run(&mut self) -> Result<(), End> {
         let client = Arc::clone(&self.client);
         let settings = &client.shared.settings;
-        let (mut idle_at, mut leave_at) = (Instant::now() + settings.idle_timeout, None);
+        let mut idle_at = Instant::now() + settings.idle_timeout;
+        let mut leave_at = None;
         loop {
             while self.waiting.len() < WAITING_MAX && self.take_frame().await? {}
             self.write(Bytes::new(), false).await?;
-            let (reads, mut wake_at) = (self.waiting.len() < WAITING_MAX, idle_at);
+            let reads = self.waiting.len() < WAITING_MAX;
+            let mut wake_at = idle_at;
             if !reads || self.framed.is_waiting() {
                 client.touch_all();
                 wake_at = idle_at.min(Instant::now() + TOUCH_PAUSE);
@@ -156,7 +158,8 @@ impl ConnectionState {
             frame.body = Bytes::copy_from_slice(&frame.body);
         }
         self.framed.connection.meter.count_requests(1);
-        let (opaque, is_answered) = (frame.opaque, frame.wants_answer());
+        let opaque = frame.opaque;
+        let is_answered = frame.wants_answer();
         let answer = match reply(&self.client, frame, &mut self.brokers) {
             Reply::Now(answer) => answer,
             later => {

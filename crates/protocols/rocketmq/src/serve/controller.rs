@@ -58,7 +58,8 @@ const FIRST_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers a request to a controller; none if it is another one.
 pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
-    let (shared, field) = (&client.shared, |name: &str| lookup_name(frame, name));
+    let shared = &client.shared;
+    let field = |name: &str| lookup_name(frame, name);
     let kind = match frame.code {
         request::BROKER_HEARTBEAT => {
             return heartbeat(client, view, frame).unwrap_or_else(|refusal| Some(Reply::Now(refusal)));
@@ -101,7 +102,8 @@ fn replica_id(id: i64, unknown: i32) -> Result<u64, Response> {
 /// A heartbeat of a replica. None if it is left to the name server, which gets heartbeats without an ID.
 fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply>, Response> {
     let shared = &client.shared;
-    let (name, address) = (name(frame, "brokerName")?, name(frame, "brokerAddr")?);
+    let name = name(frame, "brokerName")?;
+    let address = self::name(frame, "brokerAddr")?;
     let Some(id) = optional::<i64>(frame, "brokerId")? else {
         let has_route = tables::broker_at(view, &name, &address).is_some();
         let refusal = || Response::refused(code::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId");
@@ -114,7 +116,8 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
     let own_timeout = optional::<i64>(frame, "heartbeatTimeoutMills")?;
     let own_timeout = own_timeout.map_or(DEFAULT_TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).unsigned_abs());
     let (Ok(id @ 1..), Some(set)) = (u64::try_from(id), tables::replica_set(view, &name)) else { return Ok(None) };
-    let (replica, waits) = (set.replicas.get(&id), set.takeover.is_some());
+    let replica = set.replicas.get(&id);
+    let waits = set.takeover.is_some();
     if replica.is_none() && !(waits && epoch.is_some()) {
         return Ok(None);
     }
@@ -161,14 +164,16 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
 
 /// The time after which a replica counts as silent. A slave that vanishes with its master does so before the master counts as dead.
 fn heartbeat_validity(shared: &Shared, timeout_milliseconds: u64) -> Duration {
-    let (timeout, probe_after) = (Duration::from_millis(timeout_milliseconds), shared.settings.probe_after);
+    let timeout = Duration::from_millis(timeout_milliseconds);
+    let probe_after = shared.settings.probe_after;
     let until_dead = if probe_after.is_zero() { timeout } else { timeout.min(probe_after) };
     (until_dead * 2 / 3).max(HEARTBEAT_VALIDITY_MIN)
 }
 
 /// The next free ID. The previous controllers are asked first: they may have given IDs of this set.
 fn next_id(shared: &Arc<Shared>, view: &View, frame: &Frame) -> Result<Reply, Response> {
-    let (cluster, set) = (name(frame, "clusterName")?, name(frame, "brokerName")?);
+    let cluster = name(frame, "clusterName")?;
+    let set = name(frame, "brokerName")?;
     if tables::replica_set(view, &set).is_some() || shared.settings.previous_controllers().next().is_none() {
         return Ok(Reply::Now(replicas::next_id(view, &cluster, &set)));
     }
@@ -234,7 +239,8 @@ fn apply_id(frame: &Frame) -> Result<Kind, Response> {
 }
 
 fn join(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Response> {
-    let (set, address) = (name(frame, "brokerName")?, name(frame, "brokerAddress")?);
+    let set = name(frame, "brokerName")?;
+    let address = name(frame, "brokerAddress")?;
     let id = replica_id(number(frame, "brokerId")?, code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED)?;
     client.shared.heartbeats.forget(&set, id);
     let is_known = tables::replica_set(view, &set).is_some_and(|set| set.replicas.contains_key(&id));
@@ -270,7 +276,8 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
             return logged(shared, &format!("{id} of set {set}"), refusal);
         }
         let view = shared.member.view();
-        let (objections, candidates) = (objections(shared, &view, &set), shared.heartbeats.candidates(&view, &set));
+        let objections = objections(shared, &view, &set);
+        let candidates = shared.heartbeats.candidates(&view, &set);
         drop(view);
         let elect = ElectMaster { set, id, is_designated, candidates, cause, evidence: String::new(), objections };
         decide(&client.member, Kind::ElectMaster(elect)).await.0

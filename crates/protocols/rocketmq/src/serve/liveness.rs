@@ -243,7 +243,8 @@ async fn report(shared: &Shared, address: &str, kind: Kind) {
 
 /// Refutes each suspicion of a broker that has a connection to this member.
 pub(super) async fn refute_suspicions(shared: &Shared) {
-    let (mut changes, mut suspected) = (0, Vec::<String>::new());
+    let mut changes = 0;
+    let mut suspected = Vec::<String>::new();
     loop {
         sleep(PAUSE).await;
         let view = shared.member.view();
@@ -264,7 +265,8 @@ async fn refute(shared: &Shared, suspected: &[String]) {
     let _turn = shared.liveness.order.write().await;
     let mut refutations = JoinSet::new();
     for address in suspected.iter().filter(|address| shared.liveness.detector.is_connected(address)) {
-        let (member, refutation) = (shared.member.clone(), Kind::Refute(Refute { address: address.clone() }));
+        let member = shared.member.clone();
+        let refutation = Kind::Refute(Refute { address: address.clone() });
         refutations.spawn(async move { decide(&member, refutation).await.0 });
     }
     refutations.join_all().await;

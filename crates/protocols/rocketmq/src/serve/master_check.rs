@@ -36,8 +36,8 @@ pub(super) async fn watch(shared: Arc<Shared>) {
         }
         for (name, set) in tables::replica_sets(&view) {
             if let Some(cause) = election_cause(&shared, &view, &name, &set) {
-                let (objections, candidates) =
-                    (objections(&shared, &view, &name), shared.heartbeats.candidates(&view, &name));
+                let objections = objections(&shared, &view, &name);
+                let candidates = shared.heartbeats.candidates(&view, &name);
                 let silence = set.master.and_then(|master| shared.heartbeats.silence(&name, master));
                 let evidence = silence.map(|silence| format!("last heartbeat {} ms before", silence.as_millis()));
                 let evidence = evidence.unwrap_or_default();

@@ -75,7 +75,8 @@ pub(crate) fn serve(
 ) -> Serving {
     let address = listeners.first().and_then(|listener| listener.local_addr().ok());
     let address = address.expect("the program opens a port at least, and an open port has an address");
-    let (routes, liveness) = (Routes::new(&settings), Liveness::new(&settings, member));
+    let routes = Routes::new(&settings);
+    let liveness = Liveness::new(&settings, member);
     // The member's own requests, such as elections, take turns with those of connections.
     let member = member.connection(PROTOCOL);
     let shared = Arc::new(Shared {

@@ -127,8 +127,9 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
     request.body = json::write(&names);
     let mut questions = JoinSet::new();
     for address in shared.settings.previous_controllers() {
-        let (address, request, limit) =
-            (address.to_owned(), request.clone(), shared.settings.listener.max_request_bytes);
+        let address = address.to_owned();
+        let request = request.clone();
+        let limit = shared.settings.listener.max_request_bytes;
         questions.spawn(async move {
             let answer = timeout(REQUEST_TIMEOUT, ask(&address, &request, limit)).await;
             let answer = answer.unwrap_or_else(|_| Err("the request timed out".into()));

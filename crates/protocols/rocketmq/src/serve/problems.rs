@@ -14,7 +14,8 @@ impl Shared {
         if !self.member.is_confirmed_leader() {
             return Vec::new();
         }
-        let (mut unrouted, mut slaves) = (MASTERS_WITHOUT_ROUTE.critical(), STALLED_SLAVES.warning());
+        let mut unrouted = MASTERS_WITHOUT_ROUTE.critical();
+        let mut slaves = STALLED_SLAVES.warning();
         for (name, set) in tables::replica_sets(state) {
             self.heartbeats.with_progress(&name, |progress, now| {
                 if progress.has_unrouted_master(&set, now) {
@@ -25,7 +26,8 @@ impl Shared {
                 }
             });
         }
-        let (mut full, mut stalled) = (FULL_DISKS.critical(), STALLED_DISKS.warning());
+        let mut full = FULL_DISKS.critical();
+        let mut stalled = STALLED_DISKS.warning();
         let mut unresponsive = UNRESPONSIVE_MASTERS.warning();
         for ((name, _), fault) in self.store_faults.lock().iter() {
             let problem = match fault {

@@ -45,7 +45,8 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
     // The leader renews a lease only with a changed row, and new topics may come without one.
     renew(client, view, frame);
     let head = &registration.head;
-    let (set, address) = (head.set.clone(), head.broker.address.clone());
+    let set = head.set.clone();
+    let address = head.broker.address.clone();
     let registering = Registering { client: Arc::clone(client), set, id: head.id, address };
     let deletes = client.shared.settings.delete_topics_with_registration;
     // A small body may delete many topics.
@@ -89,7 +90,8 @@ impl Registering {
     fn log_left_out(&self, checked: &Checked) {
         if let Some((topic, cause)) = &checked.first_left_out {
             self.client.note_remark(cause);
-            let (broker, topics) = (&self.address, checked.left_out);
+            let broker = &self.address;
+            let topics = checked.left_out;
             warn!(?broker, topics, "topic {topic:?} is left out of the registration: {cause}");
         }
     }
@@ -100,10 +102,12 @@ impl Registering {
 
     /// Reads the body on blocking threads. Their number bounds what all connections decode at once, so their charges need not wait.
     async fn take_large(&self, registration: Registration) -> Result<(), Response> {
-        let (client, shared) = (Arc::clone(&self.client), &self.client.shared);
+        let client = Arc::clone(&self.client);
+        let shared = &self.client.shared;
         let check = move || {
             let _pass = client.member.share().charge(PASS_BYTES);
-            let (view, deletes) = (client.member.view(), client.shared.settings.delete_topics_with_registration);
+            let view = client.member.view();
+            let deletes = client.shared.settings.delete_topics_with_registration;
             let checked = client.shared.repetitions.check(registration, &view, deletes)?;
             // The frame's charge covers its body, but not the list of topics to delete.
             Ok(checked.map(|checked| (client.member.share().charge(checked.list_bytes()), checked, view)))
@@ -118,7 +122,8 @@ impl Registering {
         if checked.is_repetition {
             return Ok(());
         }
-        let (share, command_bytes) = (self.client.member.share().clone(), self.command_bytes());
+        let share = self.client.member.share().clone();
+        let command_bytes = self.command_bytes();
         let (sender, mut commands) = mpsc::channel(1);
         let encode = move || {
             let _charges = (list, share.charge(PASS_BYTES));

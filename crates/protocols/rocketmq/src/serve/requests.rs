@@ -83,14 +83,17 @@ pub(super) fn lookup_name<'a>(frame: &'a Frame, field: &str) -> &'a str {
 }
 
 fn route(client: &Arc<Client>, frame: &Frame) -> Reply {
-    let (view, topic) = (client.member.view(), lookup_name(frame, "topic"));
+    let view = client.member.view();
+    let topic = lookup_name(frame, "topic");
     let has_bare_ids = frame.version < STRICT_JSON_VERSION && !frame.is_true("acceptStandardJsonOnly");
     let zone =
         Some(lookup_name(frame, ZONE_NAME)).filter(|zone| !zone.trim().is_empty() && frame.is_true("__ZONE_MODE"));
     if let Some(answer) = client.shared.routes.cached(&view, topic, Form { has_bare_ids, zone }) {
         return Reply::Now(answer);
     }
-    let (shared, topic, zone) = (Arc::clone(&client.shared), topic.to_owned(), zone.map(str::to_owned));
+    let shared = Arc::clone(&client.shared);
+    let topic = topic.to_owned();
+    let zone = zone.map(str::to_owned);
     client.read(&view, view.table_bytes(BROKERS), move |state, limit| {
         shared.routes.of_topic(state, &topic, Form { has_bare_ids, zone: zone.as_deref() }, limit)
     })
@@ -135,7 +138,9 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
 pub(super) fn with_leader(client: &Client, kind: Result<Kind, Response>) -> Reply {
     match kind {
         Ok(kind) => {
-            let (member, operation, request) = (client.member.clone(), kind.operation(), kind.into_request());
+            let member = client.member.clone();
+            let operation = kind.operation();
+            let request = kind.into_request();
             Reply::later(async move { submit(&member, operation, request).await.0 })
         }
         Err(refusal) => Reply::Now(refusal),
@@ -162,7 +167,8 @@ fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
         request::GET_BROKER_CLUSTER_INFO => client.read(view, view.table_bytes(BROKERS), routes::clusters),
         request::GET_SYSTEM_TOPIC_LIST_FROM_NS => client.read(view, view.table_bytes(BROKERS), routes::system_topics),
         request::GET_BROKER_MEMBER_GROUP => {
-            let (cluster, set) = (field("clusterName"), field("brokerName"));
+            let cluster = field("clusterName");
+            let set = field("brokerName");
             client.read(view, 0, move |state, limit| routes::members(state, &cluster, &set, limit))
         }
         request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => list(Listed::All),
@@ -171,7 +177,8 @@ fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
         request::GET_HAS_UNIT_SUB_TOPIC_LIST => list(Listed::UnitSubscriptions),
         request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => list(Listed::UnitSubscriptionsAlone),
         request::GET_KV_CONFIG => {
-            let (namespace, key) = (field("namespace"), field("key"));
+            let namespace = field("namespace");
+            let key = field("key");
             client.read(view, 0, move |state, limit| routes::setting(state, &namespace, &key, limit))
         }
         request::GET_KVLIST_BY_NAMESPACE => {

@@ -42,7 +42,8 @@ impl StoreFaults {
 /// Keeps one check running for each master.
 pub(super) async fn watch(shared: Arc<Shared>) {
     wait_for_first_set(&shared).await;
-    let (mut tasks, mut checks) = (JoinSet::new(), BTreeMap::<Master, AbortHandle>::new());
+    let mut tasks = JoinSet::new();
+    let mut checks = BTreeMap::<Master, AbortHandle>::new();
     loop {
         sleep(PAUSE).await;
         let sets = tables::replica_sets(&shared.member.view()).into_iter();
@@ -72,7 +73,8 @@ struct RuntimeInfo {
 
 impl Check {
     async fn run(self) {
-        let (mut health, mut connection) = (StoreHealth::default(), None);
+        let mut health = StoreHealth::default();
+        let mut connection = None;
         loop {
             let answer = timeout(REQUEST_TIMEOUT, self.ask(&mut connection)).await.ok().flatten();
             let (fault, pause) = match answer.map(|answer| json::read::<RuntimeInfo>(&answer.body)) {

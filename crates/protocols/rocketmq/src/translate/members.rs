@@ -39,7 +39,8 @@ fn list(settings: &SourceSettings, arguments: &Arguments, document: &mut Documen
     });
     let port = arguments.port.or(stated.transpose()?).unwrap_or(CLIENT_PORT);
     let (names, hosts): (Vec<&str>, Vec<&str>) = hosts.iter().map(|(name, host)| (&**name, &**host)).unzip();
-    let (servers, host) = (on_hosts(&hosts, port), hosts[own]);
+    let servers = on_hosts(&hosts, port);
+    let host = hosts[own];
     document.list_members(PROTOCOL_NAME, &servers, &names, own);
     let usual = if controllers.is_some() && is_loopback(host) { host } else { every_interface(host) };
     document.listen(PROTOCOL_NAME, &[bound.as_deref().unwrap_or(usual)], servers[own].port);

@@ -58,7 +58,8 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
 
 /// All settings, and the ports in the files of controllers, which mean nothing.
 fn read(arguments: &Arguments) -> Result<(SourceSettings, Vec<SourceSetting>), String> {
-    let (mut settings, mut ignored) = (SourceSettings::default(), Vec::new());
+    let mut settings = SourceSettings::default();
+    let mut ignored = Vec::new();
     for property in &arguments.properties {
         let (name, value) = property.split_once('=').ok_or("-D needs a name and a value: write -DNAME=VALUE")?;
         let setting = SourceSetting { place: "-D".to_owned(), name: name.to_owned(), value: value.trim().to_owned() };
@@ -110,7 +111,8 @@ fn join(settings: &mut SourceSettings, name: &str, setting: &SourceSetting) -> R
 fn file(path: &Path) -> Result<SourceSettings, String> {
     let shown = path.display().to_string();
     let text = text::read(path).map_err(|problem| format!("{shown}: {problem}"))?;
-    let (mut settings, mut has_known) = (SourceSettings::default(), false);
+    let mut settings = SourceSettings::default();
+    let mut has_known = false;
     for (setting, is_read_so) in properties::read(&shown, &text) {
         if ["brokerName", "brokerClusterName"].iter().any(|name| name.eq_ignore_ascii_case(&setting.name)) {
             return Err(format!(

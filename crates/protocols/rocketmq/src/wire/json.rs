@@ -179,7 +179,8 @@ pub(crate) fn strict(body: &[u8]) -> Result<Cow<'_, [u8]>, serde_json::Error> {
     if keys == 0 {
         return Ok(Cow::Borrowed(body));
     }
-    let (mut output, mut copied) = (Vec::with_capacity(body.len() + 2 * keys), 0);
+    let mut output = Vec::with_capacity(body.len() + 2 * keys);
+    let mut copied = 0;
     bare_keys(body, |key| {
         for end in [key.start, key.end] {
             output.extend_from_slice(&body[copied..end]);
@@ -194,7 +195,9 @@ pub(crate) fn strict(body: &[u8]) -> Result<Cow<'_, [u8]>, serde_json::Error> {
 /// Shows the place of each key that is a bare number.
 fn bare_keys(body: &[u8], mut found: impl FnMut(std::ops::Range<usize>)) -> Result<(), serde_json::Error> {
     let refused = |cause: String| Err(serde_json::Error::custom(cause));
-    let (mut at, mut depth, mut begins_key) = (0, 0_usize, false);
+    let mut at = 0;
+    let mut depth = 0_usize;
+    let mut begins_key = false;
     while let Some(&byte) = body.get(at) {
         let start = at;
         at += 1;

@@ -65,7 +65,8 @@ async fn an_election_that_overtakes_the_first_heartbeat_does_not_take_the_broker
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_replica_is_told_of_no_master_before_its_first_heartbeat() {
     let ensemble = Ensemble::start(3).await;
-    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start_silent(2, &ensemble).await);
+    let mut one = Broker::start(1, &ensemble).await;
+    let mut two = Broker::start_silent(2, &ensemble).await;
     one.joins().await;
     for code in [1013, 1003] {
         assert_eq!(two.ask(code, json!({}), Value::Null).await.code, 0);
@@ -122,7 +123,8 @@ async fn a_replica_whose_connection_has_just_broken_is_told_of_its_master() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
     let ensemble = Ensemble::start(3).await;
-    let (mut one, mut two) = (Broker::start_silent(1, &ensemble).await, Broker::start_silent(2, &ensemble).await);
+    let mut one = Broker::start_silent(1, &ensemble).await;
+    let mut two = Broker::start_silent(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     one.ask(1002, json!({}), Value::Null).await;
@@ -155,7 +157,8 @@ async fn a_master_that_was_lost_earlier_is_not_told_of_its_successor() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_master_has_its_own_time_and_is_told_of_its_successor() {
     let ensemble = Ensemble::start(3).await;
-    let (mut one, mut two) = (Broker::start_for(1, &ensemble, 6000).await, Broker::start(2, &ensemble).await);
+    let mut one = Broker::start_for(1, &ensemble, 6000).await;
+    let mut two = Broker::start(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     one.ask(1002, json!({}), Value::Null).await;

@@ -9,7 +9,8 @@ use super::ensemble::{Ensemble, wait_until};
 
 /// The master and its slave in sync, both in the routes.
 async fn master_and_slave(ensemble: &Ensemble) -> (Broker, Broker) {
-    let (mut one, mut two) = (Broker::start_silent(1, ensemble).await, Broker::start_silent(2, ensemble).await);
+    let mut one = Broker::start_silent(1, ensemble).await;
+    let mut two = Broker::start_silent(2, ensemble).await;
     one.joins().await;
     two.joins().await;
     assert_eq!(one.ask(1002, json!({}), Value::Null).await.code, 0);
@@ -115,7 +116,8 @@ fn probes_of_silent_brokers_need_fast_failover() {
 
 /// The first member's clients, each from a page of its own.
 pub(crate) fn clients(ensemble: &Ensemble) -> Vec<String> {
-    let (mut all, mut start) = (Vec::new(), Some(Vec::new()));
+    let mut all = Vec::new();
+    let mut start = Some(Vec::new());
     while let Some(first) = start {
         let mut page = Page::new(first, 1);
         ensemble.view().clients(&mut page);

@@ -143,7 +143,8 @@ async fn garbage_closes_its_connection_alone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_master_is_replaced_and_a_reset_connection_replaces_nobody() {
     let ensemble = Ensemble::start(3).await;
-    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
+    let mut one = Broker::start(1, &ensemble).await;
+    let mut two = Broker::start(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     let elected = one.ask(1002, json!({"designateElect": "false"}), Value::Null).await;
@@ -176,7 +177,8 @@ async fn a_dead_master_is_replaced_and_a_reset_connection_replaces_nobody() {
 async fn a_master_that_accepts_connections_and_answers_nothing_is_replaced() {
     // The slave counts as silent after a stall of two thirds of this time.
     let ensemble = Ensemble::start_with(3, &[("rocketmq.probe_after", "9s")]).await;
-    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
+    let mut one = Broker::start(1, &ensemble).await;
+    let mut two = Broker::start(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     one.ask(1002, json!({}), Value::Null).await;
@@ -197,7 +199,8 @@ async fn a_master_that_accepts_connections_and_answers_nothing_is_replaced() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slave_that_registers_before_its_new_master_is_told_where_it_is() {
     let ensemble = Ensemble::start(3).await;
-    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
+    let mut one = Broker::start(1, &ensemble).await;
+    let mut two = Broker::start(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     one.ask(1002, json!({}), Value::Null).await;
@@ -218,7 +221,8 @@ async fn a_leader_without_a_majority_names_no_leader_of_the_controllers() {
     let mut ensemble = Ensemble::start(3).await;
     ensemble.settled().await;
     ensemble.isolate_leader().await;
-    let (member, mut client) = (ensemble.handle(), ensemble.clients().await.remove(0));
+    let member = ensemble.handle();
+    let mut client = ensemble.clients().await.remove(0);
     let fields = loop {
         wait_until("the confirmation ends", async || !member.is_confirmed_leader()).await;
         let fields = client.ask(1005, json!({}), Value::Null).await.fields;

@@ -131,7 +131,8 @@ async fn a_client_that_never_reads_holds_its_share_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without_memory() {
     let (ensemble, mut client) = start(&[("rocketmq.receive_timeout", "1000s")]).await;
-    let (member, broker) = (ensemble.handle(), broker(&test_kit::free_address()));
+    let member = ensemble.handle();
+    let broker = broker(&test_kit::free_address());
     assert_eq!(client.ask(103, broker.clone(), topics(2)).await.code, 0);
     assert_eq!(client.ask(322, broker.clone(), json!({})).await.code, 0);
     let all = member.connection(ProtocolId(1)).share().charge(BUDGET);
@@ -140,7 +141,8 @@ async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without
     wait_until("a client waits for memory", async || held(&ensemble).waits > 0).await;
     // Only a renewal gives a lease more time than it had before. The third one is not that of an earlier request.
     let lease = member.view().leases().next().unwrap().0;
-    let (mut renewals, mut before) = (0, u64::MAX);
+    let mut renewals = 0;
+    let mut before = u64::MAX;
     wait_until("three renewals", async || {
         let left = member.remaining(lease).await.unwrap().unwrap().ttl_milliseconds;
         renewals += u32::from(left > std::mem::replace(&mut before, left));
@@ -158,7 +160,8 @@ async fn a_broker_stays_alive_while_its_heartbeats_wait_behind_a_request_without
 async fn a_slave_that_waits_for_its_master_holds_no_memory_for_its_registration() {
     const COUNT: usize = 2000;
     let (ensemble, _) = start(&[]).await;
-    let (mut one, mut two) = (Broker::start(1, &ensemble).await, Broker::start(2, &ensemble).await);
+    let mut one = Broker::start(1, &ensemble).await;
+    let mut two = Broker::start(2, &ensemble).await;
     one.joins().await;
     two.joins().await;
     assert_eq!(one.ask(1002, json!({}), Value::Null).await.fields["masterBrokerId"], "1");

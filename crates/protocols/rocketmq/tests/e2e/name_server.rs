@@ -62,7 +62,8 @@ async fn topics(client: &mut Client) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_under_a_known_version_get_routes_and_a_repetition_costs_no_entry() {
     let (ensemble, mut client) = start(&[]).await;
-    let (master, slave) = (Broker::new("s", 0).await, Broker::new("s", 1).await);
+    let master = Broker::new("s", 0).await;
+    let slave = Broker::new("s", 1).await;
     let parts = [json!({"a": {}, "b": {}}), json!({"c": {}}), json!({"d": {}, "e": {}})];
     for part in &parts {
         assert_eq!(master.tell(&mut client, part.clone()).await.code, 0);
@@ -101,10 +102,12 @@ async fn raw(client: &mut Client, encoding: u8, header: &[u8]) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn old_clients_get_broker_ids_without_quotes() {
     let (ensemble, mut client) = start(&[]).await;
-    let (master, slave) = (Broker::new("7", 0).await, Broker::new("7", 1).await);
+    let master = Broker::new("7", 0).await;
+    let slave = Broker::new("7", 1).await;
     master.register(&mut client).await;
     slave.register(&mut client).await;
-    let (master, slave) = (&master.address, &slave.address);
+    let master = &master.address;
+    let slave = &slave.address;
     let bare = format!(r#""brokerAddrs":{{0:"{master}",1:"{slave}"}},"brokerName":"7""#);
     let quoted = format!(r#""brokerAddrs":{{"0":"{master}","1":"{slave}"}},"brokerName":"7""#);
     let cases = [
@@ -161,7 +164,8 @@ async fn an_odd_topic_takes_no_other_topic_along() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_negative_or_unreadable_broker_id_is_never_the_master() {
     let (ensemble, mut client) = start(&[]).await;
-    let (master, undecided) = (Broker::new("s", 0).await, Broker::new("s", -1).await);
+    let master = Broker::new("s", 0).await;
+    let undecided = Broker::new("s", -1).await;
     master.register(&mut client).await;
     undecided.register(&mut client).await;
     let unreadable = [
@@ -188,8 +192,8 @@ async fn a_silent_broker_leaves_the_routes_with_its_last_connection() {
     let remaining = Broker::new("u", 0).await;
     remaining.register(&mut bystander).await;
     // The brokers of a container share a connection. Their leases last longer than this waits.
-    let (mut shared, brokers) =
-        (ensemble.clients().await.remove(0), [Broker::new("s", 0).await, Broker::new("t", 0).await]);
+    let mut shared = ensemble.clients().await.remove(0);
+    let brokers = [Broker::new("s", 0).await, Broker::new("t", 0).await];
     for broker in &brokers {
         broker.register(&mut shared).await;
     }
@@ -201,8 +205,8 @@ async fn a_silent_broker_leaves_the_routes_with_its_last_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn brokers_that_all_vanish_together_keep_their_routes() {
     let (ensemble, mut client) = start(&[("rocketmq.disconnect_timeout", "1s")]).await;
-    let (mut shared, brokers) =
-        (ensemble.clients().await.remove(0), [Broker::new("s", 0).await, Broker::new("t", 0).await]);
+    let mut shared = ensemble.clients().await.remove(0);
+    let brokers = [Broker::new("s", 0).await, Broker::new("t", 0).await];
     for broker in &brokers {
         broker.register(&mut shared).await;
     }
@@ -219,7 +223,8 @@ async fn brokers_that_all_vanish_together_keep_their_routes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_broker_stays_while_another_member_has_its_connection() {
     let ensemble = Ensemble::start_with(3, &[("rocketmq.disconnect_timeout", "100s")]).await;
-    let (mut clients, broker) = (ensemble.clients().await, Broker::new("s", 0).await);
+    let mut clients = ensemble.clients().await;
+    let broker = Broker::new("s", 0).await;
     for client in &mut clients {
         broker.register(client).await;
     }
@@ -288,7 +293,8 @@ async fn lists_of_topics_can_be_forbidden() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_registration_deletes_the_topics_that_it_lacks_if_that_is_wanted() {
     let (ensemble, mut client) = start(&[("rocketmq.delete_topics_with_registration", "true")]).await;
-    let (master, slave) = (Broker::new("s", 0).await, Broker::new("s", 1).await);
+    let master = Broker::new("s", 0).await;
+    let slave = Broker::new("s", 1).await;
     master.tell(&mut client, json!({"a": {}, "b": {}, "c": {}, "d": {}})).await;
     master.tell(&mut client, json!({"e": {}})).await;
     slave.register(&mut client).await;

@@ -90,7 +90,9 @@ fn choice(topology: &Topology, ranked: &[Replica<'_>]) -> Notice {
     let Some(best) = ranked.first().filter(|best| best.is_ready) else { return Notice::warning(NONE_READY) };
     let equals = ranked.iter().take_while(|replica| replica.rank() == best.rank());
     let names: Vec<String> = equals.map(|replica| replica.server.address.to_string()).collect();
-    let (master, english, chinese) = (&topology.master.address, names.join(" or "), names.join(" 或 "));
+    let master = &topology.master.address;
+    let english = names.join(" or ");
+    let chinese = names.join(" 或 ");
     Notice::plain(Sentence::new(
         format!("{english} is expected to replace the master {master}. The leader makes the final choice."),
         format!("预计由 {chinese} 取代主节点 {master}。Leader 会在故障转移开始时做出最终选择。"),

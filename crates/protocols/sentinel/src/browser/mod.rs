@@ -57,7 +57,8 @@ impl Browser for SentinelBrowser {
     }
 
     fn list_all(&self, _: &str, query: &Query) -> Listing {
-        let (view, mut scan) = (self.member.view(), Scan::new(query));
+        let view = self.member.view();
+        let mut scan = Scan::new(query);
         // The row holds `auth-pass`, so a search must not see its bytes.
         scan.table_by_key(&view, tables::SETS, |name, stored| {
             Some(set_row(name, &tables::decode::<ReplicaSet>(stored.value()).topology))
@@ -68,8 +69,8 @@ impl Browser for SentinelBrowser {
     fn read(&self, caller: &Caller, collection: &str, name: &[u8]) -> BrowseResult<Entry> {
         let view = self.admit(caller, collection)?;
         let set = tables::replica_set(&view, name).ok_or_else(|| BrowseError::not_found("replica set"))?;
-        let (ReplicaSet { topology, options, changed_unix_milliseconds }, observed) =
-            (set, self.observations.of_set(name));
+        let ReplicaSet { topology, options, changed_unix_milliseconds } = set;
+        let observed = self.observations.of_set(name);
         let entry = Entry { tasks: vec![(&FAILOVER).into()], ..Entry::of(set_row(name, &topology)) };
         let entry = entry
             .field("changed_unix_milliseconds", changed_unix_milliseconds)

@@ -66,7 +66,8 @@ impl Candidates<'_> {
 
 impl Controller {
     pub(super) fn candidates(&self, reason: Reason) -> Candidates<'_> {
-        let (mut ranked, mut excluded) = (Vec::new(), Vec::new());
+        let mut ranked = Vec::new();
+        let mut excluded = Vec::new();
         for replica in &self.topology.replicas {
             match self.candidate(replica, reason) {
                 Ok(candidate) => ranked.push(candidate),

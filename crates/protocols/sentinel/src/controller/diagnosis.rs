@@ -37,7 +37,8 @@ impl Controller {
             && info.replication_id == last.info.replication_id
             && info.applied_offset() > last.info.applied_offset()
         {
-            let (asked_at, bytes) = (last.asked_at, info.applied_offset() - last.info.applied_offset());
+            let asked_at = last.asked_at;
+            let bytes = info.applied_offset() - last.info.applied_offset();
             // The master also replicates each expiry, as a deletion.
             let is_write = bytes != PING_BYTES && info.keys >= last.info.keys;
             self.progress_at = self.progress_at.max(Some(asked_at));
@@ -68,7 +69,8 @@ impl Controller {
 
     fn find_fault(&self) -> Option<(Reason, String)> {
         let master = &self.topology.master;
-        let (address, observed) = (&master.address, self.observed(&master.address)?);
+        let address = &master.address;
+        let observed = self.observed(&master.address)?;
         if let Some(evidence) = observed.death()
             && let Some(members) = self.quorum.refusal()
             && !self.topology.replicas.iter().any(|replica| self.is_linked_to_master(replica))

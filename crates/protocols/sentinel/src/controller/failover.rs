@@ -40,7 +40,9 @@ impl Controller {
     /// Chooses the target for a failed master, from offsets that were read after the fault.
     fn choose(&mut self) {
         let Some(fault) = &self.fault else { return };
-        let (reason, since, cause) = (fault.reason, fault.since, fault.evidence.clone());
+        let reason = fault.reason;
+        let since = fault.since;
+        let cause = fault.evidence.clone();
         if !self.are_replicas_heard(since, self.options.answer_wait()) {
             return;
         }
@@ -111,7 +113,8 @@ impl Controller {
         let mut topology = self.topology.clone();
         for replica in &mut topology.replicas {
             if failover.target.as_ref() == Some(&replica.address) {
-                (replica.needs_repoint, replica.was_master) = (true, true);
+                replica.needs_repoint = true;
+                replica.was_master = true;
             }
         }
         topology.failover = Some(failover);
@@ -129,7 +132,8 @@ impl Controller {
         }
         let mut topology = self.topology.clone();
         topology.master.run_id.clone_from(&info.run_id);
-        (topology.master.is_down, topology.failover) = (false, None);
+        topology.master.is_down = false;
+        topology.failover = None;
         topology.note_replication_id(&info);
         self.note_master_data(&mut topology, &info);
         if let Some(branch) = rival {
@@ -140,7 +144,8 @@ impl Controller {
         let evidence = format!("{evidence}; {address} has {} keys", info.keys);
         let mut records = vec![Record::new(format!("kept the restarted master {address}"), cause, &evidence)];
         if is_misled {
-            let (reason, phase) = (Reason::Restarted.into(), Phase::Reverting.into());
+            let reason = Reason::Restarted.into();
+            let phase = Phase::Reverting.into();
             topology.failover = Some(Failover { reason, phase, ..Failover::default() });
             let cause = "it restarted as a replica of an earlier master";
             records.push(Record::new(format!("restores {address} as the master"), cause, ""));
@@ -281,7 +286,8 @@ impl Controller {
         if self.stage.abort.is_some() {
             return self.abort();
         }
-        let (master, promotion) = (self.topology.master.address.clone(), Command::Promote { lifts_fence: false });
+        let master = self.topology.master.address.clone();
+        let promotion = Command::Promote { lifts_fence: false };
         match (self.done(&master, &promotion).map(|done| done.error.clone()), self.healthy_master()) {
             (Some(None), Some(_)) => self.end_without_switch("the old master has its role again"),
             // A server that rejects the promotion rejects the demotion too.

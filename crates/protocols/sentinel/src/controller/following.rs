@@ -90,7 +90,8 @@ impl Controller {
     fn repoint_demoted_master(&mut self) {
         let is_demoted = |replica: &&Server| replica.was_master && self.info(replica).is_some_and(Info::is_detached);
         if let (Some(replica), Some(_)) = (self.topology.replicas.iter().find(is_demoted), self.healthy_master()) {
-            let (address, master) = (replica.address.clone(), self.topology.master.address.clone());
+            let address = replica.address.clone();
+            let master = self.topology.master.address.clone();
             self.send(&address, Command::Repoint(master));
         }
     }

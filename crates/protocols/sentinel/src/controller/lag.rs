@@ -53,7 +53,8 @@ impl Progress {
         let (goal, since) = *self.goal.get_or_insert((master_offset, now));
         let is_late = now >= since + LAG_LIMIT;
         if let Some(offset) = reached.filter(|offset| *offset >= goal) {
-            (self.goal, self.is_lagging) = (Some((master_offset, now)), Some(is_late && offset < master_offset));
+            self.goal = Some((master_offset, now));
+            self.is_lagging = Some(is_late && offset < master_offset);
         } else if is_late {
             self.is_lagging = Some(true);
         }
@@ -101,7 +102,8 @@ impl Controller {
 
     /// The evidence that the candidate lacks more than the writes that were on their way when the master failed.
     pub(super) fn gap(&self, candidate: &Candidate<'_>) -> Option<String> {
-        let (address, replica) = (candidate.address, self.topology.replica(candidate.address)?);
+        let address = candidate.address;
+        let replica = self.topology.replica(candidate.address)?;
         let offset = self.master_sample().map(|sample| sample.info.offset);
         let missing_bytes = offset.unwrap_or(0).saturating_sub(candidate.info.applied_offset());
         if self.successor() == Some(address) {

@@ -158,7 +158,8 @@ impl Controller {
 
     /// The replica's next entry, or `None` if it leaves the set.
     fn updated_replica(&self, replica: &Server, draft: &mut Draft) -> Option<Server> {
-        let (address, mut next) = (&replica.address, replica.clone());
+        let address = &replica.address;
+        let mut next = replica.clone();
         let Some(observed) = self.observed(address) else { return Some(next) };
         let silence = observed.silence(self.now);
         let mut note = |verb: &str, cause: &str| {
@@ -175,14 +176,16 @@ impl Controller {
                 note("forgot", "the set has its process under another address");
                 return None;
             }
-            let (owner, age) = (self.owner(replica, observed, info), self.now.saturating_sub(observed.process_since));
+            let owner = self.owner(replica, observed, info);
+            let age = self.now.saturating_sub(observed.process_since);
             if observed.is_foreign() || (owner == Owner::Other && age >= STRANGER_FOR) {
                 note("forgot", "a server of another set has its address");
                 return None;
             }
             if owner == Owner::ThisSet || (owner == Owner::Unknown && age >= CLAIM_WAIT) {
                 next.run_id.clone_from(&info.run_id);
-                (next.was_master, next.is_down) = (false, false);
+                next.was_master = false;
+                next.is_down = false;
                 // A former master must refuse writes. With unknown replicas it may be a stranger, so it keeps its data.
                 if info.is_master() && !info.replicas.is_empty() && !self.has_sign_of_set(replica, info) {
                     let branch =
@@ -226,7 +229,8 @@ impl Controller {
         let info = self.recent_info(replica, self.options.answer_wait());
         let upstream = info.and_then(|info| info.upstream.as_ref());
         if let Some(upstream) = upstream {
-            (replica.priority, replica.is_hidden) = (Some(upstream.priority), upstream.is_hidden);
+            replica.priority = Some(upstream.priority);
+            replica.is_hidden = upstream.is_hidden;
         }
         if self.healthy_master().is_none() || self.topology.is_changing_roles() {
             return;
@@ -234,9 +238,11 @@ impl Controller {
         replica.has_late_clients = self.has_late_clients(replica);
         replica.is_lagging = observed.progress.is_lagging.unwrap_or(replica.is_lagging);
         if info.is_some_and(|info| self.is_replicating(info)) {
-            (replica.is_stale, replica.is_unlinked) = (false, false);
+            replica.is_stale = false;
+            replica.is_unlinked = false;
             if !replica.needs_repoint || self.is_repointed(&replica.address) {
-                (replica.needs_repoint, replica.was_master) = (false, false);
+                replica.needs_repoint = false;
+                replica.was_master = false;
                 replica.is_former_master = false;
             }
             return;

@@ -231,10 +231,14 @@ impl Controller {
             self.alerted_at = self.now;
         }
         if is_switch {
-            (self.fault, self.progress_at, self.is_cut_off) = (None, None, false);
+            self.fault = None;
+            self.progress_at = None;
+            self.is_cut_off = false;
             self.quorum.forget();
             for observed in self.servers.values_mut() {
-                (observed.deviation, observed.promoted_in, observed.progress) = (None, None, lag::Progress::default());
+                observed.deviation = None;
+                observed.promoted_in = None;
+                observed.progress = lag::Progress::default();
             }
         }
         self.topology = topology;
@@ -299,7 +303,8 @@ impl Controller {
         let Some(connection) = observed.connection else { return };
         if connection.proof_from <= self.proven {
             observed.begin(Some(command.clone()), self.turn, self.now);
-            let (server, is_master) = (address.clone(), *address == self.topology.master.address);
+            let server = address.clone();
+            let is_master = *address == self.topology.master.address;
             let timeout = if is_master { self.options.connection_timeout() } else { self.options.request_timeout() };
             self.actions.push(Action::Send { server, connection: connection.number, command, timeout });
         } else if self.request.is_none() {

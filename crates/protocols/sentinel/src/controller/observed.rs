@@ -200,7 +200,8 @@ impl Observed {
     pub(super) fn take(&mut self, reply: Reply, turn: Turn, now: Duration, options: &Options) {
         let Some(pending) = self.pending.take() else { return };
         self.refusals = if reply == Reply::Refused { self.refusals.saturating_add(1) } else { 0 };
-        (self.denial, self.last_asked) = (None, pending.turn);
+        self.denial = None;
+        self.last_asked = pending.turn;
         match reply {
             Reply::Answered { connection: number, info, error, is_foreign } => {
                 if self.sample.is_none() || self.silence(now) > options.down_after / 2 {
@@ -217,7 +218,9 @@ impl Observed {
                 self.finish(pending, error, now);
             }
             Reply::Denied(error) => {
-                (self.connection, self.silent_since, self.verdict) = (None, None, None);
+                self.connection = None;
+                self.silent_since = None;
+                self.verdict = None;
                 self.fail(pending, &error, now);
                 self.denial = Some(error);
             }
@@ -233,22 +236,31 @@ impl Observed {
     fn take_answer(&mut self, sample: Sample, turn: Turn, now: Duration) {
         if self.sample.as_ref().is_none_or(|last| last.info.run_id != sample.info.run_id) {
             self.process_since = now;
-            (self.done, self.deviation, self.rejected_at, self.replica_since) = (None, None, None, None);
-            (self.promoted_in, self.unwritable_since, self.rewrite) = (None, None, None);
+            self.done = None;
+            self.deviation = None;
+            self.rejected_at = None;
+            self.replica_since = None;
+            self.promoted_in = None;
+            self.unwritable_since = None;
+            self.rewrite = None;
         }
         let info = &sample.info;
         self.promoted_in = self.promoted_in.or(self.replica_since.map(|_| turn)).filter(|_| info.is_master());
         self.unwritable_since = info.write_error.as_ref().map(|_| self.unwritable_since.unwrap_or(now));
         if info.is_linked() {
-            (self.linked_in, self.unlinked_since) = (turn, None);
+            self.linked_in = turn;
+            self.unlinked_since = None;
         } else {
             self.unlinked_since.get_or_insert(turn);
         }
         if info.rewrite.is_some() {
-            (self.rewrite, self.rewritten_at) = (info.rewrite.clone(), now);
+            self.rewrite = info.rewrite.clone();
+            self.rewritten_at = now;
         }
         self.replica_since = if sample.info.is_master() { None } else { self.replica_since.or(Some(now)) };
-        (self.silent_since, self.verdict, self.failure) = (None, None, None);
+        self.silent_since = None;
+        self.verdict = None;
+        self.failure = None;
         self.sample = Some(sample);
     }
 

@@ -23,7 +23,8 @@ impl Controller {
     /// [`Phase::Pausing`]. If the master rejects the pause, the failover goes on: clients then get `READONLY` for a moment.
     pub(super) fn catch_up(&mut self) {
         if self.stage.abort.is_none() && self.is_overdue() {
-            let (time, evidence) = (self.options.catch_up_timeout, self.candidates(Reason::Planned).evidence());
+            let time = self.options.catch_up_timeout;
+            let evidence = self.candidates(Reason::Planned).evidence();
             self.stage.abort = Some(format!("no replica reached the master's offset within {time:?}: {evidence}"));
         }
         let limit = self.options.failover_timeout.max(self.options.catch_up_timeout);

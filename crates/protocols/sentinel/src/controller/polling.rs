@@ -51,7 +51,8 @@ impl Controller {
 
     /// Begins the polls that are due. Returns the time of the next poll or timeout.
     pub(super) fn poll(&mut self) -> Duration {
-        let (now, options) = (self.now, self.options);
+        let now = self.now;
+        let options = self.options;
         let intervals: Vec<Duration> = self.servers.keys().map(|address| self.interval(address)).collect();
         let mut wake_at = now + options.interval();
         let mut wake = |time: Duration| {

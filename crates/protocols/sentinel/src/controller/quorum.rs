@@ -45,7 +45,8 @@ impl Quorum {
 impl Controller {
     pub(super) fn ask_members(&mut self) {
         let master = &self.topology.master.address;
-        let (silence, is_dead) = (self.silence(master), self.observed(master).and_then(Observed::death).is_some());
+        let silence = self.silence(master);
+        let is_dead = self.observed(master).and_then(Observed::death).is_some();
         let is_suspected = is_dead || silence >= self.options.interval();
         if is_suspected && self.quorum.question.is_none() && self.now >= self.quorum.next_at {
             // A firewall may hide the refusal from other members. After `down_after`, their silence is enough.
@@ -60,9 +61,11 @@ impl Controller {
         let is_urgent = question.is_refused && !is_confirmed;
         self.quorum.next_at = self.now + if is_urgent { self.options.fast_interval() } else { self.options.interval() };
         if is_confirmed {
-            (self.quorum.agreement, self.quorum.disagreement) = (Some((question, members)), None);
+            self.quorum.agreement = Some((question, members));
+            self.quorum.disagreement = None;
         } else {
-            (self.quorum.agreement, self.quorum.disagreement) = (None, Some(members));
+            self.quorum.agreement = None;
+            self.quorum.disagreement = Some(members);
             if is_disputed && !question.is_refused {
                 self.progress_at = Some(self.now);
             }

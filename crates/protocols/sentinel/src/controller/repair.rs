@@ -143,7 +143,8 @@ impl Controller {
         // The lag is rounded to seconds, so a fence that holds allows one more.
         let lag_seconds = GOOD_LAG_SECONDS + u64::from(info.is_fenced);
         let has_replica = info.replicas.iter().any(|listed| listed.is_online && listed.lag_seconds <= lag_seconds);
-        let (is_wanted, is_fenced) = (self.options.fence && has_replica, info.is_fenced);
+        let is_wanted = self.options.fence && has_replica;
+        let is_fenced = info.is_fenced;
         let master = self.topology.master.address.clone();
         let Some(observed) = self.servers.get_mut(&master) else { return };
         if is_wanted == is_fenced {

@@ -371,8 +371,10 @@ impl Topology {
     pub(super) fn drop_health(&mut self) {
         self.outside_replicas.clear();
         for server in once(&mut self.master).chain(&mut self.replicas) {
-            (server.is_unlinked, server.is_lagging) = (false, false);
-            (server.has_late_clients, server.has_unsaved_role) = (false, false);
+            server.is_unlinked = false;
+            server.is_lagging = false;
+            server.has_late_clients = false;
+            server.has_unsaved_role = false;
         }
     }
 

@@ -19,7 +19,8 @@ impl Controller {
             matches!(self.link_test(replica), LinkTest::Closed(_)) && self.is_linked_to_master(replica)
         };
         if self.topology.replicas.iter().any(has_passed) {
-            (self.progress_at, self.is_cut_off) = (Some(self.now), true);
+            self.progress_at = Some(self.now);
+            self.is_cut_off = true;
         }
         if !self.is_master_overdue() {
             self.servers.values_mut().for_each(|observed| observed.link_test = LinkTest::Untested);

@@ -55,7 +55,8 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn of(options: &SetOptions) -> Access {
-        let (user, password) = (options.auth_user.clone(), options.auth_pass.clone());
+        let user = options.auth_user.clone();
+        let password = options.auth_pass.clone();
         Access { user, password, renamed_commands: options.renamed_commands.clone() }
     }
 

@@ -55,7 +55,8 @@ struct Failure {
 impl Listener {
     /// Keeps one subscription, on the next server after each failure. Ends with the sender of `sources`.
     pub(super) async fn run(self, mut sources: watch::Receiver<Sources>) {
-        let (mut slot, mut next) = (Slot::default(), 0);
+        let mut slot = Slot::default();
+        let mut next = 0;
         loop {
             let known = sources.wait_for(|sources| !sources.servers.is_empty()).await.map(|known| known.clone());
             let Ok(known) = known else { return };

@@ -95,7 +95,8 @@ impl ServerLink {
             connection.log_in(&job.access).await?;
             connection
         };
-        let (number, info) = (connection.number, connection.info(&job.access).await?);
+        let number = connection.number;
+        let info = connection.info(&job.access).await?;
         self.connection = Some((connection, Arc::clone(&job.access)));
         Ok((number, info, None))
     }

@@ -138,7 +138,8 @@ impl Watch {
         if is_refused && !self.is_refusing {
             drop(self.connect());
         }
-        (self.guard, self.is_refusing) = (None, is_refused);
+        self.guard = None;
+        self.is_refusing = is_refused;
     }
 
     fn connect(&self) -> ConnectionGuard<u64> {

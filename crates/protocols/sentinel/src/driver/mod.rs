@@ -130,7 +130,8 @@ async fn follow_rows(term: &Term) {
 
 fn all_names(member: &Handle) -> Vec<Vec<u8>> {
     let view = member.view();
-    let (mut rows, mut names) = (view.prefix(SETS, b""), Vec::new());
+    let mut rows = view.prefix(SETS, b"");
+    let mut names = Vec::new();
     while let Some((name, _)) = rows.next() {
         names.push(name.to_vec());
     }
@@ -144,7 +145,9 @@ fn update(term: &Term, sets: &mut BTreeMap<Vec<u8>, RunningSet>, name: Vec<u8>) 
         (None, _) => drop(sets.remove(&name)),
         (Some(row), Some(running)) if running.id == row.topology.id => running.changed.notify_one(),
         (Some(row), _) => {
-            let (id, changed, mut task) = (row.topology.id, Arc::new(Notify::new()), JoinSet::new());
+            let id = row.topology.id;
+            let changed = Arc::new(Notify::new());
+            let mut task = JoinSet::new();
             task.spawn(supervise(term.clone(), name.clone(), row, Arc::clone(&changed)));
             sets.insert(name, RunningSet { id, changed, _task: task });
         }

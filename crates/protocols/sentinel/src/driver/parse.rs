@@ -216,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_hello_has_eight_valid_fields() {
-        let (sentinel, master) = (Address::new("10.0.0.1", 26379), Address::new("10.0.0.2", 6379));
+        let sentinel = Address::new("10.0.0.1", 26379);
+        let master = Address::new("10.0.0.2", 6379);
         assert_eq!(hello("10.0.0.1,26379,id,9,m,10.0.0.2,6379,4"), Some(Hello { sentinel, master, master_epoch: 4 }));
         for invalid in ["", "a,1,id,9,m,b,2", "a,1,id,9,m,b,0,4", "a,1,id,9,m,b\r\n,2,4", "a,1,id,9,m,b,2,-1"] {
             assert_eq!(hello(invalid), None, "{invalid:?}");

@@ -111,7 +111,9 @@ impl SetDriver {
             return;
         }
         let input = Input::Row(Box::new(row.topology.clone()), options);
-        (self.access, self.row, self.options) = (Arc::new(Access::of(&row.options)), row, options);
+        self.access = Arc::new(Access::of(&row.options));
+        self.row = row;
+        self.options = options;
         self.step(input);
     }
 
@@ -147,7 +149,8 @@ impl SetDriver {
         observed.is_connected = matches!(reply, Reply::Answered { .. });
         observed.error = match reply {
             Reply::Answered { info, error, .. } => {
-                (observed.last_sent, observed.last_reply) = (None, Some(Instant::now()));
+                observed.last_sent = None;
+                observed.last_reply = Some(Instant::now());
                 observed.info = Some((**info).clone());
                 error.clone().or_else(|| info.write_error.clone())
             }
@@ -203,12 +206,14 @@ impl SetDriver {
     }
 
     fn confirm(&mut self, server: &Address, is_refused: bool) {
-        let (witnesses, inputs, subject) =
-            (self.term.witnesses.clone(), self.inputs.clone(), subject(&self.name, server));
+        let witnesses = self.term.witnesses.clone();
+        let inputs = self.inputs.clone();
+        let subject = subject(&self.name, server);
         self.tasks.spawn(async move {
             let seen = if is_refused { Outcome::Refused } else { Outcome::Unanswered };
             let testimony = witnesses.confirm(&subject, seen).await;
-            let (is_confirmed, is_disputed) = (testimony.is_confirmed, !testimony.dissenting.is_empty());
+            let is_confirmed = testimony.is_confirmed;
+            let is_disputed = !testimony.dissenting.is_empty();
             // It fails only if the set is gone.
             let _ = inputs.send(Input::Testimony { is_confirmed, is_disputed, members: testimony.to_string() }).await;
         });

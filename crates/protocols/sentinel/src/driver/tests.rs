@@ -77,7 +77,8 @@ impl TestLink {
     }
 
     fn start_with(address: &Address, dialer: &Dialer) -> TestLink {
-        let ((jobs, queue), (sender, inputs)) = (mpsc::channel(1), mpsc::channel(8));
+        let (jobs, queue) = mpsc::channel(1);
+        let (sender, inputs) = mpsc::channel(8);
         let liveness = Liveness::new(dialer.clone());
         let link = ServerLink::new(dialer.clone(), address.clone(), liveness.watch(address.clone(), sender.clone()));
         tokio::spawn(link.run(queue, sender));
@@ -187,7 +188,8 @@ async fn after_an_error_of_the_disk_ping_tells_whether_the_server_refuses_writes
 async fn a_failed_login_counts_only_if_info_fails_too_and_hides_the_password() {
     let (listener, address) = listener().await;
     let mut link = TestLink::start(&address);
-    (link.options.auth_user, link.options.auth_pass) = ("watcher".to_owned(), "s3cret".to_owned());
+    link.options.auth_user = "watcher".to_owned();
+    link.options.auth_pass = "s3cret".to_owned();
     let mut replies = Vec::new();
     for info in [Value::error("NOAUTH Authentication required."), Value::bulk(INFO)] {
         link.ask(None, LONG);
@@ -284,7 +286,8 @@ async fn a_name_is_resolved_and_the_limit_on_connections_is_no_failure_of_the_se
 async fn links_count_in_the_budget_take_half_at_most_and_keep_their_place() {
     let share = ConnectionBudget::new(4, 1, "Raise it").share();
     Scope::new("sentinel", Arc::clone(&share), LONG).enter();
-    let ((listener, address), dialer) = (listener().await, dialer(&DriverSettings::default()));
+    let (listener, address) = listener().await;
+    let dialer = dialer(&DriverSettings::default());
     let [mut first, mut second, mut third] = [(); 3].map(|()| TestLink::start_with(&address, &dialer));
     let _connected = first.connect(&listener).await;
     let clients: Vec<_> = std::iter::from_fn(|| share.admit()).collect();
@@ -327,10 +330,13 @@ async fn a_full_server_gets_the_command_without_a_transaction() {
 
 #[tokio::test]
 async fn the_subscription_passes_hellos_on_and_leaves_a_server_that_hangs() {
-    let ((first, first_address), (second, second_address)) = (listener().await, listener().await);
+    let (first, first_address) = listener().await;
+    let (second, second_address) = listener().await;
     let sources = Sources { servers: vec![first_address, second_address], access: Arc::default() };
-    let ((_sources, known), (sender, mut inputs)) = (watch::channel(sources), mpsc::channel(8));
-    let ((error, reported), dialer) = (watch::channel(None), dialer(&DriverSettings::default()));
+    let (_sources, known) = watch::channel(sources);
+    let (sender, mut inputs) = mpsc::channel(8);
+    let (error, reported) = watch::channel(None);
+    let dialer = dialer(&DriverSettings::default());
     tokio::spawn(Listener { dialer, inputs: sender, error, subscribe_timeout: LONG }.run(known));
     let mut peer = Peer::greet(&first).await;
     // One write, so that no stall of the test separates the messages from the confirmation.

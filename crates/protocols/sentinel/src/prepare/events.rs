@@ -75,7 +75,8 @@ impl Events {
 
     /// Clients forget the replicas at a switch, so each one is announced again.
     fn note_switch(&mut self, name: &str, before: &Topology, after: &Topology) {
-        let (old, new) = (&before.master.address, &after.master.address);
+        let old = &before.master.address;
+        let new = &after.master.address;
         if before.epoch != after.epoch {
             self.push("+new-epoch", after.epoch.to_string());
         }

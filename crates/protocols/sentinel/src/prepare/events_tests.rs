@@ -46,11 +46,13 @@ fn a_failover_announces_one_switch_and_then_each_replica_again() {
     );
     ensemble.edit("m", |topology| {
         let former = Server { is_down: true, needs_repoint: true, was_master: true, ..server(1) };
-        (topology.master, topology.replicas) = (server(2), vec![Server { needs_repoint: true, ..server(3) }, former]);
-        (topology.failover, topology.epoch) = (None, 1);
+        topology.master = server(2);
+        topology.replicas = vec![Server { needs_repoint: true, ..server(3) }, former];
+        topology.failover = None;
+        topology.epoch = 1;
     });
-    let (former, other) =
-        ("slave 127.0.0.1:1 127.0.0.1 1 @ m 127.0.0.1 2", "slave 127.0.0.1:3 127.0.0.1 3 @ m 127.0.0.1 2");
+    let former = "slave 127.0.0.1:1 127.0.0.1 1 @ m 127.0.0.1 2";
+    let other = "slave 127.0.0.1:3 127.0.0.1 3 @ m 127.0.0.1 2";
     assert_eq!(
         ensemble.events,
         [

@@ -37,7 +37,8 @@ pub(crate) fn server(port: u16) -> Server {
 
 impl Ensemble {
     pub(crate) fn new() -> Ensemble {
-        let (mut state, protocol) = (State::new(&SPECS), Sentinel::default());
+        let mut state = State::new(&SPECS);
+        let protocol = Sentinel::default();
         state.write_as(Formats::Fifth);
         Ensemble { state, protocol, term: 1, unix_milliseconds: 0, events: Vec::new(), steps: Vec::new(), random: 0 }
     }
@@ -84,8 +85,10 @@ impl Ensemble {
 
     /// Decides an encoded command, and checks that a refusal writes nothing.
     pub(crate) fn submit(&mut self, request: &[u8]) -> Value {
-        (self.events, self.steps) = (Vec::new(), Vec::new());
-        let (mut cursor, before) = (Bytes::new(), self.state.hash());
+        self.events = Vec::new();
+        self.steps = Vec::new();
+        let mut cursor = Bytes::new();
+        let before = self.state.hash();
         let reply = loop {
             match self.step(request, &cursor) {
                 Step::Done(reply) => break Value::from_bytes(&reply).unwrap(),

@@ -136,7 +136,8 @@ impl Writer<'_, '_> {
         let keys = |set: Option<&ReplicaSet>| -> BTreeSet<Vec<u8>> {
             set.into_iter().flat_map(|set| tables::index_keys(name, &set.topology)).collect()
         };
-        let (old_keys, new_keys) = (keys(before), keys(after.as_ref()));
+        let old_keys = keys(before);
+        let new_keys = keys(after.as_ref());
         for key in old_keys.difference(&new_keys) {
             self.transaction.delete(SERVERS, key);
         }

@@ -25,7 +25,8 @@ pub(super) fn apply(options: &mut SetOptions, mut words: &[Bytes]) -> Result<Vec
     let mut changes = Vec::new();
     for _ in 0..OPTIONS_MAX {
         let [option, values @ ..] = words else { break };
-        let (option, before) = (printable(option), options.clone());
+        let option = printable(option);
+        let before = options.clone();
         let name = option.to_ascii_lowercase();
         let (shown, rest) = match (name.as_str(), values) {
             ("rename-command", [usual, renamed, rest @ ..]) => (rename(options, usual, renamed)?, rest),
@@ -80,7 +81,8 @@ fn apply_one(options: &mut SetOptions, option: &str, value: &[u8]) -> Result<Str
 /// A command that gets its usual name again leaves the map.
 fn rename(options: &mut SetOptions, usual: &[u8], renamed: &[u8]) -> Result<String, Value> {
     let word = |word: &[u8]| text("rename-command", word, 1..=COMMAND_BYTES_MAX);
-    let (usual, renamed) = (word(usual)?.to_ascii_uppercase(), word(renamed)?);
+    let usual = word(usual)?.to_ascii_uppercase();
+    let renamed = word(renamed)?;
     let shown = format!("{} {HIDDEN}", printable(usual.as_bytes()));
     if usual.eq_ignore_ascii_case(&renamed) {
         options.renamed_commands.remove(&usual);

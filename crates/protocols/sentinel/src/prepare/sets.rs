@@ -149,7 +149,8 @@ fn forget_replicas(writer: &mut Writer<'_, '_>, name: &[u8]) -> Decided {
     let mut after = before.clone();
     after.topology.forget_replicas();
     writer.events.push("+reset-master", describe_master(name, &before.topology));
-    let (known, kept) = (before.topology.replicas.len(), after.topology.replicas.len());
+    let known = before.topology.replicas.len();
+    let kept = after.topology.replicas.len();
     if kept < known {
         writer.store(name, Some(&before), Some(after));
         let evidence = format!("replicas before {known}, after {kept}");
@@ -208,7 +209,9 @@ pub(super) fn change(writer: &mut Writer<'_, '_>, name: &[u8], change: Change) -
     }
     writer.store(name, Some(&before), Some(ReplicaSet { topology: change.topology, ..before.clone() }));
     for record in &change.records {
-        let (action, cause, evidence) = (&record.action, &record.cause, &record.evidence);
+        let action = &record.action;
+        let cause = &record.cause;
+        let evidence = &record.evidence;
         writer.record(Decision { subject: name, action, cause, evidence, is_routine: record.is_routine });
     }
     Ok(())

@@ -66,7 +66,8 @@ impl Shared {
 
     /// Publishes each change of leader and each new member, until the member stops.
     pub(super) async fn publish_members(&self) {
-        let (mut changes, mut known) = (self.member.leadership_changes(), self.peers());
+        let mut changes = self.member.leadership_changes();
+        let mut known = self.peers();
         loop {
             self.lock_set();
             let peers = self.peers();
@@ -103,7 +104,9 @@ impl Shared {
     pub(crate) fn lock_set(&self) -> Option<ReplicaSet> {
         // The status is read under the lock, so an older one never follows a newer one.
         let mut last = self.lock_topology.lock().unwrap_or_else(PoisonError::into_inner);
-        let (name, view, status) = (&self.settings.lock_set, self.member.view(), self.member.status());
+        let name = &self.settings.lock_set;
+        let view = self.member.view();
+        let status = self.member.status();
         if view.get(SETS, name.as_bytes()).is_some() {
             *last = None;
         } else if status.leader.is_some() || last.is_none() {
@@ -112,7 +115,8 @@ impl Shared {
                 let Address { host, port } = &topology.master.address;
                 format!("{host} {port}")
             };
-            let (old, new) = (last.as_ref().map(master), newest.as_ref().map(master));
+            let old = last.as_ref().map(master);
+            let new = newest.as_ref().map(master);
             if let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) {
                 self.server.publish(b"+switch-master", format!("{name} {old} {new}").as_bytes());
             }

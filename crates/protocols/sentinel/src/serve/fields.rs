@@ -80,8 +80,8 @@ pub(super) fn master(
     let ReplicaSet { topology, options, .. } = set;
     // A leader that reaches no server of the set may be the one that is cut off. redis-py then finds the master at another member.
     let is_doubtful = !leads && topology.servers().all(|server| server.is_down);
-    let (is_down, observed) =
-        (topology.master.is_down && !is_doubtful, observed(observations, &topology.master.address));
+    let is_down = topology.master.is_down && !is_doubtful;
+    let observed = observed(observations, &topology.master.address);
     let flags = flags([
         ("s_down", is_down),
         ("o_down", is_down),
@@ -118,7 +118,8 @@ pub(super) fn master(
 
 /// An item of `SENTINEL REPLICAS`.
 pub(super) fn replica(set: &ReplicaSet, replica: &Server, observations: Option<&SetObservations>) -> Value {
-    let (master, observed) = (&set.topology.master, observed(observations, &replica.address));
+    let master = &set.topology.master;
+    let observed = observed(observations, &replica.address);
     let is_disconnected = replica.is_down || replica.run_id.is_empty();
     // Clients must not read the data of a held server.
     let is_down = replica.is_down || replica.held.is_some();

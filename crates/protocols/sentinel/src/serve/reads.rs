@@ -33,7 +33,8 @@ pub(super) struct Snapshot<'a> {
 impl Shared {
     /// The newest state while there is a quorum. Otherwise the last one, because the servers still work.
     pub(super) async fn snapshot<'a>(&'a self, client: &'a Client) -> Snapshot<'a> {
-        let (member, mut leadership) = (&client.member, self.member.leadership_changes());
+        let member = &client.member;
+        let mut leadership = self.member.leadership_changes();
         let has_no_leader = async { leadership.wait_for(|status| status.leader.is_none()).await.is_ok() };
         let barrier = async { timeout(self.settings.read_timeout, member.barrier()).await };
         let confirmed = tokio::select! {
@@ -105,7 +106,8 @@ impl Snapshot<'_> {
     }
 
     pub(super) async fn masters(&self) -> Answer {
-        let (others, observations) = (self.shared.peers().len(), &self.shared.observations);
+        let others = self.shared.peers().len();
+        let observations = &self.shared.observations;
         let leads = self.shared.member.is_confirmed_leader();
         let master = |name: &[u8], set: &ReplicaSet| {
             fields::master(name, set, others, leads, observations.of_set(name).as_ref())
@@ -123,8 +125,11 @@ impl Snapshot<'_> {
     pub(super) async fn info(&self, sections: &[Bytes]) -> Answer {
         let sentinels = self.shared.peers().len() + 1;
         let line = |name: &[u8], ReplicaSet { topology, .. }: &ReplicaSet| {
-            let (name, address) = (String::from_utf8_lossy(name), &topology.master.address);
-            let (host, port, replicas) = (&address.host, address.port, topology.replicas.len());
+            let name = String::from_utf8_lossy(name);
+            let address = &topology.master.address;
+            let host = &address.host;
+            let port = address.port;
+            let replicas = topology.replicas.len();
             let status = if topology.master.is_down { "odown" } else { "ok" };
             format!("name={name},status={status},address={host}:{port},slaves={replicas},sentinels={sentinels}")
         };
@@ -149,7 +154,8 @@ impl Snapshot<'_> {
         item: impl Fn(&[u8], &ReplicaSet) -> T,
     ) -> Result<(Vec<T>, Charge), Value> {
         let charge = self.reserve(item_bytes).await?;
-        let (mut items, mut last) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut last = Vec::new();
         while let Some(name) = self.list_after(&last, |name, set| items.push(item(name, set))) {
             last = name;
             yield_now().await;
@@ -177,7 +183,8 @@ impl Snapshot<'_> {
     /// Charges a list. The connection holds its input meanwhile, so it waits for at most the protocol's reserve, and not for ever.
     async fn reserve(&self, item_bytes: usize) -> Result<Charge, Value> {
         let row_bytes = usize::try_from(self.view.table_bytes(SETS)).expect("the rows are in memory");
-        let (bytes, share) = (2 * row_bytes + (self.view.len(SETS) + 1) * item_bytes, self.member.share());
+        let bytes = 2 * row_bytes + (self.view.len(SETS) + 1) * item_bytes;
+        let share = self.member.share();
         let reserved =
             timeout(self.shared.settings.port.receive_timeout, share.reserve(bytes.min(share.reserve_bytes())));
         let mut charge = reserved.await.map_err(|_| {

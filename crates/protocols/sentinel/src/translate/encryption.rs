@@ -35,7 +35,8 @@ impl Files<'_> {
 
 /// The connections of clients, those to the servers, and those between the members, which are listed already.
 pub(super) fn translate(lines: &[Line], settings: &SourceSettings, document: &mut Document<'_>) -> Result<(), String> {
-    let ((plain, encrypted), to_servers) = (ports(settings)?, is_yes(settings, "tls-replication")?);
+    let (plain, encrypted) = ports(settings)?;
+    let to_servers = is_yes(settings, "tls-replication")?;
     if encrypted.is_none() && !to_servers {
         let unused = settings.iter().filter(|(name, _)| name.starts_with("tls-"));
         document.remarks.extend(unused.map(|(_, setting)| format!("{}: no effect: TLS is off", setting.named())));

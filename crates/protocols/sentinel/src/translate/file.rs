@@ -111,7 +111,8 @@ impl Reader<'_> {
         let path = self.directory.as_ref().map(|directory| directory.join(&named)).filter(|path| path.exists());
         let path = path.unwrap_or(beside);
         if !path.exists() {
-            let (line, path) = (line.named(), path.display());
+            let line = line.named();
+            let path = path.display();
             return Err(format!("{line}: {path} does not exist. Name a copy of that file on the command line too"));
         }
         self.file(&path)

@@ -19,7 +19,8 @@ pub(super) fn translate(
     has_password: bool,
     document: &mut Document<'_>,
 ) -> Result<(), String> {
-    let ((bound, optional), known) = (bound_hosts(lines)?, known_sentinels(lines)?);
+    let (bound, optional) = bound_hosts(lines)?;
+    let known = known_sentinels(lines)?;
     let listened_port = listened_port(settings)?;
     let host = own_host(settings, arguments, &bound, &known, document)?;
     let own =

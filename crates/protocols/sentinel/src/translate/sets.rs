@@ -71,7 +71,8 @@ fn add_option(line: &Line, sets: &mut BTreeMap<String, Set>) -> Result<(), Strin
         let [_, usual, renamed] = line.exactly("NAME COMMAND NEW-NAME")?;
         set.renamed.push([usual.clone(), renamed.clone()]);
     } else {
-        let ([_, value], option) = (line.exactly("NAME VALUE")?, line.name.trim_start_matches("sentinel "));
+        let [_, value] = line.exactly("NAME VALUE")?;
+        let option = line.name.trim_start_matches("sentinel ");
         let value = if option.starts_with("auth-") { value.clone() } else { positive(line, value)? };
         set.options.insert(option.to_owned(), value);
     }

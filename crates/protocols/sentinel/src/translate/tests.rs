@@ -66,7 +66,8 @@ fn the_files_of_all_sentinels_on_one_machine_give_the_same_members() {
         let others = (5000..5003).rev().filter(|port| *port != own);
         let others: Vec<_> = others.map(|port| format!("sentinel known-sentinel m 127.0.0.1 {port} id\n")).collect();
         let lines = format!("port {own}\n{}", others.concat());
-        let (kept, moved) = (attempt(&lines, &[]).unwrap(), attempt(&lines, &["--port", "6000"]).unwrap());
+        let kept = attempt(&lines, &[]).unwrap();
+        let moved = attempt(&lines, &["--port", "6000"]).unwrap();
         assert_eq!(kept.members("sentinel"), ["127.0.0.1:5000", "127.0.0.1:5001", "127.0.0.1:5002"]);
         assert_eq!(moved.members("sentinel"), ["127.0.0.1:6000", "127.0.0.1:6001", "127.0.0.1:6002"]);
         assert_eq!(moved.members("peer"), ["127.0.0.1:7271", "127.0.0.1:7272", "127.0.0.1:7273"]);

@@ -69,14 +69,17 @@ async fn servers_that_clients_must_skip_are_flagged_or_left_out() {
 #[tokio::test]
 async fn role_info_and_masters_list_each_of_many_sets_once() {
     let member = Member::alone(&[]).await;
-    let (mut client, names) = (member.client().await, Vec::from_iter((0..128).map(|number| format!("m{number:03}"))));
+    let mut client = member.client().await;
+    let names = Vec::from_iter((0..128).map(|number| format!("m{number:03}")));
     for name in &names {
         client.ok(&format!("SENTINEL MONITOR {name} 127.0.0.1 0 2")).await;
     }
     assert_eq!(client.call("ROLE").await, Value::Array(vec![Value::bulk("sentinel"), Value::bulks(&names)]));
     assert_eq!(columns(&client.call("SENTINEL MASTERS").await, "name"), names);
-    let (all, section) = (client.call("INFO").await, client.call("INFO Sentinel").await);
-    let (all, section) = (all.as_str().unwrap(), section.as_str().unwrap());
+    let all = client.call("INFO").await;
+    let section = client.call("INFO Sentinel").await;
+    let all = all.as_str().unwrap();
+    let section = section.as_str().unwrap();
     assert!(all.contains("\r\nredis_mode:sentinel\r\n") && all.ends_with(section), "{all}");
     assert!(section.starts_with("# Sentinel\r\nsentinel_masters:128\r\nsentinel_tilt:0\r\n"), "{section}");
     assert!(section.ends_with("\r\nmaster127:name=m127,status=ok,address=127.0.0.1:0,slaves=0,sentinels=1\r\n"));
@@ -154,8 +157,9 @@ async fn a_client_hears_of_a_switch_before_a_reply_that_knows_it() {
 #[tokio::test]
 async fn only_a_client_with_the_password_changes_sets_and_none_sees_the_password_of_servers() {
     let member = Member::alone(&[("sentinel.password_file", "password")]).await;
-    let (mut client, mut stranger, mut subscriber) =
-        (member.client().await, member.client().await, member.client().await);
+    let mut client = member.client().await;
+    let mut stranger = member.client().await;
+    let mut subscriber = member.client().await;
     client.ok(&format!("AUTH {PASSWORD}")).await;
     client.ok("SENTINEL MONITOR m 127.0.0.1 0 2").await;
     stranger.refused("AUTH wrong", "WRONGPASS ").await;

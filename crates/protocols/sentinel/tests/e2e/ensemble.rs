@@ -50,7 +50,8 @@ async fn only_the_leader_flags_the_master_of_a_set_that_it_cannot_reach_at_all()
 #[tokio::test]
 async fn every_member_publishes_the_same_events_and_answers_with_the_new_master() {
     let members = Member::ensemble(&[], [false; 3]).await;
-    let (mut subscribers, mut clients) = (Vec::new(), Vec::new());
+    let mut subscribers = Vec::new();
+    let mut clients = Vec::new();
     for member in &members {
         subscribers.push((member.subscriber("+s*").await, member.subscriber("[-+]sdown").await));
         clients.push(member.client().await);
@@ -92,7 +93,8 @@ async fn a_tool_may_send_its_commands_to_every_member_and_each_names_the_others(
         all.push(format!("{id} {id} {} sentinel 0 ? 0", member.address.replace(':', " ")));
     }
     for (place, member) in members.iter().enumerate() {
-        let (mut client, mut others) = (member.client().await, all.clone());
+        let mut client = member.client().await;
+        let mut others = all.clone();
         others.remove(place);
         let shown = "name runid ip port flags last-hello-message voted-leader voted-leader-epoch";
         assert_eq!(columns(&client.call("SENTINEL SENTINELS m").await, shown), others);
@@ -133,7 +135,8 @@ async fn the_reserved_set_follows_the_leader_on_every_member() {
     // The third member has no port for locks, so the first one stands in.
     for (leader, old, new) in [(1, 0, 1), (2, 1, 0)] {
         lead(&members, &members[leader]).await;
-        let (old, new) = (members[old].lock_address(), members[new].lock_address());
+        let old = members[old].lock_address();
+        let new = members[new].lock_address();
         for (client, subscriber) in &mut listeners {
             assert_eq!(subscriber.event().await, format!("+switch-master locks {old} {new}").replace(':', " "));
             assert_eq!(client.master("locks").await, new);
@@ -155,7 +158,8 @@ async fn the_reserved_set_follows_the_leader_on_every_member() {
 async fn a_new_member_is_announced_as_a_sentinel() {
     let member = Member::alone(&[]).await;
     member.add_set("m").await;
-    let (mut subscriber, address) = (member.subscriber("+sentinel").await, test_kit::free_address());
+    let mut subscriber = member.subscriber("+sentinel").await;
+    let address = test_kit::free_address();
     let client = [("sentinel".to_owned(), address.clone())].into();
     let added = MemberAddress { id: NodeId(2), name: "m2".into(), peer: test_kit::free_address(), client, priority: 0 };
     within(member.handle().change_members(MembershipChange::Add { member: added, learner: true }))

@@ -27,7 +27,8 @@ async fn status_metrics_and_why_name_the_sets_that_need_a_person() {
     assert_eq!(member.view.summary().problems, []);
     member
         .edit("down", |topology| {
-            (topology.master.is_down, topology.replicas[0].is_down) = (true, true);
+            topology.master.is_down = true;
+            topology.replicas[0].is_down = true;
             topology.replicas[1].priority = Some(0);
         })
         .await;
@@ -69,7 +70,8 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
     let member = Member::alone(&[]).await;
     member.add_set("m").await;
     member.client().await.ok("SENTINEL SET m auth-pass hidden-1 rename-command CONFIG hidden-2").await;
-    let (browser, caller) = (member.view.browser().unwrap(), operator());
+    let browser = member.view.browser().unwrap();
+    let caller = operator();
     let entry = browser.read(&caller, "sets", b"m").unwrap();
     assert!(!format!("{entry:?} {:?}", why(&member, "m")).contains("hidden-"));
     assert_eq!(entry.fields.get("has_password"), Some(&Value::Bool(true)));
@@ -108,7 +110,8 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
 #[tokio::test]
 async fn the_console_needs_the_password_of_the_port() {
     let member = Member::alone(&[("sentinel.password_file", "password")]).await;
-    let (browser, mut caller) = (member.view.browser().unwrap(), operator());
+    let browser = member.view.browser().unwrap();
+    let mut caller = operator();
     let list = |caller: &Caller| browser.list(caller, "sets", &Query::default()).map(drop).map_err(|error| error.kind);
     assert_eq!(list(&caller), Err(BrowseErrorKind::LoginNeeded));
     for (user, password) in [("default", "wrong"), ("other", PASSWORD)] {

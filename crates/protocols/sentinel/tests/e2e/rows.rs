@@ -57,7 +57,8 @@ impl Member {
     pub(crate) async fn switch(&self, name: &str) {
         self.edit(name, |topology| {
             std::mem::swap(&mut topology.master, &mut topology.replicas[0]);
-            (topology.failover, topology.epoch) = (None, topology.epoch + 1);
+            topology.failover = None;
+            topology.epoch += 1;
         })
         .await;
     }

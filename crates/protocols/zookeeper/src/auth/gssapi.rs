@@ -14,7 +14,8 @@ use crate::wire::Identity;
 /// The keys of `principal` in the file of `zookeeper.kerberos_keytab_file`. Without a principal, those of each `zookeeper/HOST`.
 pub(crate) fn keytab(file: &Path, principal: Option<&str>) -> Result<Reloaded<Keytab>, String> {
     const KEY: &str = "zookeeper.kerberos_keytab_file";
-    let (file, principal) = (file.to_owned(), principal.unwrap_or("zookeeper").to_owned());
+    let file = file.to_owned();
+    let principal = principal.unwrap_or("zookeeper").to_owned();
     Reloaded::open(KEY, move || {
         let mut bytes = Vec::new();
         let read = File::open(&file).and_then(|file| file.take(KEYTAB_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));

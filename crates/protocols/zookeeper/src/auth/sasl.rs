@@ -78,7 +78,8 @@ impl Exchange {
             if !part("authzid").is_empty() {
                 first.extend_from_slice(format!(":{}", part("authzid")).as_bytes());
             }
-            let (first, second) = (hex(md5(&first)), hex(md5(format!("{method}:{}", part("digest-uri")).as_bytes())));
+            let first = hex(md5(&first));
+            let second = hex(md5(format!("{method}:{}", part("digest-uri")).as_bytes()));
             hex(md5(format!("{first}:{}:00000001:{}:auth:{second}", self.nonce, part("cnonce")).as_bytes()))
         };
         let fits =

@@ -57,8 +57,10 @@ enum Kind {
 /// Makes a change.
 pub(super) async fn change(shared: &Arc<Shared>, caller: &Caller, change: Change) -> BrowseResult<()> {
     let identities = login::identities(shared, caller)?;
-    let (view, limit) = (readable_state(&shared.handle)?, shared.options.listener.max_request_bytes);
-    let (planner, planner_identities) = (caller.clone(), identities.clone());
+    let view = readable_state(&shared.handle)?;
+    let limit = shared.options.listener.max_request_bytes;
+    let planner = caller.clone();
+    let planner_identities = identities.clone();
     // A folder has up to 10,000 children to count.
     let planned = tokio::task::spawn_blocking(move || {
         plan(&Rights::new(&view.state, &planner, &planner_identities), &change, limit)
@@ -138,7 +140,8 @@ fn valid_path(name: &[u8]) -> BrowseResult<&str> {
 /// The ACL of a new node: its former ACL if the caller could read the deleted node, or else the ACL of its parent.
 /// So neither a restore nor a new node in a protected subtree is open to all clients.
 fn first_access(rights: &Rights<'_>, path: &str) -> BrowseResult<Vec<Access>> {
-    let (state, key) = (rights.state, path.as_bytes());
+    let state = rights.state;
+    let key = path.as_bytes();
     let (parent, _) = path::split(path).expect("a valid path has a slash");
     // The first session creates the root.
     if !parent.is_empty() && rights.tree().node(parent).is_none() {
@@ -225,7 +228,9 @@ fn not_sent(failure: Failure) -> BrowseError {
 fn first_failure(results: &[u8]) -> Option<i32> {
     let mut reader = Reader::new(results);
     let next = || {
-        let (opcode, is_done, code) = (reader.int().ok()?, reader.boolean().ok()?, reader.int().ok()?);
+        let opcode = reader.int().ok()?;
+        let is_done = reader.boolean().ok()?;
+        let code = reader.int().ok()?;
         (opcode == -1 && !is_done && reader.int().is_ok()).then_some(code)
     };
     std::iter::from_fn(next).find(|code| *code != Code::Ok.number())

@@ -25,11 +25,14 @@ pub(super) fn search(
     mut visit: impl FnMut(Change) -> ControlFlow<()>,
 ) -> Option<u64> {
     let (oldest, newest) = revisions.into_inner();
-    let (oldest, mut last) = (oldest.max(state.compacted_of(NODES)), newest.min(state.revision()));
-    let (mut window, mut cost) = (1_u64, 0);
+    let oldest = oldest.max(state.compacted_of(NODES));
+    let mut last = newest.min(state.revision());
+    let mut window = 1_u64;
+    let mut cost = 0;
     while last >= oldest {
         let first = last.saturating_sub(window - 1).max(oldest);
-        let (mut changes, mut found) = (state.changes_of(NODES, first).ok()?, Vec::new());
+        let mut changes = state.changes_of(NODES, first).ok()?;
+        let mut found = Vec::new();
         while let Some((revision, change)) = changes.look().filter(|(revision, _)| *revision <= last) {
             cost += 1 + change.key.len() / KEY_BYTES_PER_COST;
             if cost > cost_max && window > 1 {
@@ -43,7 +46,8 @@ pub(super) fn search(
         if found.into_iter().rev().try_for_each(&mut visit).is_break() {
             return None;
         }
-        (last, window) = (first.checked_sub(1)?, window.saturating_mul(2));
+        last = first.checked_sub(1)?;
+        window = window.saturating_mul(2);
     }
     None
 }
@@ -57,7 +61,8 @@ mod tests {
 
     #[test]
     fn searches_with_any_budget_find_each_change_once_from_the_newest() {
-        let (mut state, mut expected) = (State::new(&SPECS), Vec::new());
+        let mut state = State::new(&SPECS);
+        let mut expected = Vec::new();
         for number in 0..300 {
             let mut transaction = state.begin(0);
             let key = if number % 7 == 0 { b"\0a" } else { b"\0b" };
@@ -68,7 +73,9 @@ mod tests {
             transaction.finish();
         }
         for (cost_max, is_one_search) in [(0, false), (50, false), (COST_MAX, true)] {
-            let (mut found, mut next, mut searches) = (Vec::new(), Some(u64::MAX), 0);
+            let mut found = Vec::new();
+            let mut next = Some(u64::MAX);
+            let mut searches = 0;
             while let Some(newest) = next {
                 let visit = |change: Change| {
                     found.push(change.revision);

@@ -22,19 +22,22 @@ const HIDDEN: Text = Text::new(
 
 /// One page of the versions that the caller may read. In a long feed, the page may end early and still have a next page.
 pub(super) fn history(rights: &Rights<'_>, query: &HistoryQuery) -> BrowseResult<History> {
-    let (state, path) = (rights.state, node_path(&query.name)?);
+    let state = rights.state;
+    let path = node_path(&query.name)?;
     rights.require_read(path)?;
     let start = query.start.as_deref().map(|id| parse_zxid(id).ok_or_else(|| BrowseError::not_found("version")));
     let start = start.transpose()?.map_or(u64::MAX, i64::cast_unsigned);
     let key = path::node_key(path).expect("a valid path has a slash");
-    let (mut history, mut newest) = (History::default(), start);
+    let mut history = History::default();
+    let mut newest = start;
 
     // The table has the present version, also if the feed no longer has it.
     if let Some(row) = state.get(NODES, &key).filter(|row| row.modified() <= start) {
         history.offer(query, version(state, row.modified(), Some(row)));
         newest = row.modified().saturating_sub(1);
     }
-    let (readable_from, mut offered) = (rights.readable_from(path), None);
+    let readable_from = rights.readable_from(path);
+    let mut offered = None;
     let offer = |change: Change| {
         // A transaction may change a node several times. Clients see only the last change.
         let is_hidden = offered.replace(change.revision) == Some(change.revision);

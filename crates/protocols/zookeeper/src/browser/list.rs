@@ -81,7 +81,8 @@ fn end_of(prefix: &[u8]) -> Vec<u8> {
 /// The path of the parent, and the start of the names below it. `None` if no path begins with `prefix`.
 fn split(prefix: &[u8]) -> Option<(&str, &[u8])> {
     let slash = prefix.iter().rposition(|byte| *byte == b'/')?;
-    let (parent, name) = (str::from_utf8(&prefix[..slash]).ok()?, &prefix[slash + 1..]);
+    let parent = str::from_utf8(&prefix[..slash]).ok()?;
+    let name = &prefix[slash + 1..];
     let is_valid = parent.is_empty() || (parent != path::ROOT && path::validate(parent).is_ok());
     // In a key, a zero byte ends the parent. It would select children of a node whose ACL is not checked.
     (is_valid && !name.contains(&0)).then(|| (path::canonical(parent), name))
@@ -116,7 +117,8 @@ impl<'a> Lister<'a> {
 
     /// Offers the nodes two or more levels below `top` whose keys begin with `prefix`. Seeks past unreadable subtrees.
     fn descendants(&mut self, top: &str, prefix: &[u8]) -> ControlFlow<()> {
-        let (mut rows, mut readable_parent) = (self.rows(prefix), Vec::new());
+        let mut rows = self.rows(prefix);
+        let mut readable_parent = Vec::new();
         while let Some((key, row)) = rows.next() {
             // Only the key of the root has no zero byte.
             let Some(parent_end) = key.iter().position(|byte| *byte == 0) else { continue };
@@ -142,7 +144,8 @@ impl<'a> Lister<'a> {
     }
 
     fn offer(&mut self, key: &[u8], row: &state::Row) -> ControlFlow<()> {
-        let (rights, path) = (self.rights, path::from_node_key(key));
+        let rights = self.rights;
+        let path = path::from_node_key(key);
         let is_searched = self.query.searches_values() && rights.may(&path, READ);
         let data = NodeValue::parse(row.value()).data.filter(|_| is_searched).unwrap_or_default();
         let flow = self
@@ -167,10 +170,13 @@ impl<'a> Lister<'a> {
 
     /// The first cursors of deleted children and of their folders. A sentence says if the search of the feed has ended early.
     fn deleted(&self, parent: &str, prefix: &[u8]) -> (BTreeSet<Vec<u8>>, Option<Text>) {
-        let (state, tree, start) = (self.rights.state, self.rights.tree(), &self.query.start[..]);
+        let state = self.rights.state;
+        let tree = self.rights.tree();
+        let start = &self.query.start[..];
         let newest = tree.node(parent).map_or(u64::MAX, |node| tree.children_modified(parent, &node));
         let mut keys = BTreeSet::new();
-        let (children, below) = (path::children_prefix(parent), path::deep_prefix(parent));
+        let children = path::children_prefix(parent);
+        let below = path::deep_prefix(parent);
         // The key of the child that a deleted node is or that it was a child of, and the mark in the second case.
         let child_of = |key: &[u8]| {
             let Some(rest) = key.strip_prefix(&below[..]) else { return Some((key.to_vec(), None)) };

@@ -13,7 +13,8 @@ use crate::tables::{NODES, QUOTAS, Tree, path};
 use crate::view::{hexadecimal, mode, split_cursor};
 
 pub(super) fn list(shared: &Shared, kind: &str, query: &Query) -> Listing {
-    let (view, mut scan) = (shared.handle.view(), Scan::new(query));
+    let view = shared.handle.view();
+    let mut scan = Scan::new(query);
     let tree = Tree(&view.state);
     match kind {
         ZNODES => scan.table_by_key(tree.0, NODES, |key, _| znode(tree, key)),

@@ -59,7 +59,8 @@ impl<'a> Rights<'a> {
     /// The first revision from which every ACL of the path lets the caller read. It is 0 if no kept ACL denies that.
     /// Older changes stay hidden, because clients often write a secret first and set its ACL afterwards.
     pub(super) fn readable_from(&self, path: &str) -> u64 {
-        let (key, cost_before) = (path::canonical(path).as_bytes(), self.cost.get());
+        let key = path::canonical(path).as_bytes();
+        let cost_before = self.cost.get();
         let mut replaced_at = self.state.revision() + 1;
         while let Some(before) = replaced_at.checked_sub(1)
             && let Ok(Some((changed_at, row))) = self.state.version_at(ACCESS, key, before)

@@ -64,7 +64,8 @@ pub(super) const ENDING_EFFECT: Text = Text::new(
 /// The session of a connection to this member. It has no paths, which ACLs may hide from an operator.
 pub(super) fn held_by(shared: &Shared, connection: u64) -> Option<Fields> {
     let (_, client) = shared.clients_from(connection).next().filter(|(id, _)| *id == connection)?;
-    let (id, view) = (LeaseId(client.session.load(Ordering::Relaxed)), shared.handle.view());
+    let id = LeaseId(client.session.load(Ordering::Relaxed));
+    let view = shared.handle.view();
     let (session, _) = Tree(&view).session(id)?;
     let row =
         Row::new("").field("session", hexadecimal(id.0)).field("timeout_milliseconds", session.timeout_milliseconds);

@@ -44,7 +44,9 @@ impl Summary {
 
     /// Its lines in `mntr`, where the names begin with what is told.
     pub(crate) fn lines(&self) -> Vec<(String, String)> {
-        let (name, count, milliseconds) = (self.name, self.count(), self.milliseconds());
+        let name = self.name;
+        let count = self.count();
+        let milliseconds = self.milliseconds();
         let average = if count == 0 { 0.0 } else { milliseconds / count as f64 };
         let mut lines = vec![
             (format!("avg_{name}"), format!("{average:.4}")),

@@ -43,7 +43,9 @@ pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(Imp
 
 fn describe(data: &ServerNodes, read: &NodesRead) -> String {
     let mut report: String = data.skipped.iter().map(|skipped| format!("skipped: {skipped}\n")).collect();
-    let (nodes, sessions, zxid) = (read.nodes, data.sessions.len(), data.zxid);
+    let nodes = read.nodes;
+    let sessions = data.sessions.len();
+    let zxid = data.zxid;
     let from = match &data.origin {
         Origin::Snapshot(snapshot) => format!("{} and {} later transactions", snapshot.display(), data.replayed),
         Origin::Logs => format!("{} transactions", data.replayed),

@@ -86,7 +86,8 @@ impl<'a> SourceNode<'a> {
             NODES => Some(self.data_row()?),
             CHILDREN => self.children_row(),
             ACCESS => {
-                let (version, list) = (self.node.numbers.access_version, list_of(&self.node.access));
+                let version = self.node.numbers.access_version;
+                let list = list_of(&self.node.access);
                 let access = AccessList { version, list };
                 (access != AccessList::open()).then(|| row(&access.encode()))
             }
@@ -96,8 +97,10 @@ impl<'a> SourceNode<'a> {
 
     fn data_row(&self) -> Result<TableRow, String> {
         path::validate(path::canonical(self.path))?;
-        let (numbers, data) = (&self.node.numbers, self.node.data.as_deref());
-        let (created_time, modified_time) = (time(numbers.created_time)?, time(numbers.modified_time)?);
+        let numbers = &self.node.numbers;
+        let data = self.node.data.as_deref();
+        let created_time = time(numbers.created_time)?;
+        let modified_time = time(numbers.modified_time)?;
         let head = NodeValue { created_time, modified_time, kind: self.kind, data }.head();
         let numbers = RowNumbers {
             created: numbers.created_zxid.max(1),

@@ -44,7 +44,8 @@ fn server_data() -> ServerData {
     let built_in =
         || Znode { data: Some(Vec::new()), numbers: ZnodeNumbers::default(), ..node(0, 0, 0, Lifetime::Persistent) };
     let mut root = built_in();
-    (root.numbers.children_created, root.numbers.children_zxid) = (3, 90);
+    root.numbers.children_created = 3;
+    root.numbers.children_zxid = 90;
     let restricted =
         Znode { access: Arc::new([entry(1, "digest", "user:hash")]), ..node(10, 5, 0, Lifetime::Persistent) };
     let limits = Znode { data: Some(b"count=9,bytes=-1".to_vec()), ..node(20, 0, 0, Lifetime::Persistent) };
@@ -61,9 +62,11 @@ fn server_data() -> ServerData {
         ("/a/ttl".to_owned(), node(33, -7, 0, Lifetime::Ttl(9000))),
     ]);
     let quota = tree.nodes.get_mut("/zookeeper/quota").unwrap();
-    (quota.numbers.created_time, quota.numbers.created_zxid) = (0, 0);
+    quota.numbers.created_time = 0;
+    quota.numbers.created_zxid = 0;
     tree.sessions.insert(SESSION, 4000);
-    let (time, verification) = (1_700_000_000_123, Verification::Missing);
+    let time = 1_700_000_000_123;
+    let verification = Verification::Missing;
     ServerData { tree, zxid: 100, time, origin: Origin::Logs, skipped: Vec::new(), replayed: 0, ended: 0, verification }
 }
 

@@ -15,7 +15,8 @@ impl WriteContext<'_, '_> {
     /// Whether the asking client has one of the permissions for a node.
     pub(super) fn permit(&self, path: &str, permissions: i32) -> Result<(), Code> {
         let Some(row) = self.tree().access_row(path) else { return Ok(()) };
-        let (path, mut granted) = (crate::tables::path::canonical(path), self.granted.borrow_mut());
+        let path = crate::tables::path::canonical(path);
+        let mut granted = self.granted.borrow_mut();
         if granted.get(path).is_some_and(|known| known.contains(&permissions)) {
             return Ok(());
         }

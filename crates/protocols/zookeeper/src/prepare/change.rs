@@ -14,7 +14,8 @@ impl WriteContext<'_, '_> {
         let path = &request.path;
         path::validate(path).map_err(|_| Code::BadArguments)?;
         let node = self.tree().node(path).ok_or(Code::NoNode)?;
-        let (present, owner) = (node.version(), node.owner());
+        let present = node.version();
+        let owner = node.owner();
         let NodeValue { created_time, kind, .. } = node.value;
         let more = Usage { count: 0, bytes: quota::bytes(request.data) - quota::bytes(node.value.data) };
         self.permit(path, permission::WRITE)?;

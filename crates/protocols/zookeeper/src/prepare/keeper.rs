@@ -69,7 +69,8 @@ impl WriteContext<'_, '_> {
         if limit == 0 {
             return Err(Code::NotEmpty);
         }
-        let (mut at, mut bytes) = (0, 0);
+        let mut at = 0;
+        let mut bytes = 0;
         while at < found.len() {
             let parent = found[at].clone();
             at += 1;

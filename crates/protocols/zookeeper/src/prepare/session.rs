@@ -82,7 +82,8 @@ pub(super) fn end(context: &Context, transaction: &mut Transaction<'_>, id: Leas
     let tree = Tree(transaction.state());
     if let Some((session, _)) = tree.session(id) {
         let owner = tree.session_owner(id).map_or_else(|| "unknown".to_owned(), |owner| owner.to_string());
-        let (timeout, nodes) = (session.timeout_milliseconds, ephemeral_nodes(tree.0, id));
+        let timeout = session.timeout_milliseconds;
+        let nodes = ephemeral_nodes(tree.0, id);
         let evidence = &format!("timeout {timeout} ms, last connection {owner}, deleted {nodes}");
         let (action, cause) = match end {
             SessionEnd::Expired => ("expired", "no request or ping within the session timeout"),
@@ -103,7 +104,8 @@ pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
     let all = transaction.state().lease_row_count(id);
     let is_in_steps = all > NODES_PER_STEP || Tree(transaction.state()).session(id).is_none();
     let batch = if is_in_steps { NODES_PER_BATCH } else { NODES_PER_STEP };
-    let (mut removed, mut bytes) = (0, 0);
+    let mut removed = 0;
+    let mut bytes = 0;
     while removed < all.min(NODES_PER_STEP) && bytes < PATH_BYTES_PER_STEP {
         let mut ephemerals = Vec::new();
         let mut rows = transaction.state().lease_rows(id);

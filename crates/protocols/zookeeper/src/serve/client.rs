@@ -438,7 +438,8 @@ impl Client {
             match &waiting.state {
                 Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => self.queued_reads -= 1,
                 Stage::Read(query) => {
-                    let (before, began) = (self.out.len(), std::time::Instant::now());
+                    let before = self.out.len();
+                    let began = std::time::Instant::now();
                     self.was_denied = false;
                     let read = self.read(waiting.xid, query).await;
                     if self.was_denied {

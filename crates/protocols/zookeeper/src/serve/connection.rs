@@ -32,8 +32,8 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure
         match wire {
             MaybeTls::Plain(socket) => {
                 let (reader, writer) = socket.into_split();
-                let (reader, writer) =
-                    (Metered { wire: reader, meter: &meter }, Metered { wire: writer, meter: &meter });
+                let reader = Metered { wire: reader, meter: &meter };
+                let writer = Metered { wire: writer, meter: &meter };
                 serve_socket(shared, registration, None, reader, writer, shutdown).await;
             }
             encrypted @ MaybeTls::Encrypted(_) => {
@@ -116,7 +116,8 @@ async fn serve_session(
     let mut alarm = pin!(tokio::time::sleep_until(Instant::now()));
     let mut stopping = shutdown.clone();
     let mut stopped = pin!(async move { stopping.wait_for(|stop| *stop).await.is_ok() });
-    let (mut is_leaving, mut eviction) = (false, None);
+    let mut is_leaving = false;
+    let mut eviction = None;
     frames.read_bytes = client.uncharged(frames.read_bytes);
     loop {
         is_leaving |= is_stopping(&shutdown);

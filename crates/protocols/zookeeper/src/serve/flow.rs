@@ -120,7 +120,8 @@ impl Client {
 
     pub(super) fn log_eviction(&self) {
         self.client_info().meter.note_limit("limits.memory_bytes");
-        let (session, peer) = (self.binding.session, self.client_info().peer);
+        let session = self.binding.session;
+        let peer = self.client_info().peer;
         info!(%session, %peer, "connection closed: limits.memory_bytes has no room for its unread responses");
     }
 

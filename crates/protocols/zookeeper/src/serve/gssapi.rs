@@ -65,7 +65,8 @@ impl Client {
         };
         let mut random = [0; RANDOM_BYTES];
         SystemRandom::new().fill(&mut random).expect("the operating system has random numbers");
-        let (now, skew) = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(), shared.options.kerberos_clock_skew);
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let skew = shared.options.kerberos_clock_skew;
         let Accepted { client, service_realm, stamp, answer, handshake } =
             match kerberos::accept(&keytab.get(), token, now, skew, &random) {
                 Ok(accepted) => accepted,
@@ -127,9 +128,11 @@ async fn admit(shared: &Shared, stamp: Stamp, now: Duration, is_read_only: bool)
     let capacity = shared.options.kerberos_replay_entries;
     let expired = Stamp::first_at(now.saturating_sub(shared.options.kerberos_clock_skew));
     {
-        let (view, mut replays) = (shared.handle.view(), lock(&shared.kerberos.replays));
+        let view = shared.handle.view();
+        let mut replays = lock(&shared.kerberos.replays);
         // A full cache refuses all that is older than its entries. So a cache full of future times would lock out every client.
-        let (ahead, half) = (Stamp::first_at(now + AHEAD_MIN), capacity / 2);
+        let ahead = Stamp::first_at(now + AHEAD_MIN);
+        let half = capacity / 2;
         if stamp >= ahead && (logins::count_from(&view.state, ahead) >= half || replays.has_from(ahead, half)) {
             return Ok(Err(Cause::TooManyAhead));
         }

@@ -75,7 +75,8 @@ impl LongList {
 
     /// Shows the next names. Says whether there are more: a last piece without bytes would wake nobody who waits for it.
     fn read(&mut self, piece_bytes: usize, mut show: impl FnMut(&[u8])) -> bool {
-        let (from, to) = (Bound::Excluded(&self.at[..]), Bound::Excluded(&self.end[..]));
+        let from = Bound::Excluded(&self.at[..]);
+        let to = Bound::Excluded(&self.end[..]);
         let mut rows = self.view.state.range(NODES, from, to);
         let mut bytes = 0;
         while bytes < piece_bytes {
@@ -137,7 +138,8 @@ mod tests {
         transaction.finish();
         let members = Arc::new(Members { ensemble_id: 1, version: 1, changing: false, list: Vec::new() });
         let view = Arc::new(View { state, index: 1, term: 1, members });
-        let (mut list, mut out) = (LongList::new(view, "/m", CHILDREN, Bytes::new()), BytesMut::new());
+        let mut list = LongList::new(view, "/m", CHILDREN, Bytes::new());
+        let mut out = BytesMut::new();
         assert!(!list.write(&mut out, PIECE_BYTES), "nothing is left");
         assert_eq!(out.len(), (size_of::<u32>() + 249) * CHILDREN);
     }

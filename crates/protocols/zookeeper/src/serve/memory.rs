@@ -133,7 +133,8 @@ impl Requests {
         if self.charged > 0 {
             return None;
         }
-        let (share, all) = (self.share.clone(), self.all_requests.clone());
+        let share = self.share.clone();
+        let all = self.all_requests.clone();
         Some(Box::pin(async move {
             let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(all.large_read_bytes);
             let large_read =
@@ -229,8 +230,8 @@ mod tests {
     fn a_strict_budget_charges_requests_and_output_of_medium_size() {
         for is_strict in [false, true] {
             let share = Memory::for_protocols(24 << 20, 1, is_strict).share(ProtocolId(1));
-            let (mut requests, mut output) =
-                (Requests::new(share.clone(), AllRequests::new(&share)), Output::default());
+            let mut requests = Requests::new(share.clone(), AllRequests::new(&share));
+            let mut output = Output::default();
             assert!(requests.admit(FrameHead { length: 30_000, opcode: Some(OpCode::SetData) }, 0, false).is_none());
             output.cover(&share, 30_000);
             assert_eq!([requests.charged > 0, output.charged_bytes > 0], [is_strict; 2]);

@@ -128,7 +128,8 @@ async fn serve_ports(
     is_secure: bool,
     shutdown: &watch::Receiver<bool>,
 ) {
-    let (handshake_timeout, limiter) = (shared.options.receive_timeout, Arc::clone(&shared.limiter));
+    let handshake_timeout = shared.options.receive_timeout;
+    let limiter = Arc::clone(&shared.limiter);
     let options = AcceptOptions { tls, handshake_timeout, first_byte_timeout: Some(handshake_timeout), limiter };
     let serve = |connection| connection::serve(Arc::clone(shared), connection, is_secure, shutdown.clone());
     serve_connections(Incoming::new(listeners, options), shutdown.clone(), serve).await;

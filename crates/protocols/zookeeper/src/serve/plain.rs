@@ -55,10 +55,12 @@ impl Client {
         let mut reads = Vec::with_capacity(BATCH_READS);
         reads.push(first);
         reads.extend(whole);
-        let (view, identities) = (self.shared.handle.view(), self.identities.clone());
+        let view = self.shared.handle.view();
+        let identities = self.identities.clone();
         let read_context = ReadContext { state: &view.state, identities: &identities };
         let nodes: Vec<_> = reads.iter().map(|read| Tree(&view.state).node(&read.path)).collect();
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for (read, node) in reads.into_iter().zip(nodes) {
             if !self.has_room_to_read()
                 || !self.answer_plainly(&read, zxid(view.revision()), read_context.contents(&read.path, node))
@@ -93,7 +95,8 @@ impl Client {
         if keeper::is_asked_by_its_clients(&read.path) {
             self.dialect = Dialect::Keeper;
         }
-        let (xid, before) = (read.header.xid, self.out.len());
+        let xid = read.header.xid;
+        let before = self.out.len();
         match found {
             Ok(Contents { data, stat }) if read.wants_data => {
                 let data = data.as_deref();

@@ -124,7 +124,8 @@ impl Client {
         };
         // One node's data was small enough to be written, so it is to be read.
         let is_list = !matches!(query.opcode, OpCode::GetData | OpCode::Exists | OpCode::GetAcl | OpCode::WhoAmI);
-        let (bytes, share) = (built.reply.len(), self.stream.handle.share());
+        let bytes = built.reply.len();
+        let share = self.stream.handle.share();
         if is_list && bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
         }
@@ -150,7 +151,9 @@ impl Client {
         query: &Query,
         query_context: QueryContext,
     ) -> (BuiltResponse, Option<ResponseMemory>) {
-        let (view, query, opcode) = (view.clone(), query.clone(), query.opcode);
+        let view = view.clone();
+        let query = query.clone();
+        let opcode = query.opcode;
         let cost = LARGE_COST + LARGE_COST_PER_NODE * view.len(NODES) as u64;
         let work = turn.run(move || within(cost, || query.answer(&view.state, query_context)));
         match self.keep_alive_during(work).await {
@@ -175,7 +178,8 @@ impl Client {
     /// A read that leaves a watch. How that is done without missing or doubling an event is told in
     /// [`crate::watch`].
     async fn read_and_watch(&mut self, xid: i32, query: &Query, request: &ReadRequest<'_>) -> Result<(), ReadWait> {
-        let (path, watch_type) = (request.path.as_ref(), mark_of(request.wanted));
+        let path = request.path.as_ref();
+        let watch_type = mark_of(request.wanted);
         if !self.has_room_for([(path, watch_type)]) {
             self.answer_now(xid, Code::SystemError, &[]).await;
             return Ok(());

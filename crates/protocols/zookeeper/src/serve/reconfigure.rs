@@ -120,7 +120,9 @@ struct Plan {
 impl Reconfiguration {
     fn read(reader: &mut Reader<'_>) -> Result<Reconfiguration, Malformed> {
         let mut text = || Ok(reader.buffer()?.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
-        let (joining, leaving, all) = (text()?, text()?, text()?);
+        let joining = text()?;
+        let leaving = text()?;
+        let all = text()?;
         Ok(Reconfiguration { joining, leaving, all, version: reader.long()? })
     }
 

@@ -33,7 +33,8 @@ pub(super) async fn run(handle: &Handle, interval: Duration) {
 
 async fn round(handle: &Handle) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis());
-    let (mut after, mut left) = (Some(Vec::new()), DELETIONS_PER_ROUND);
+    let mut after = Some(Vec::new());
+    let mut left = DELETIONS_PER_ROUND;
     while let Some(from) = after.filter(|_| left > 0) {
         let view = handle.view();
         let (due, next) = find(&view.state, u64::try_from(now).unwrap_or(u64::MAX), &from);
@@ -55,8 +56,10 @@ async fn round(handle: &Handle) {
 
 /// One step of the search behind the path `after`: nodes that may go, in order of their paths, and where the next step goes on.
 fn find(state: &State, now: u64, after: &[u8]) -> (Vec<String>, Option<Vec<u8>>) {
-    let (tree, began) = (Tree(state), Work::so_far());
-    let (mut due, mut bytes) = (Vec::new(), 0);
+    let tree = Tree(state);
+    let began = Work::so_far();
+    let mut due = Vec::new();
+    let mut bytes = 0;
     let mut rows = state.range(EXPIRING, Bound::Excluded(after), Bound::Unbounded);
     while let Some((key, _)) = rows.next() {
         let path = String::from_utf8_lossy(key);
@@ -131,7 +134,8 @@ mod tests {
             transaction.put(EXPIRING, path.as_bytes(), &[], LeaseId::NONE);
         }
         transaction.finish();
-        let (mut found, mut after) = (Vec::new(), Some(Vec::new()));
+        let mut found = Vec::new();
+        let mut after = Some(Vec::new());
         while let Some(from) = after {
             let ((due, next), work) = Work::of(|| find(&state, 1000, &from));
             assert!(work.cost() < COST_PER_STEP + 10, "{work:?}");

@@ -177,11 +177,9 @@ fn connections(shared: &Shared, is_brief: bool) -> String {
         let session = client_info.session.load(Ordering::Relaxed);
         // 1: the connection is read from; 0: it is one that asks for a report.
         let reads = u8::from(session != 0);
-        let (queued, received, sent) = (
-            client_info.queued.load(Ordering::Relaxed),
-            client_info.stats.received.load(Ordering::Relaxed),
-            client_info.stats.sent.load(Ordering::Relaxed),
-        );
+        let queued = client_info.queued.load(Ordering::Relaxed);
+        let received = client_info.stats.received.load(Ordering::Relaxed);
+        let sent = client_info.stats.sent.load(Ordering::Relaxed);
         text += &format!(" /{}[{reads}](queued={queued},recved={received},sent={sent}", client_info.peer);
         if !is_brief && session != 0 {
             text += &details(&client_info, session);
@@ -322,9 +320,11 @@ pub(super) struct SessionDump {
 pub(super) fn session_dump(shared: &Shared) -> Result<SessionDump, String> {
     /// What a path takes in a report beside its bytes.
     const PATH_BYTES: usize = 32;
-    let (limit, mut bytes) = (shared.options.keeper_answer_bytes, 0);
+    let limit = shared.options.keeper_answer_bytes;
+    let mut bytes = 0;
     let view = shared.handle.view();
-    let (mut timeouts, mut ephemerals) = (BTreeMap::new(), BTreeMap::new());
+    let mut timeouts = BTreeMap::new();
+    let mut ephemerals = BTreeMap::new();
     for (id, lease) in view.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0 && lease.ttl_milliseconds > 0) {
         timeouts.insert(id.0, lease.ttl_milliseconds);
         let mut rows = view.lease_rows(id);
@@ -419,6 +419,7 @@ pub(super) fn ensemble_settings(shared: &Shared) -> Vec<(&'static str, u64)> {
 
 fn environment() -> String {
     let host = std::env::var("HOSTNAME").unwrap_or_else(|_| "localhost".to_owned());
-    let (system, machine) = (std::env::consts::OS, std::env::consts::ARCH);
+    let system = std::env::consts::OS;
+    let machine = std::env::consts::ARCH;
     format!("Environment:\nzookeeper.version={VERSION}\nhost.name={host}\nos.name={system}\nos.arch={machine}\n")
 }

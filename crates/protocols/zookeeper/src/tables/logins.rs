@@ -40,7 +40,8 @@ pub(crate) fn is_new(state: &State, stamp: Stamp) -> bool {
 pub(crate) fn record(transaction: &mut Transaction<'_>, stamp: Stamp, expired: Stamp, capacity: usize) {
     transaction.put(SESSIONS, &key(stamp), &[], LeaseId::NONE);
     let excess = transaction.state().count(SESSIONS, Included(SEEN), Unbounded).saturating_sub(capacity);
-    let (mut old, expired) = (Vec::new(), key(expired));
+    let mut old = Vec::new();
+    let expired = key(expired);
     let mut seen = transaction.state().range(SESSIONS, Included(SEEN), Unbounded);
     while old.len() < DELETED_MAX
         && let Some((key, _)) = seen.next().filter(|(key, _)| old.len() < excess || **key < *expired)
@@ -73,7 +74,9 @@ mod tests {
     #[test]
     fn the_rows_admit_the_same_logins_as_the_cache_of_a_member() {
         for seed in 0..20 {
-            let (mut random, mut state, mut model) = (Random::new(seed), State::new(&SPECS), Replays::default());
+            let mut random = Random::new(seed);
+            let mut state = State::new(&SPECS);
+            let mut model = Replays::default();
             let capacity = random.pick(&[1, 5, 1000]);
             for now in 100..400 {
                 let [stamp, expired] = [now + random.below(20), now - random.below(20)]

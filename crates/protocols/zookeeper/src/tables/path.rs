@@ -102,7 +102,8 @@ pub(crate) fn deep_prefix(path: &str) -> Vec<u8> {
 pub(crate) fn from_node_key(key: &[u8]) -> String {
     match key.iter().position(|&byte| byte == SEPARATOR) {
         Some(at) => {
-            let (parent, name) = (&key[..at], &key[at + 1..]);
+            let parent = &key[..at];
+            let name = &key[at + 1..];
             format!("{}/{}", String::from_utf8_lossy(parent), String::from_utf8_lossy(name))
         }
         None => String::from_utf8_lossy(key).into_owned(),

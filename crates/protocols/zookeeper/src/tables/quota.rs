@@ -148,7 +148,8 @@ impl<'a> Tree<'a> {
     /// Whether a subtree is above a soft limit, or has no room below a hard one.
     pub(crate) fn has_reached_quota(self, subject: &str) -> bool {
         let (Some(used), Some(text)) = (self.usage(subject), self.limits_text(subject)) else { return false };
-        let (soft, hard) = (Limits::named(text, "count", "bytes"), Limits::parse(text));
+        let soft = Limits::named(text, "count", "bytes");
+        let hard = Limits::parse(text);
         let is_above = |limit: Option<i64>, used: i64| limit.is_some_and(|limit| used > limit);
         is_above(soft.count, used.count)
             || is_above(soft.bytes, used.bytes)

@@ -299,7 +299,8 @@ impl<'a> ReadContext<'a> {
         // Keys that begin with the prefix lie below the prefix with its last byte counted up; it never is 0xff.
         let mut end = prefix.to_vec();
         *end.last_mut().expect("a prefix of nodes ends with a separator") += 1;
-        let (from, to) = (std::ops::Bound::Included(prefix), std::ops::Bound::Excluded(&end[..]));
+        let from = std::ops::Bound::Included(prefix);
+        let to = std::ops::Bound::Excluded(&end[..]);
         self.state.count(NODES, from, to)
     }
 }

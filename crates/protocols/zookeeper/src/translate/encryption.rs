@@ -82,8 +82,8 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
         }
         return;
     }
-    let (key, authorities) =
-        (pem(settings, "ssl.quorum.keyStore", document), pem(settings, "ssl.quorum.trustStore", document));
+    let key = pem(settings, "ssl.quorum.keyStore", document);
+    let authorities = pem(settings, "ssl.quorum.trustStore", document);
     let (Some(key), Some(authorities)) = (key, authorities) else {
         return document.problems.push(
             "sslQuorum=true: TLS between members needs a key store and a trust store. Add ssl.quorum.keyStore.location and \

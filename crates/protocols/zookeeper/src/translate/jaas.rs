@@ -89,7 +89,8 @@ enum Token {
 /// The modules of a section: `Name { class flag option=value; };`. `None` for invalid syntax.
 fn section(text: &str, wanted: &str) -> Option<Vec<Module>> {
     use Token::{Sign, Text};
-    let (tokens, mut modules) = (tokens(text)?, Vec::new());
+    let tokens = tokens(text)?;
+    let mut modules = Vec::new();
     let mut rest = &tokens[..];
     while let [Text(name), Sign('{'), inner @ ..] = rest {
         rest = inner;
@@ -109,7 +110,8 @@ fn section(text: &str, wanted: &str) -> Option<Vec<Module>> {
 }
 
 fn tokens(text: &str) -> Option<Vec<Token>> {
-    let (mut tokens, mut letters) = (Vec::new(), text.chars().peekable());
+    let mut tokens = Vec::new();
+    let mut letters = text.chars().peekable();
     let is_in_word = |letter: &char| !letter.is_whitespace() && !"{};=\"'/".contains(*letter);
     while let Some(letter) = letters.next() {
         match letter {

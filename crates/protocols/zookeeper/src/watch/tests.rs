@@ -254,7 +254,8 @@ fn in_one(state: &mut State, change: impl FnOnce(&mut state::Transaction<'_>)) -
 
 #[test]
 fn only_those_who_may_read_a_node_hear_of_it() {
-    let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
+    let mut state = State::new(&SPECS);
+    let owner = Identity::new("digest", "owner:hash");
     let open = path::node_key("/open").unwrap();
     let created = in_one(&mut state, |transaction| {
         put_secret(transaction, &owner);
@@ -272,7 +273,8 @@ fn only_those_who_may_read_a_node_hear_of_it() {
 
 #[test]
 fn of_a_node_that_comes_and_goes_in_one_transaction_only_those_hear_who_might_have_read_it() {
-    let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
+    let mut state = State::new(&SPECS);
+    let owner = Identity::new("digest", "owner:hash");
     let revision = in_one(&mut state, |transaction| {
         put_secret(transaction, &owner);
         delete_secret(transaction);
@@ -284,7 +286,8 @@ fn of_a_node_that_comes_and_goes_in_one_transaction_only_those_hear_who_might_ha
 
 #[test]
 fn of_a_node_that_goes_and_comes_again_each_event_is_told_by_the_list_of_its_own_moment() {
-    let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
+    let mut state = State::new(&SPECS);
+    let owner = Identity::new("digest", "owner:hash");
     in_one(&mut state, |transaction| {
         put_secret(transaction, &owner);
         transaction.delete(ACCESS, b"/secret");
@@ -299,7 +302,8 @@ fn of_a_node_that_goes_and_comes_again_each_event_is_told_by_the_list_of_its_own
 
 #[test]
 fn a_node_does_not_count_as_open_because_a_load_has_withdrawn_its_list() {
-    let (mut state, owner) = (State::new(&SPECS), Identity::new("digest", "owner:hash"));
+    let mut state = State::new(&SPECS);
+    let owner = Identity::new("digest", "owner:hash");
     let revision = in_one(&mut state, |transaction| put_secret(transaction, &owner));
     in_one(&mut state, |transaction| transaction.compact(revision).unwrap());
     in_one(&mut state, |transaction| assert!(transaction.withdraw(ACCESS, b"/secret")));

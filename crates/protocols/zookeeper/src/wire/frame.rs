@@ -121,7 +121,9 @@ impl Frames {
     /// Takes the pings out that wait among the frames. The next frame stays if the connection `has_begun` to take it.
     pub(crate) fn take_pings(&mut self, has_begun: bool) -> Vec<Bytes> {
         const PING: FrameHead = FrameHead { length: RequestHeader::BYTES, opcode: Some(OpCode::Ping) };
-        let (mut pings, mut at, mut kept) = (Vec::new(), 0, 0);
+        let mut pings = Vec::new();
+        let mut at = 0;
+        let mut kept = 0;
         while let Ok(Some(length)) = self.length_at(at)
             && let end = at + LENGTH_BYTES + length
             && end <= self.buffer.len()

@@ -45,7 +45,8 @@ impl User {
 
     /// All rows of a list of nodes, read in pages of two.
     fn rows(&self, query: Query) -> Result<Vec<Row>, BrowseErrorKind> {
-        let (mut query, mut rows) = (Query { limit: 2, ..query }, Vec::new());
+        let mut query = Query { limit: 2, ..query };
+        let mut rows = Vec::new();
         loop {
             let listing = self.browser.list(&self.caller, "znodes", &query).map_err(|error| error.kind)?;
             rows.extend(listing.rows);

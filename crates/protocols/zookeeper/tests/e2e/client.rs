@@ -79,7 +79,8 @@ impl Member {
         let secure = options.tls.is_some().then_some(Listener { name: SECURE_PORT, socket: secure });
         let stopped = running.shutdown.subscribe();
         let service = ZooKeeperService::new(running.handle(), options, address);
-        let (reports, view) = (service.reports(), service.view());
+        let reports = service.reports();
+        let view = service.view();
         running.spawn(Box::pin(service.serve([listener.into()].into_iter().chain(secure).collect(), stopped)));
         Member { address, secure_address, reports, view, running }
     }

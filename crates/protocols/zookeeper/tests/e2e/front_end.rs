@@ -40,7 +40,8 @@ async fn open_among(
 async fn clients_come_to_any_of_the_ports_and_tools_to_the_pages() {
     let member = Member::start(ZooKeeperOptions::default()).await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut ports, mut addresses) = (Vec::new(), Vec::new());
+    let mut ports = Vec::new();
+    let mut addresses = Vec::new();
     for _ in 0..2 {
         ports.push(bind(&Listen::at("127.0.0.1:0")).await.unwrap());
         addresses.push(ports.last().unwrap().local_addr().unwrap());

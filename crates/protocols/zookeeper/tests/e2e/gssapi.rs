@@ -27,7 +27,8 @@ fn login(principal: &'static str) -> Login {
 
 /// Returns the first token, as a listener on the network would record it.
 async fn log_in(client: &mut Client, login: &Login) -> Vec<u8> {
-    let (first, mut answers) = (login.token(), Vec::new());
+    let first = login.token();
+    let mut answers = Vec::new();
     for token in [first.clone()].into_iter().chain(login.is_mutual.then(Vec::new)) {
         let answer = client.call(SASL, &buffer(&token)).await;
         assert_eq!(answer.code, 0);

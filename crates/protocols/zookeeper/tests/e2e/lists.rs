@@ -126,7 +126,8 @@ async fn alerts_find_how_long_elections_syncs_and_requests_take() {
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", 0)).await;
     client.call(GET_DATA, &with_watch("/n", false)).await;
-    let (metrics, monitor) = (member.metrics(), member.reports.answer("mntr").unwrap());
+    let metrics = member.metrics();
+    let monitor = member.reports.answer("mntr").unwrap();
     for (name, least) in
         [("election_time", 1), ("fsynctime", 2), ("snapshottime", 0), ("readlatency", 1), ("updatelatency", 1)]
     {

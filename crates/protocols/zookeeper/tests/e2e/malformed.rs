@@ -91,7 +91,8 @@ async fn a_half_open_connection_is_closed_after_a_while() {
 #[tokio::test]
 async fn too_many_connections_from_one_address_are_refused() {
     let member = Member::start(listening(|listener| listener.connections_per_address = 2)).await;
-    let (first, _second) = (member.client().await, member.client_for(4000).await);
+    let first = member.client().await;
+    let _second = member.client_for(4000).await;
     let mut third = member.raw().await;
     assert_eq!(third.rest().await, b"");
     drop(first);

@@ -31,7 +31,8 @@ fn waits(member: &Member) -> u64 {
 /// Takes the whole budget, as other connections could.
 fn use_up(member: &Member) -> [Charge; 2] {
     let handle = member.running.handle();
-    let (budget, share) = (handle.limits().client_memory_bytes, || handle.memory().share(PROTOCOL));
+    let budget = handle.limits().client_memory_bytes;
+    let share = || handle.memory().share(PROTOCOL);
     let common = share().charge(budget / 2);
     [common, share().try_reserve(budget / 16).unwrap()]
 }
@@ -104,12 +105,14 @@ async fn a_client_that_never_reads_holds_one_answer() {
 #[tokio::test]
 async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
     let member = Member::start(ZooKeeperOptions::default()).await;
-    let (mut other, mut reader) = (member.client().await, member.client().await);
+    let mut other = member.client().await;
+    let mut reader = member.client().await;
     put(&mut other, "/n", 200_000).await;
     let all = use_up(&member);
     // One request is larger than what is read ahead. The other one is smaller, but its reply is not.
     // The short session comes last, so that it waits for no disk before its request.
-    let (mut pinging, mut unread) = (member.client().await, member.client_for(4000).await);
+    let mut pinging = member.client().await;
+    let mut unread = member.client_for(4000).await;
     let write = unread
         .ask(CREATE, &[buffer(b"/w"), buffer(&vec![7; 100_000]), create("", EPHEMERAL)[12..].to_vec()].concat())
         .await;
@@ -157,7 +160,8 @@ async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
     let half_sent = request(SET_DATA, &set_data("/n", &vec![7; 1_000_000]))[..1000].to_vec();
     for first in [half_sent, request(GET_DATA, &with_watch("/n", false)).repeat(200)] {
         let mut socket = member.client_at_once(400).await.raw.socket;
-        let (mut sent, mut pings) = (socket.write_all(&first).await, 0);
+        let mut sent = socket.write_all(&first).await;
+        let mut pings = 0;
         while sent.is_ok() {
             tokio::time::sleep(Duration::from_millis(50)).await;
             pings += 1;
@@ -235,7 +239,8 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
     const LISTS: usize = 40;
     let limits = Limits { memory_bytes: Some(MIB as u64), ..Limits::default() };
     let member = Member::limited(ZooKeeperOptions::default(), limits).await;
-    let (mut writer, mut slow) = (member.client().await, member.client().await);
+    let mut writer = member.client().await;
+    let mut slow = member.client().await;
     put(&mut writer, "/p", 0).await;
     for half in 0..2 {
         writer.call(MULTI, &create_all((0..2500).map(|number| format!("/p/{half}{number:0200}")))).await;
@@ -255,7 +260,8 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
 async fn the_memory_limits_new_sessions_and_no_resumed_one() {
     let options = ZooKeeperOptions { tick: Duration::from_secs(100), ..ZooKeeperOptions::default() };
     let member = Member::limited(options, Limits { memory_bytes: Some(64 * 1024), ..Limits::default() }).await;
-    let (first, _) = (member.client().await, member.client().await);
+    let first = member.client().await;
+    drop(member.client().await);
     let mut third = member.raw().await;
     third.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
     assert_eq!(third.rest().await, b"");

@@ -147,7 +147,8 @@ async fn a_value_larger_than_the_mailbox_is_told_to_who_watches_its_node() {
     const ADD_WATCH: i32 = 106;
     let limits = Limits { client_memory_bytes: 4 << 20, ..Limits::default() };
     let member = Member::limited(ZooKeeperOptions::default(), limits).await;
-    let (mut writer, mut watcher) = (member.client().await, member.client().await);
+    let mut writer = member.client().await;
+    let mut watcher = member.client().await;
     writer.call(CREATE, &create("/n", PERSISTENT)).await;
     assert_eq!(watcher.call(ADD_WATCH, &[buffer(b"/n"), vec![0; 4]].concat()).await.code, 0);
     let written = writer.call(SET_DATA, &set_data("/n", &vec![7; 600_000])).await;
@@ -228,7 +229,8 @@ async fn requests_that_were_taken_are_answered_before_the_member_stops() {
 #[tokio::test]
 async fn a_burst_of_reads_gets_the_same_answers_with_and_without_watches() {
     let member = Member::start(ZooKeeperOptions::default()).await;
-    let (mut plain, mut watching) = (member.client().await, member.client().await);
+    let mut plain = member.client().await;
+    let mut watching = member.client().await;
     plain.call(CREATE, &create_for("/closed", PERSISTENT, "sasl", "other")).await;
     for (path, bytes) in [("/small", 10), ("/medium", 40_000), ("/large", 100_000)] {
         plain.call(CREATE, &create(path, PERSISTENT)).await;
@@ -247,7 +249,8 @@ async fn a_burst_of_reads_gets_the_same_answers_with_and_without_watches() {
     plain.raw.send(&burst).await;
     watching.raw.send(&burst).await;
     for xid in 1..=count {
-        let (one, other) = (plain.next().await.unwrap(), watching.next().await.unwrap());
+        let one = plain.next().await.unwrap();
+        let other = watching.next().await.unwrap();
         assert_eq!((one.xid, other.xid, one.code), (xid, xid, other.code));
         assert!(one.body == other.body, "answer {xid} differs");
     }

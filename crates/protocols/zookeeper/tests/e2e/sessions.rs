@@ -35,7 +35,8 @@ async fn without_a_leader_the_session_timeout_decides_when_a_connection_closes()
     const LONG: Duration = Duration::from_secs(600);
     let options = ZooKeeperOptions { leaderless_timeout: LONG, session_timeout_max: Some(LONG), ..Default::default() };
     let (member, other) = Member::with_peer(options).await;
-    let (mut long, mut short) = (member.client_for(600_000).await, member.client_for(4000).await);
+    let mut long = member.client_for(600_000).await;
+    let mut short = member.client_for(4000).await;
     other.stop().await;
     assert_eq!(short.next().await, None);
     assert_eq!(long.call(EXISTS, &with_watch("/", false)).await.code, 0);

@@ -8,7 +8,8 @@ const SET_WATCHES: i32 = 101;
 
 /// A record that asks for one watch which waits for a node to be created, and was not told of anything yet.
 fn waiting_for(path: &str) -> Vec<u8> {
-    let (none, one) = (0_i32.to_be_bytes(), 1_i32.to_be_bytes());
+    let none = 0_i32.to_be_bytes();
+    let one = 1_i32.to_be_bytes();
     [&0_i64.to_be_bytes()[..], &none, &one, &buffer(path.as_bytes()), &none].concat()
 }
 

@@ -11,7 +11,8 @@ use crate::client::{
 
 /// All resources of a kind as JSON, read in pages of two.
 fn resources(member: &Member, kind: &str) -> Vec<Value> {
-    let (mut items, mut next) = (Vec::new(), Some(Vec::new()));
+    let mut items = Vec::new();
+    let mut next = Some(Vec::new());
     while let Some(start) = next {
         let mut page = Page::new(start, 2);
         member.view.resources(kind, &mut page);
@@ -28,7 +29,8 @@ fn names(items: &[Value]) -> Vec<&str> {
 #[tokio::test]
 async fn the_view_lists_nodes_sessions_watches_and_clients_in_pages() {
     let member = Member::start(ZooKeeperOptions::default()).await;
-    let (mut first, mut second) = (member.client().await, member.client().await);
+    let mut first = member.client().await;
+    let mut second = member.client().await;
     assert_eq!(first.call(AUTH, &auth("digest", b"ada:secret")).await.code, 0);
     assert_eq!(first.call(CREATE, &create("/app", PERSISTENT)).await.code, 0);
     assert_eq!(first.call(CREATE, &create("/app/lock", EPHEMERAL)).await.code, 0);

@@ -75,7 +75,8 @@ async fn the_data_folder_is_reported_as_it_is_on_the_disk() {
             text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_else(|| panic!("no {name} in {text}"));
         value.trim().parse::<u64>().unwrap()
     };
-    let (dirs, conf) = (say(&member, "dirs").await, say(&member, "conf").await);
+    let dirs = say(&member, "dirs").await;
+    let conf = say(&member, "conf").await;
     assert!(size(&dirs, "logdir_size:") > 0 && size(&conf, "dataLogSize=") > 0, "{dirs}{conf}");
     assert_eq!(size(&dirs, "datadir_size:"), size(&conf, "dataDirSize="));
     for name in ["initLimit=", "syncLimit=", "electionAlg=", "peerType="] {
@@ -105,7 +106,8 @@ async fn what_dashboards_look_for_is_measured() {
     let client = member.client().await;
     let resumed = member.resume(client.session, client.password).await;
     assert_eq!(resumed.session, client.session);
-    let (mntr, metrics) = (say(&member, "mntr").await, member.metrics());
+    let mntr = say(&member, "mntr").await;
+    let metrics = member.metrics();
     let names = [
         "quota_exceeded_error_per_namespace",
         "bytes_received_count",

@@ -145,7 +145,8 @@ fn preview(
     let value = cli::with_drain(spec.value.as_deref().unwrap_or_default(), &survey, worker, drains)?;
     let what_if = WhatIf { spec: Some(Spec::parse(&value).map_err(anyhow::Error::msg)?), ..WhatIf::default() };
     let plan = group.dry_run(&what_if, now_unix_milliseconds).map_err(anyhow::Error::msg)?;
-    let (moves, hand_overs) = (plan.moves.len(), plan.hand_overs);
+    let moves = plan.moves.len();
+    let hand_overs = plan.hand_overs;
     let mut notices = vec![Notice::plain(Sentence::new(
         format!("Replicas that will be copied: {moves}. Hand-overs of a primary: {hand_overs}."),
         format!("将复制的副本：{moves} 个。主副本切换：{hand_overs} 次。"),

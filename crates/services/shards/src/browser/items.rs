@@ -49,7 +49,8 @@ pub(super) fn list_shards(state: &State, query: &Query, may_read: impl Fn(&str) 
     let mut scan = Scan::new(query);
     let start = scan.start();
     for group in groups_from(state, &start, may_read) {
-        let (prefix, folder) = (Key::Shard("").path(&group), [group.as_bytes(), &[SEPARATOR]].concat());
+        let prefix = Key::Shard("").path(&group);
+        let folder = [group.as_bytes(), &[SEPARATOR]].concat();
         let first = [prefix.as_bytes(), start.strip_prefix(&folder[..]).unwrap_or_default()].concat();
         let ended = local::range(state, prefix.as_bytes(), &first, |key, stored| {
             let describe = |row| shard_row(row, &decode(stored.value()).unwrap_or_default());

@@ -28,7 +28,8 @@ fn state() -> State {
 
 /// All names of a list, read in pages of one.
 fn names(list: impl Fn(&Query) -> Listing, query: Query) -> Vec<String> {
-    let (mut names, mut query) = (Vec::new(), Query { limit: 1, ..query });
+    let mut names = Vec::new();
+    let mut query = Query { limit: 1, ..query };
     loop {
         let page = list(&query);
         names.extend(page.rows.into_iter().map(|row| String::from_utf8(row.name).unwrap()));
@@ -40,7 +41,8 @@ fn names(list: impl Fn(&Query) -> Listing, query: Query) -> Vec<String> {
 
 #[test]
 fn lists_have_the_groups_that_the_caller_may_read_and_their_shards() {
-    let (state, may_read) = (state(), |group: &str| group != "secret");
+    let state = state();
+    let may_read = |group: &str| group != "secret";
     let groups = |query| names(|query| items::list_groups(&state, query, may_read), query);
     let shards = |query| names(|query| items::list_shards(&state, query, may_read), query);
     let folder = |folder: &str| Query { folder: folder.into(), ..Query::default() };

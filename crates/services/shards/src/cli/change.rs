@@ -119,7 +119,9 @@ pub(super) async fn follow(
     patience: Patience,
 ) -> anyhow::Result<Status> {
     let written = format!("The spec is written at revision {spec_revision}");
-    let (start, mut last_sign, mut last_line) = (Instant::now(), Instant::now(), String::new());
+    let start = Instant::now();
+    let mut last_sign = Instant::now();
+    let mut last_line = String::new();
     loop {
         let mut pause = POLL;
         let line = match look(remote, group, goal).await {
@@ -161,7 +163,8 @@ pub(super) async fn follow(
 
 /// The error for a goal that is stuck, with the deciders' answer for its first shard.
 async fn obstacle(remote: &Remote<'_>, name: &str, goal: &Goal, revision: u64) -> anyhow::Result<anyhow::Error> {
-    let (group, now) = (remote.load(name, revision).await?, unix_milliseconds());
+    let group = remote.load(name, revision).await?;
+    let now = unix_milliseconds();
     let is_stuck = |shard: &ShardView| match goal {
         Goal::Green => shard.health != Health::Green,
         Goal::Empty(worker) => shard.value.replicas.contains(worker),

@@ -136,7 +136,8 @@ pub(crate) fn with_drain(stored: &[u8], survey: &Survey<'_>, worker: &str, drain
 
 /// Pins a shard to its present workers, with `to` in the place of `from`.
 pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str, to: &str) -> anyhow::Result<Change> {
-    let (shard, group) = (find_shard(survey, name)?, survey.group.name());
+    let shard = find_shard(survey, name)?;
+    let group = survey.group.name();
     check_replica(&shard, from)?;
     ensure!(from != to, "{name} is on {to} already");
     check_running(survey, to)?;
@@ -165,8 +166,11 @@ pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str
 
 /// A pin holds only if the deciders agree. So this plans on a copy of the group that has accepted the pin.
 fn check_deciders(draft: &Draft, survey: &Survey<'_>, shard: &str, to: &str) -> anyhow::Result<()> {
-    let (mut group, now) = (survey.group.clone(), survey.now_unix_milliseconds);
-    let (key, value, revision) = (Key::Accepted.path(group.name()), draft.bytes(), group.revision() + 1);
+    let mut group = survey.group.clone();
+    let now = survey.now_unix_milliseconds;
+    let key = Key::Accepted.path(group.name());
+    let value = draft.bytes();
+    let revision = group.revision() + 1;
     group.put(KeyValue {
         key: key.as_bytes(),
         value: &value,
@@ -240,7 +244,9 @@ pub(super) fn dropped_copies(accepted: &Spec, spec: &Spec, has_consent: bool) ->
     let kept =
         accepted.shards.iter().map(|(set, &count)| u64::from(spec.shards.get(set).map_or(0, |&new| new.min(count))));
     let copies = kept.sum::<u64>() * u64::from(accepted.replicas.saturating_sub(spec.replicas));
-    let (old, new, count) = (accepted.replicas, spec.replicas, super::text::counted(copies, "copy", "copies"));
+    let old = accepted.replicas;
+    let new = spec.replicas;
+    let count = super::text::counted(copies, "copy", "copies");
     let fact = format!("`replicas` falls from {old} to {new}, which drops {count}");
     match copies {
         0 => Ok(None),

@@ -36,7 +36,8 @@ pub(super) async fn evict(remote: &mut Remote<'_>, group: &str, worker: &str) ->
         match stored.as_ref().and_then(|stored| Some((values::decode::<Eviction>(&stored.value)?, stored.lease))) {
             Some((eviction, 0)) => {
                 // The worker may have given its key the old lease again.
-                let (key, revision) = (Key::Worker(worker).path(group), eviction.create_revision);
+                let key = Key::Worker(worker).path(group);
+                let revision = eviction.create_revision;
                 let compares = vec![Compare::CreateRevision { key: key.clone(), revision }];
                 let mut transaction = store::request(Transaction { compares, ..Transaction::default() });
                 transaction.success.push(attach(key, 0));
@@ -58,7 +59,8 @@ fn attach(key: String, lease: i64) -> RequestOp {
 }
 
 async fn begin(remote: &mut Remote<'_>, group: &str, worker: &str) -> anyhow::Result<Eviction> {
-    let (stored, key) = (remote.get(group, Key::Worker(worker), NEWEST).await?.0, Key::Worker(worker).path(group));
+    let stored = remote.get(group, Key::Worker(worker), NEWEST).await?.0;
+    let key = Key::Worker(worker).path(group);
     let stored =
         stored.with_context(|| format!("{worker} has no key in {group}: see `conclave placement status {group}`"))?;
     ensure!(stored.lease != 0, "{worker} has no lease: stop its process, and delete {key}. Nothing was written");
@@ -83,7 +85,8 @@ async fn begin(remote: &mut Remote<'_>, group: &str, worker: &str) -> anyhow::Re
 }
 
 async fn finish(remote: &mut Remote<'_>, group: &str, worker: &str, eviction: &Eviction) -> anyhow::Result<()> {
-    let (mut leases, id) = (LeaseClient::new(remote.member.channel()), eviction.lease);
+    let mut leases = LeaseClient::new(remote.member.channel());
+    let id = eviction.lease;
     match leases.lease_revoke(remote.member.request(LeaseRevokeRequest { id })).await {
         Err(status) if !status.message().ends_with("lease not found") => bail!("{}", status.message()),
         _ => {}
@@ -91,7 +94,8 @@ async fn finish(remote: &mut Remote<'_>, group: &str, worker: &str, eviction: &E
     let granted =
         leases.lease_grant(remote.member.request(LeaseGrantRequest { ttl: eviction.ttl_seconds, id: 0 })).await;
     let lease = granted.map_err(|status| anyhow!("{}", status.message()))?.into_inner().id;
-    let (key, evicted) = (Key::Worker(worker).path(group), Key::Evicted(worker).path(group));
+    let key = Key::Worker(worker).path(group);
+    let evicted = Key::Evicted(worker).path(group);
     let compares = vec![Compare::CreateRevision { key: key.clone(), revision: eviction.create_revision }];
     let mut transaction = store::request(Transaction { compares, ..Transaction::default() });
     transaction.success = vec![attach(key, lease), attach(evicted.clone(), lease)];

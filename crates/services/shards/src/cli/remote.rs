@@ -111,7 +111,8 @@ impl<'a> Remote<'a> {
     /// Whether a worker has registered after `since`, as seen at `revision`.
     pub(super) async fn has_new_worker(&self, group: &str, since: u64, revision: u64) -> anyhow::Result<bool> {
         let prefix = Key::Worker("").path(group);
-        let (range_end, min_create_revision) = (prefix_end(prefix.as_bytes()), i64::try_from(since)?.saturating_add(1));
+        let range_end = prefix_end(prefix.as_bytes());
+        let min_create_revision = i64::try_from(since)?.saturating_add(1);
         let range =
             RangeRequest { range_end, min_create_revision, keys_only: true, limit: 1, ..request(prefix, revision) };
         Ok(!self.member.range(range).await?.kvs.is_empty())
@@ -130,14 +131,16 @@ impl<'a> Remote<'a> {
 
     /// All keys of a group at one revision.
     pub(super) async fn load(&self, name: &str, revision: u64) -> anyhow::Result<Group> {
-        let (mut group, prefix) = (Group::new(name, Limits::default()), keys::prefix(name));
+        let mut group = Group::new(name, Limits::default());
+        let prefix = keys::prefix(name);
         let mut start = Some(prefix.clone().into_bytes());
         while let Some(key) = start {
             let range =
                 RangeRequest { range_end: prefix_end(prefix.as_bytes()), limit: PAGE_KEYS, ..request(key, revision) };
             let page = self.member.range(range).await?;
             for stored in &page.kvs {
-                let (create_revision, mod_revision) = (unsigned(stored.create_revision), unsigned(stored.mod_revision));
+                let create_revision = unsigned(stored.create_revision);
+                let mod_revision = unsigned(stored.mod_revision);
                 let has_lease = stored.lease != 0;
                 group.put(KeyValue {
                     key: &stored.key,
@@ -165,7 +168,8 @@ impl<'a> Remote<'a> {
 
     /// All groups that have a spec. It seeks past the keys of each.
     pub(super) async fn groups(&self) -> anyhow::Result<Vec<GroupStatus>> {
-        let (mut groups, mut start) = (Vec::new(), ROOT.as_bytes().to_vec());
+        let mut groups = Vec::new();
+        let mut start = ROOT.as_bytes().to_vec();
         loop {
             let range = RangeRequest {
                 range_end: prefix_end(ROOT.as_bytes()),

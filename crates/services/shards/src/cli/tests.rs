@@ -132,7 +132,8 @@ fn a_spec_that_drops_copies_says_so_and_needs_consent_if_they_hold_data() {
         let spec = |fields| Spec::parse(format!(r#"{{"stateful":{stateful},{fields}}}"#).as_bytes()).unwrap();
         edit::dropped_copies(&spec(r#""shards":{"s":6},"replicas":2"#), &spec(fields), has_consent)
     };
-    let (one, fact) = (r#""shards":{"s":6,"new":3}"#, "`replicas` falls from 2 to 1, which drops 6 copies");
+    let one = r#""shards":{"s":6,"new":3}"#;
+    let fact = "`replicas` falls from 2 to 1, which drops 6 copies";
     assert_eq!(dropped(true, one, false), Err(format!("{fact}: set `replicas` to 2, or add --drop-replicas")));
     assert_eq!([dropped(true, one, true), dropped(false, one, false)], [0; 2].map(|_| Ok(Some(format!("{fact}.")))));
     assert_eq!(dropped(true, r#""shards":{"s":6},"replicas":3"#, false), Ok(None));
@@ -151,7 +152,8 @@ fn a_new_spec_names_the_drains_and_pins_that_it_ends() {
 
 #[test]
 fn a_wait_ends_at_its_goal_or_when_no_step_can_start() {
-    let (busy, settled) = (Status::default(), Status { settled: true, ..Status::default() });
+    let busy = Status::default();
+    let settled = Status { settled: true, ..Status::default() };
     assert_eq!(Look::at_drain("w", 0, &busy), Look::Reached);
     assert_eq!(Look::at_drain("w", 2, &busy), Look::UnderWay("w has 2 replicas left.".to_owned()));
     assert_eq!(Look::at_drain("w", 2, &settled), Look::Stuck);

@@ -45,7 +45,8 @@ pub(super) fn headline(group: &str, status: &Status) -> String {
         (true, _) => ", and no step can start",
         (false, _) => "",
     };
-    let (shards, workers) = (counted(counts.shards, "shard", "shards"), counted(counts.workers, "worker", "workers"));
+    let shards = counted(counts.shards, "shard", "shards");
+    let workers = counted(counts.workers, "worker", "workers");
     [
         format!("{group} is {}{settled}: {shards}, {workers}.", status.health),
         list(
@@ -71,11 +72,13 @@ pub(super) fn change(head: &GroupStatus, is_unchanged: bool, notes: &[String]) -
 
 pub(super) fn status(head: &GroupStatus, survey: &Survey<'_>) -> String {
     let workers = survey.workers.values().map(|worker| {
-        let (value, load) = (&worker.value, &worker.load);
+        let value = &worker.value;
+        let load = &worker.load;
         let disk = value.disk.map(|disk| format!("{} of {}", bytes(disk.free), bytes(disk.total)));
         let [weight, replicas, primaries] =
             [value.weight, load.replicas, load.primaries].map(|count| count.to_string());
-        let (disk, state) = (disk.unwrap_or_default(), survey.worker_state(worker));
+        let disk = disk.unwrap_or_default();
+        let state = survey.worker_state(worker);
         [worker.name.clone(), value.zone.clone(), weight, replicas, primaries, size(load.bytes), disk, state]
     });
     paragraphs([
@@ -124,13 +127,15 @@ pub(super) fn plan(plan: &Plan) -> String {
         _ => format!("{before} -> {after}"),
     };
     let workers = plan.workers.iter().map(|worker| {
-        let (before, after) = (&worker.before, &worker.after);
+        let before = &worker.before;
+        let after = &worker.after;
         let replicas = change(before.replicas.to_string(), after.replicas.to_string());
         let primaries = change(before.primaries.to_string(), after.primaries.to_string());
         [worker.name.clone(), replicas, primaries, change(size(before.bytes), size(after.bytes))]
     });
     let moves = plan.moves.iter().map(|one| {
-        let (from, bytes) = (one.from.clone().unwrap_or_default(), one.bytes.map(bytes).unwrap_or_default());
+        let from = one.from.clone().unwrap_or_default();
+        let bytes = one.bytes.map(bytes).unwrap_or_default();
         [one.shard.clone(), from, one.to.clone(), bytes, one.cause.clone()]
     });
     paragraphs([

@@ -57,7 +57,8 @@ impl Budget {
         if let Some(refusal) = self.refusal(group) {
             return Err(refusal);
         }
-        let (left, limit) = (self.replicas_left(group), self.settings.replicas);
+        let left = self.replicas_left(group);
+        let limit = self.settings.replicas;
         if replicas > left {
             return Err(format!(
                 "the spec has {replicas} replicas, and {left} are left (placement.replicas = {limit}): raise the limit"

@@ -89,7 +89,8 @@ struct Term {
 
 impl Driver {
     pub(crate) fn new(member: Handle, settings: Settings, transaction_operations: usize) -> Arc<Driver> {
-        let (counters, term) = (Counters::default(), Mutex::default());
+        let counters = Counters::default();
+        let term = Mutex::default();
         Arc::new(Driver { member, counters, settings, transaction_operations, term })
     }
 

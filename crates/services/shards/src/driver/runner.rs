@@ -74,7 +74,8 @@ impl Runner {
                 followed.group.finish(outcome);
                 continue;
             }
-            let (group, now) = (&followed.group, self.term.now());
+            let group = &followed.group;
+            let now = self.term.now();
             let pause = group.next_deadline(now).map(|deadline| Duration::from_millis(deadline.saturating_sub(now)));
             if pause.is_none() {
                 self.succeed();
@@ -93,7 +94,8 @@ impl Runner {
 
     /// Reads all keys of the group from one state, a page in each turn. `None` if the group has ended.
     async fn list(&mut self) -> Result<Option<Followed>, Restart> {
-        let (driver, prefix) = (&self.term.driver, keys::prefix(&self.name));
+        let driver = &self.term.driver;
+        let prefix = keys::prefix(&self.name);
         let view = driver.member.view();
         if !store::exists(&view, &self.name) {
             return Ok(None);
@@ -106,7 +108,8 @@ impl Runner {
         let mut group = Group::new(&self.name, limits(&self.term, &self.name)).compacted_at(local::compacted(&view));
         let mut next = Some(Vec::new());
         while let Some(start) = next {
-            let (view, prefix) = (Arc::clone(&view), prefix.clone());
+            let view = Arc::clone(&view);
+            let prefix = prefix.clone();
             let page = move |term: &Term| {
                 let next = store::put_page(&mut group, &view, &prefix, &start, TURN_KEYS);
                 if next.is_none() {
@@ -133,7 +136,8 @@ impl Runner {
 
     async fn write(&mut self, transaction: Transaction, watch: &Watch) -> Outcome {
         let term = Arc::clone(&self.term);
-        let (member, counters) = (&term.driver.member, &term.driver.counters);
+        let member = &term.driver.member;
+        let counters = &term.driver.counters;
         let accepted = Key::Accepted.path(&self.name);
         // Another group may have taken the room since this one got its limits. The next turn then refuses the spec.
         if let Some((_, spec)) = transaction.puts.iter().find(|(key, _)| *key == accepted)
@@ -188,7 +192,9 @@ impl Followed {
         let Followed { group, watch } = self;
         let name = group.name().to_owned();
         group.set_limits(limits(term, &name));
-        let (accepted, mut newest, mut room) = (Key::Accepted.path(&name), None, Ok(()));
+        let accepted = Key::Accepted.path(&name);
+        let mut newest = None;
+        let mut room = Ok(());
         watch.read(TURN_KEYS, |change| {
             if let Some(row) = change.after.as_ref().filter(|_| room.is_ok() && *change.key == *accepted.as_bytes()) {
                 room = term.reserve(&name, row.value());

@@ -46,7 +46,8 @@ impl Member {
     }
 
     async fn put(&self, group: &str, key: Key<'_>, value: &str, lease: i64) {
-        let (key, value) = (key.path(group).into(), value.to_owned().into());
+        let key = key.path(group).into();
+        let value = value.to_owned().into();
         let request = wire::PutRequest { key, value, lease, ..Default::default() };
         KvClient::new(self.client.channel()).put(request).await.unwrap();
     }
@@ -121,7 +122,8 @@ async fn it_writes_while_authentication_is_on() {
     let member = Member::new(Settings::default(), node::Limits::default()).await;
     member.put("g", Key::Spec, ONE_SHARD, 0).await;
     member.register("g", "a").await;
-    let (mut auth, root) = (AuthClient::new(member.client.channel()), || "root".to_owned());
+    let mut auth = AuthClient::new(member.client.channel());
+    let root = || "root".to_owned();
     let options = Some(etcd::wire::authpb::UserAddOptions { no_password: true });
     auth.user_add(wire::AuthUserAddRequest { name: root(), options, ..Default::default() }).await.unwrap();
     auth.user_grant_role(wire::AuthUserGrantRoleRequest { user: root(), role: root() }).await.unwrap();
@@ -219,7 +221,8 @@ async fn a_watch_that_overflows_goes_on_in_the_history_without_a_new_list() {
 async fn a_watch_gives_whole_revisions_once_or_says_that_they_are_compacted() {
     let limits = node::Limits { mailbox_changes: 2, ..node::Limits::default() };
     let member = Member::new(Settings::default(), limits).await;
-    let (handle, prefix) = (member.node.handle(), Bytes::from(keys::prefix("g")));
+    let handle = member.node.handle();
+    let prefix = Bytes::from(keys::prefix("g"));
     let start = handle.view().revision();
     let mut watch = Watch::new(&handle, prefix.clone(), start);
     for (group, worker) in [("g", "a"), ("other", "x"), ("g", "b"), ("g", "c")] {
@@ -227,7 +230,8 @@ async fn a_watch_gives_whole_revisions_once_or_says_that_they_are_compacted() {
     }
     member.delete("g").await;
     watch.settled(start + 5).await;
-    let (mut turns, mut is_done) = (Vec::new(), false);
+    let mut turns = Vec::new();
+    let mut is_done = false;
     while !is_done {
         let mut turn = Vec::new();
         is_done = watch.read(1, |change| turn.push(change.revision - start)).unwrap();

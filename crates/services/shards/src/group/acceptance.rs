@@ -49,15 +49,20 @@ pub(super) struct Specs {
 
 impl Specs {
     pub(super) fn set_spec(&mut self, key: Option<KeyValue<'_>>) {
-        (self.spec, self.verdict) = (Text::new(key), Verdict::Unexamined);
+        self.spec = Text::new(key);
+        self.verdict = Verdict::Unexamined;
     }
 
     pub(super) fn set_accepted(&mut self, key: Option<KeyValue<'_>>) {
-        (self.accepted, self.is_accepted_new, self.verdict) = (Text::new(key), true, Verdict::Unexamined);
+        self.accepted = Text::new(key);
+        self.is_accepted_new = true;
+        self.verdict = Verdict::Unexamined;
     }
 
     pub(super) fn set_extension(&mut self, key: Option<KeyValue<'_>>) {
-        (self.extension, self.is_accepted_new, self.verdict) = (Text::new(key), true, Verdict::Unexamined);
+        self.extension = Text::new(key);
+        self.is_accepted_new = true;
+        self.verdict = Verdict::Unexamined;
     }
 
     /// The accepted spec with its extension.
@@ -156,7 +161,8 @@ impl Group {
                 spec.check_removals(used.map(|(&id, _)| self.shard_name(id)).filter(|name| !spec.has_shard(name)))?;
             }
         }
-        let (replicas, limit) = (spec.replica_count(), self.limits.replicas);
+        let replicas = spec.replica_count();
+        let limit = self.limits.replicas;
         if replicas > limit.max(self.counts().replicas) {
             return Err(format!(
                 "`shards` times `replicas` is {replicas}, and placement.replicas leaves {limit} for this group: \
@@ -187,7 +193,8 @@ impl Group {
             self.specs.verdict = self.examine().unwrap_or_else(Verdict::Bad);
         }
         let Verdict::Good(text, extension) = &self.specs.verdict else { return None };
-        let (mut puts, mut deletes) = (vec![(Key::Accepted.path(&self.name), text.clone())], Vec::new());
+        let mut puts = vec![(Key::Accepted.path(&self.name), text.clone())];
+        let mut deletes = Vec::new();
         let key = Key::Extension.path(&self.name);
         match extension {
             Some(extension) => puts.push((key, extension.clone())),

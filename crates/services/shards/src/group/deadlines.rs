@@ -195,7 +195,8 @@ impl Group {
         }
         let silence = self.deadlines.silent.get(worker)?;
         let &id = silence.overdue.first().or(silence.doubtful.first())?;
-        let (debt, shard) = (self.deadlines.debt(id, worker, &self.workers)?, self.shard_name(id));
+        let debt = self.deadlines.debt(id, worker, &self.workers)?;
+        let shard = self.shard_name(id);
         Some(match (debt.duty, debt.stage) {
             (Duty::Serve | Duty::Start, _) => format!("it has not reported as the primary of {shard} within `timeout`"),
             (Duty::Release, _) => format!("it has not released {shard} within `timeout`"),

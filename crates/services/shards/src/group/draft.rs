@@ -282,7 +282,8 @@ impl<'a> Draft<'a> {
         if let Some(failure) = primary.and_then(|worker| self.shard.failures.get_mut(worker)) {
             failure.down = false;
         }
-        (self.shard.primary, self.shard.handed_over) = (primary.map(str::to_owned), false);
+        self.shard.primary = primary.map(str::to_owned);
+        self.shard.handed_over = false;
         self.shard.epoch = self.facts.revision.max(self.before.epoch) + 1;
     }
 

@@ -241,7 +241,9 @@ impl Group {
             // A list does not tell when `spec` was deleted.
             self.outside_revision = revision;
         }
-        (self.revision, self.now_milliseconds, self.is_advancing) = (revision, now_milliseconds, false);
+        self.revision = revision;
+        self.now_milliseconds = now_milliseconds;
+        self.is_advancing = false;
         self.refresh();
     }
 

@@ -226,7 +226,8 @@ impl Group {
 
     /// Asks the deciders about a shard now. It makes no plan. `None`: the group has no such shard.
     pub fn explain(&self, name: &str, now_milliseconds: u64) -> Option<Explanation> {
-        let (id, stored) = (self.shard_id(name)?, self.shard(name)?.value);
+        let id = self.shard_id(name)?;
+        let stored = self.shard(name)?.value;
         let plain = |lines: Vec<String>| Explanation { summary: lines[0].clone(), lines, answers: Vec::new() };
         if self.spec().is_none() {
             return Some(plain(vec![format!("{name} does not change, because the group has no accepted spec.")]));

@@ -229,12 +229,15 @@ impl Group {
 
     /// The starts of the delays, and the values that a new leader cannot read from the workers' keys.
     fn remembered_workers(&self) -> (BTreeMap<String, u64>, BTreeMap<String, Worker>) {
-        let (mut absent, mut last_seen, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
+        let mut absent = BTreeMap::new();
+        let mut last_seen = BTreeMap::new();
+        let mut bytes = 0;
         let bad = self.workers.noted().filter(|(_, record)| record.bad_value.is_some()).take(LISTED_WORKERS);
         for (name, record) in
             bad.chain(self.workers.unregistered().filter(|(_, it)| it.absent_since_milliseconds.is_some()))
         {
-            let (since, mut value) = (record.absent_since_milliseconds, record.value.clone());
+            let since = record.absent_since_milliseconds;
+            let mut value = record.value.clone();
             if record.bad_value.is_none() {
                 value = Worker { drain: false, disk: None, data_id: String::new(), ..value };
             }

@@ -56,7 +56,8 @@ impl Record {
     fn read(&mut self, name: &str, key: KeyValue<'_>, is_first: bool, status: Option<&Status>) {
         let status = status.filter(|status| is_first && status.revision >= key.create_revision);
         if let Some(status) = status.filter(|status| status.bad_values.contains_key(name)) {
-            (self.value, self.had_good_value) = (status.last_seen.get(name).cloned().unwrap_or_default(), true);
+            self.value = status.last_seen.get(name).cloned().unwrap_or_default();
+            self.had_good_value = true;
         }
         let (value, error) = self.value.followed_by(key.value);
         // The key may have turned bad after the last status.
@@ -223,11 +224,14 @@ impl Workers {
     }
 
     pub(super) fn set_key(&mut self, name: &str, key: Option<KeyValue<'_>>, status: Option<&Status>) {
-        let (record, revision) = (self.record(name), key.map_or(0, |key| key.create_revision));
+        let record = self.record(name);
+        let revision = key.map_or(0, |key| key.create_revision);
         let old_revision = std::mem::replace(&mut record.create_revision, revision);
-        (record.problem, record.bad_value) = (None, None);
+        record.problem = None;
+        record.bad_value = None;
         if revision != old_revision {
-            (record.had_good_value, record.uncounted_bytes) = (false, [0; 2]);
+            record.had_good_value = false;
+            record.uncounted_bytes = [0; 2];
             record.is_returning = revision > 0 && !record.shards.is_empty();
         }
         if let Some(key) = key {
@@ -249,8 +253,8 @@ impl Workers {
 
     fn enqueue(&mut self, name: &str, concerns_shards: bool) {
         let record = self.record(name);
-        let (place, is_waiting) =
-            ((record.create_revision, name.to_owned()), record.is_good() && !record.is_registered);
+        let place = (record.create_revision, name.to_owned());
+        let is_waiting = record.is_good() && !record.is_registered;
         if is_waiting {
             self.waiting.insert(place);
         } else {
@@ -268,7 +272,8 @@ impl Workers {
                 self.returned.insert(name.clone(), now_milliseconds);
             }
             if let Some(record) = self.records.get_mut(name).filter(|it| it.is_registered && !it.is_good()) {
-                (record.is_registered, record.absent_since_milliseconds) = (false, Some(now_milliseconds));
+                record.is_registered = false;
+                record.absent_since_milliseconds = Some(now_milliseconds);
                 self.registered -= 1;
                 self.unregistered.insert(name.clone());
                 *concerns_shards = true;
@@ -278,7 +283,8 @@ impl Workers {
             && let Some((_, name)) = self.waiting.pop_first()
         {
             let record = self.record(&name);
-            (record.is_registered, record.absent_since_milliseconds) = (true, None);
+            record.is_registered = true;
+            record.absent_since_milliseconds = None;
             self.registered += 1;
             self.unregistered.remove(&name);
             changed.insert(name, true);

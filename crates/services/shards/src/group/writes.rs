@@ -214,7 +214,8 @@ impl Group {
 
     /// New primaries first, then the planner's steps in its order, then all other drafts.
     fn shard_writes(&mut self) -> Option<(Transaction, BTreeSet<ShardId>)> {
-        let (operations, bytes) = (self.limits.transaction_operations, self.limits.transaction_bytes);
+        let operations = self.limits.transaction_operations;
+        let bytes = self.limits.transaction_bytes;
         // A shard in a move has one more replica, its own key, and a report to compare or delete.
         let fitting = operations / (usize::from(self.spec()?.replicas) + 3);
         let mut round = Round {

@@ -44,7 +44,8 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) fn start() -> anyhow::Result<Driver> {
-        let (folder, address) = (tempfile::tempdir()?, test_kit::free_address());
+        let folder = tempfile::tempdir()?;
+        let address = test_kit::free_address();
         let mut command = Command::new(tool("bin/chromedriver"));
         command.arg(format!("--port={}", address.rsplit(':').next().unwrap_or_default())).stderr(Stdio::null());
         command.envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
@@ -55,11 +56,13 @@ impl Driver {
 
         let mut builder = ClientBuilder::new(HttpConnector::new());
         builder.capabilities(capabilities(&folder));
-        let (runtime, url) = (crate::browser::runtime()?, format!("http://{address}"));
+        let runtime = crate::browser::runtime()?;
+        let url = format!("http://{address}");
         let client = runtime.block_on(builder.connect(&url)).context("Chromium does not start")?;
         let id = runtime.block_on(client.session_id())?.context("the session has no ID")?;
         let config = Agent::config_builder().timeout_global(Some(WAIT_TIMEOUT)).http_status_as_error(false);
-        let (session, agent) = (format!("{url}/session/{id}"), config.proxy(None).build().into());
+        let session = format!("{url}/session/{id}");
+        let agent = config.proxy(None).build().into();
         Ok(Driver { client, runtime, session, agent, _process: process, _folder: folder })
     }
 

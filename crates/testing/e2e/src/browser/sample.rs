@@ -40,7 +40,8 @@ impl Sample {
     /// # Errors
     /// Fails if a request is refused.
     pub fn write(ensemble: &Ensemble, member: &Member) -> anyhow::Result<Sample> {
-        let (runtime, ports) = (super::runtime()?, [open_port()?, open_port()?]);
+        let runtime = super::runtime()?;
+        let ports = [open_port()?, open_port()?];
         runtime.block_on(write_etcd(&member.etcd))?;
         let zookeeper = runtime.block_on(write_zookeeper(&ensemble.zookeeper()))?;
         write_nacos(&member.nacos, ports)?;

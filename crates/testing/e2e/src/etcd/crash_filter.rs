@@ -89,7 +89,8 @@ fn keep_nothing(transaction: &mut Txn) -> bool {
         match operation {
             Operation::Put(put) => {
                 changed |= put.ignore_value || put.ignore_lease;
-                (put.ignore_value, put.ignore_lease) = (false, false);
+                put.ignore_value = false;
+                put.ignore_lease = false;
             }
             Operation::Txn(inner) => changed |= keep_nothing(inner),
             _ => {}
@@ -104,7 +105,8 @@ mod tests {
     use crate::etcd::case::{Lease, Put};
 
     fn put() -> Operation {
-        let (key, value) = (b"b".to_vec(), Vec::new());
+        let key = b"b".to_vec();
+        let value = Vec::new();
         Operation::Put(Put { key, value, lease: Lease::None, prev_kv: false, ignore_value: true, ignore_lease: false })
     }
 

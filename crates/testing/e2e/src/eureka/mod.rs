@@ -15,7 +15,8 @@ pub fn source(name: &str) -> PathBuf {
 /// The body of a registration with the fields that Spring sends. The instance is UP at 127.0.0.1, with the default lease.
 #[must_use]
 pub fn registration(application: &str, id: &str, port: u16) -> Value {
-    let (name, url) = (application.to_lowercase(), format!("http://127.0.0.1:{port}"));
+    let name = application.to_lowercase();
+    let url = format!("http://127.0.0.1:{port}");
     json!({"instance": {
         "instanceId": id,
         "app": application.to_uppercase(),

@@ -102,7 +102,8 @@ impl KafkaControllers {
     /// # Errors
     /// Fails if Kafka's tool reports an error.
     pub fn formatted(addresses: &[String]) -> anyhow::Result<KafkaControllers> {
-        let (folder, jars) = (tempfile::tempdir()?, jars());
+        let folder = tempfile::tempdir()?;
+        let jars = jars();
         let listed = addresses.join(",");
         let initial = addresses.iter().zip(DIRECTORIES).zip(3001..);
         let initial = initial.map(|((address, directory), id)| format!("{id}@{address}:{directory}"));

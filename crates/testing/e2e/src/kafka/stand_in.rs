@@ -158,7 +158,8 @@ impl StandInBroker {
     pub fn start(address: &str, cluster_id: &str, broker: i32) -> anyhow::Result<StandInBroker> {
         let mut client = ControllerClient::connect(address)?;
         let epoch = client.register(cluster_id, broker)?;
-        let ((stop, stopped), address) = (channel(), address.to_owned());
+        let (stop, stopped) = channel();
+        let address = address.to_owned();
         let thread = std::thread::spawn(move || {
             let mut connected = None;
             while stopped.recv_timeout(BEAT) == Err(RecvTimeoutError::Timeout) {

@@ -78,7 +78,8 @@ impl Tools {
 /// # Errors
 /// Fails if a tool does not do what it does with Kafka's own controllers.
 pub fn administer(brokers: &Brokers, controllers: &str) -> anyhow::Result<()> {
-    let (mut tools, addresses) = (brokers.tools()?, brokers.addresses());
+    let mut tools = brokers.tools()?;
+    let addresses = brokers.addresses();
     let server = ["--bootstrap-server", &*addresses];
     topics_and_settings(&mut tools, server)?;
     users(&mut tools, server, brokers)?;
@@ -131,7 +132,8 @@ fn users(tools: &mut Tools, server: [&str; 2], brokers: &Brokers) -> anyhow::Res
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
          org.apache.kafka.common.security.scram.ScramLoginModule required username=\"alice\" password=\"hers\";\n",
     )?;
-    let (login, addresses) = (login.display().to_string(), brokers.user_addresses());
+    let login = login.display().to_string();
+    let addresses = brokers.user_addresses();
     let hers = ["--bootstrap-server", &addresses, "--command-config", &login];
     let create = |topic: &'static str| [&hers[..], &["--create", "--topic", topic]].concat();
     tools.refuses("uthoriz", "kafka-topics", &create("alice-1"))?;

@@ -86,7 +86,8 @@ impl Seen {
     fn list(&mut self, ports: Vec<u64>) -> anyhow::Result<()> {
         let complete = PORTS.iter().all(|own| ports.iter().filter(|port| *port == own).count() == 1);
         ensure!(complete || !self.complete, "a living instance is missing or doubled: {ports:?}");
-        (self.ports, self.complete) = (ports, complete);
+        self.ports = ports;
+        self.complete = complete;
         Ok(())
     }
 }
@@ -100,7 +101,8 @@ impl Program {
     }
 
     fn wait_until(&mut self, what: &str, wanted: impl Fn(&Seen) -> bool) -> anyhow::Result<()> {
-        let (seen, mut outcome) = (&mut self.seen, Ok(()));
+        let seen = &mut self.seen;
+        let mut outcome = Ok(());
         if !wanted(seen) {
             self.process.wait_for_line(what, |line| {
                 outcome = seen.read(line);
@@ -181,7 +183,8 @@ impl Clients {
 /// Fails if a publication is lost, a listener or subscriber stays silent, or a living instance leaves a list.
 pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_with(3, if kills == Kills::Leader { &PATIENT } else { &NO_HOLDS })?;
-    let (servers, members) = (ensemble.nacos(), ensemble.members().to_vec());
+    let servers = ensemble.nacos();
+    let members = ensemble.members().to_vec();
     let programs = PORTS.iter().map(|&port| Program::start(client(), &servers, port)).collect::<Result<_, _>>()?;
     let mut clients = Clients { programs, published: Vec::new(), runtime: Runtime::new()? };
     clients.wait_until("start", |seen| seen.ready)?;

@@ -118,7 +118,8 @@ impl Connection {
         let (response, mut stream) = self.stream("/Request/request").await?;
         stream.send_data(encode(kind, request)?, true)?;
         let read = async {
-            let (mut body, mut buffer) = (response.await?.into_body(), BytesMut::new());
+            let mut body = response.await?.into_body();
+            let mut buffer = BytesMut::new();
             let received = decode(&mut body, &mut buffer).await?.context("the call ends without a response")?;
             // A stream that is dropped before its end costs the server a reset.
             ensure!(decode(&mut body, &mut buffer).await?.is_none(), "the call has two responses");
@@ -186,7 +187,8 @@ async fn acknowledge(
     mut stream: SendStream<Bytes>,
     pushes: UnboundedSender<Received>,
 ) -> anyhow::Result<()> {
-    let (mut body, mut buffer) = (response.await?.into_body(), BytesMut::new());
+    let mut body = response.await?.into_body();
+    let mut buffer = BytesMut::new();
     while let Some(push) = decode(&mut body, &mut buffer).await? {
         if let Some(id) = push.body.get("requestId") {
             let acknowledgement = json!({"resultCode": 200, "errorCode": 0, "success": true, "requestId": id});

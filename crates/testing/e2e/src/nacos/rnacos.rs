@@ -25,7 +25,8 @@ impl Rnacos {
     /// Fails if it does not serve in time.
     pub fn start(password: Option<&str>) -> anyhow::Result<Rnacos> {
         let program = std::env::var_os("CONCLAVE_RNACOS").context("CONCLAVE_RNACOS is not set: cargo xtask sets it")?;
-        let (folder, [address, grpc]) = (tempfile::tempdir()?, free_addresses_of_a_server()?);
+        let folder = tempfile::tempdir()?;
+        let [address, grpc] = free_addresses_of_a_server()?;
         let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
         let mut command = Command::new(program);
         command.current_dir(&folder).env("RNACOS_DATA_DIR", folder.path()).env("RUST_LOG", "off");

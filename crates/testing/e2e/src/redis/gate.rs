@@ -71,7 +71,8 @@ impl Trap {
     fn catches(&self, bytes: &[u8], is_closed: &Arc<AtomicBool>) -> Option<Hold> {
         let mut stage = self.stage();
         let Stage::Armed { steps_left, hold } = &mut *stage else { return None };
-        let (hold, text) = (*hold, String::from_utf8_lossy(bytes).to_uppercase());
+        let hold = *hold;
+        let text = String::from_utf8_lossy(bytes).to_uppercase();
         if !STEPS.iter().any(|step| text.contains(step)) {
             return None;
         }
@@ -105,7 +106,9 @@ impl Gate {
     pub fn open(addresses: &Addresses, trap: &Trap) -> io::Result<Gate> {
         let listener = TcpListener::bind(&addresses.announced)?;
         let is_closed = Arc::new(AtomicBool::new(false));
-        let (server, trap, closed) = (addresses.direct.clone(), trap.clone(), Arc::clone(&is_closed));
+        let server = addresses.direct.clone();
+        let trap = trap.clone();
+        let closed = Arc::clone(&is_closed);
         let accepting = spawn(move || {
             for client in listener.incoming().take_while(|_| !closed.load(Ordering::SeqCst)).flatten() {
                 // If the server is down, the client sees its connection closed.
@@ -130,8 +133,11 @@ fn connect(client: TcpStream, server: &str, trap: &Trap) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let [holds_reply, is_closed] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
-    let (to_client, from_server) = (client.try_clone()?, server.try_clone()?);
-    let (reply_trap, is_reply_held, has_ended) = (trap.clone(), Arc::clone(&holds_reply), Arc::clone(&is_closed));
+    let to_client = client.try_clone()?;
+    let from_server = server.try_clone()?;
+    let reply_trap = trap.clone();
+    let is_reply_held = Arc::clone(&holds_reply);
+    let has_ended = Arc::clone(&is_closed);
     spawn(move || {
         pass(&from_server, &to_client, |_| {
             if is_reply_held.swap(false, Ordering::SeqCst) {

@@ -143,7 +143,8 @@ impl ReplicaSet {
     /// # Errors
     /// Fails if one does not start, or does not find them.
     pub fn start_sentinels(&self, program: &Path, count: usize, down_after: Duration) -> anyhow::Result<Vec<Server>> {
-        let (name, (host, port)) = (&self.name, host_and_port(self.servers[0].address()));
+        let name = &self.name;
+        let (host, port) = host_and_port(self.servers[0].address());
         let lines = [
             format!("sentinel monitor {name} {host} {port} {}", count / 2 + 1),
             format!("sentinel down-after-milliseconds {name} {}", down_after.as_millis()),

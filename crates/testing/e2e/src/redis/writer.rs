@@ -40,7 +40,8 @@ impl Writer {
     /// # Errors
     /// Fails if no write succeeds.
     pub fn start(sentinels: Vec<String>, name: &str, timeout: Duration) -> anyhow::Result<Writer> {
-        let (shared, name) = (Arc::new(Shared::default()), name.to_owned());
+        let shared = Arc::new(Shared::default());
+        let name = name.to_owned();
         let own = Arc::clone(&shared);
         let thread = spawn(move || {
             let mut number = 0;

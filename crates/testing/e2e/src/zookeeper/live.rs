@@ -49,7 +49,8 @@ pub fn take_over(classes: &OsStr, is_old: bool, finish: Finish) -> anyhow::Resul
     drop(follower);
     client.fill("/third", is_old)?;
     client.limit("/first")?;
-    let (session, expected) = (client.session, outside_of_load(client.nodes()?, is_old));
+    let session = client.session;
+    let expected = outside_of_load(client.nodes()?, is_old);
     let mut writer = Writer::start(addresses.clone(), session);
 
     let mut follower = import(&["follow", "zookeeper"], &source, &new)?;
@@ -152,9 +153,12 @@ struct Writer {
 
 impl Writer {
     fn start(addresses: Vec<String>, session: Session) -> Writer {
-        let ((tell, acknowledged), (goes_on, ended)) = (mpsc::channel(), mpsc::channel());
+        let (tell, acknowledged) = mpsc::channel();
+        let (goes_on, ended) = mpsc::channel();
         let thread = std::thread::spawn(move || {
-            let (mut addresses, mut client, mut newest) = (addresses.iter().cycle(), None, 0);
+            let mut addresses = addresses.iter().cycle();
+            let mut client = None;
+            let mut newest = 0;
             while ended.recv_timeout(PACE) == Err(mpsc::RecvTimeoutError::Timeout) {
                 if client.is_none() {
                     client = addresses.next().and_then(|address| NodeClient::open(address, session).ok());

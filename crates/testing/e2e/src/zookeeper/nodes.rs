@@ -48,7 +48,8 @@ impl NodeClient {
     /// # Errors
     /// The server refuses a request.
     pub fn nodes(&mut self) -> anyhow::Result<Nodes> {
-        let (mut nodes, mut open) = (Nodes::new(), vec!["/".to_owned()]);
+        let mut nodes = Nodes::new();
+        let mut open = vec!["/".to_owned()];
         while let Some(path) = open.pop() {
             let place = || NodePath::Exactly(path.clone());
             let data = self.ask(&Request::Read { opcode: 4, place: place(), watch: false })?.body;
@@ -133,7 +134,8 @@ impl NodeClient {
 /// A creation that lets everybody do anything.
 #[must_use]
 pub fn create(opcode: i32, path: &str, data: Option<&[u8]>, flags: i32, ttl: i64) -> Request {
-    let (place, data) = (NodePath::Exactly(path.to_owned()), data.map(<[u8]>::to_vec));
+    let place = NodePath::Exactly(path.to_owned());
+    let data = data.map(<[u8]>::to_vec);
     Request::Create { opcode, place, data, access: vec![ANYONE], flags, ttl }
 }
 

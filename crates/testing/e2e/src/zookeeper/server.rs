@@ -90,7 +90,8 @@ impl RealServer {
         purpose: Purpose,
     ) -> anyhow::Result<RealServer> {
         let (options, lines) = purpose.settings();
-        let (data, port) = (folder.display(), address.rsplit(':').next().context("an address has a port")?);
+        let data = folder.display();
+        let port = address.rsplit(':').next().context("an address has a port")?;
         let settings = format!(
             "tickTime=2000\ndataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
              maxClientCnxns=0\nextendedTypesEnabled=true\nznode.container.checkIntervalMs=86400000\n\

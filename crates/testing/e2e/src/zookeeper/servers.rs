@@ -41,8 +41,10 @@ impl Servers {
             let [quorum, election] = free_addresses();
             format!("{quorum}:{}", election.rsplit(':').next().unwrap_or_default())
         };
-        let (running, lines) = (addresses.iter().map(|_| None).collect(), addresses.iter().map(line).collect());
-        let (classes, addresses) = (classes.to_owned(), addresses.to_vec());
+        let running = addresses.iter().map(|_| None).collect();
+        let lines = addresses.iter().map(line).collect();
+        let classes = classes.to_owned();
+        let addresses = addresses.to_vec();
         let mut servers = Servers { running, classes, purpose, addresses, lines, folder };
         (0..servers.addresses.len()).try_for_each(|place| servers.launch(place))?;
         servers.running.iter().flatten().try_for_each(RealServer::wait)?;

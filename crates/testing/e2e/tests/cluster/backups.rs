@@ -120,7 +120,8 @@ fn what_is_no_backup_or_no_admin_address_is_named_with_the_next_step() {
             assert!(errors.contains(words), "{file}: {errors}");
         }
     }
-    let (url, list) = (format!("http://{}", member.admin), format!("{0},{0}", member.admin));
+    let url = format!("http://{}", member.admin);
+    let list = format!("{0},{0}", member.admin);
     for (address, words) in
         [(url.as_str(), "without http://"), ("127.0.0.1", "use host:port"), (&list, "repeat --admin")]
     {
@@ -160,7 +161,8 @@ fn restored_files_belong_to_the_owner_of_the_folder_and_preflight_finds_those_th
     ensemble.kill("m1").unwrap();
     let folder = tempfile::tempdir().unwrap();
     chown(folder.path(), Some(service_user().0), Some(service_user().1)).unwrap();
-    let (config, data) = (folder.path().join("m1.toml"), folder.path().join("m1"));
+    let config = folder.path().join("m1.toml");
+    let data = folder.path().join("m1");
     let original = fs::read_to_string(&member.config).unwrap();
     fs::write(&config, format!("{original}\n[backup]\nfolder = \"copies\"\n")).unwrap();
     fs::set_permissions(&config, Permissions::from_mode(0o644)).unwrap();
@@ -191,7 +193,8 @@ fn restored_files_belong_to_the_owner_of_the_folder_and_preflight_finds_those_th
 fn a_restore_passes_the_revisions_of_loads_and_of_earlier_restores() {
     let mut ensemble = Ensemble::start(1).unwrap();
     let member = ensemble.members()[0].clone();
-    let (backup, config) = (ensemble.data().join("backup"), text(&member.config));
+    let backup = ensemble.data().join("backup");
+    let config = text(&member.config);
     let put = || etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
     put();
     well(&["snapshot", "save", "--config", config, text(&backup)]);

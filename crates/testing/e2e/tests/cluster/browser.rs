@@ -145,8 +145,10 @@ fn of_two_editors_of_one_key_one_is_refused_and_seven_tabs_stay_live() {
 
 /// All of it again through HAProxy, which passes only the paths below `/a/b/`. `rule` is a further line of its configuration.
 fn repeat_behind_a_proxy(rule: &str) {
-    let (ensemble, [address]) = (Ensemble::start(3).unwrap(), free_addresses());
-    let (file, target) = (ensemble.data().join("haproxy.cfg"), &ensemble.member("m1").admin);
+    let ensemble = Ensemble::start(3).unwrap();
+    let [address] = free_addresses();
+    let file = ensemble.data().join("haproxy.cfg");
+    let target = &ensemble.member("m1").admin;
     let configuration = format!(
         "global\n maxconn 100\ndefaults\n mode http\n timeout connect 3m\n timeout client 3m\n timeout server 3m\n\
          listen console\n bind {address}\n option abortonclose\n http-request deny unless {{ path_beg /a/b/ }}\n {rule}\n\

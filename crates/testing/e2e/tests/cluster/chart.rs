@@ -68,7 +68,8 @@ fn value_sets() -> [Value; 7] {
 #[test]
 fn helm_and_the_program_accept_each_set_of_values() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, values_file) = (folder.path().join("conclave.toml"), folder.path().join("values.json"));
+    let file = folder.path().join("conclave.toml");
+    let values_file = folder.path().join("values.json");
     for values in value_sets() {
         std::fs::write(&values_file, values.to_string()).unwrap();
         for version in VERSIONS {
@@ -153,7 +154,8 @@ fn releases_share_no_name_and_long_names_fit() {
         let rendered = render(&release, &values);
         for object in rendered.split("\n---\n") {
             let after = |start: &str| object.split_once(start).unwrap().1.lines().next().unwrap().to_owned();
-            let (kind, name) = (after("\nkind: "), after("\nmetadata:\n  name: "));
+            let kind = after("\nkind: ");
+            let name = after("\nmetadata:\n  name: ");
             // The limit of StatefulSets and CronJobs.
             assert!(name.len() <= 52 && name.starts_with("conclave") && !name.contains('.'), "{name}");
             assert!(seen.insert((kind, name)), "{object}");

@@ -106,7 +106,8 @@ fn logged(ensemble: &Ensemble, parts: &[&str]) -> String {
 #[test]
 fn the_link_of_dev_lets_one_browser_change_data_and_the_log_names_the_change() {
     let ensemble = Ensemble::start(1).unwrap();
-    let (operator, other) = (Visitor::of(&ensemble, "m1"), Visitor::of(&ensemble, "m1"));
+    let operator = Visitor::of(&ensemble, "m1");
+    let other = Visitor::of(&ensemble, "m1");
     let link = ensemble.fact("console").unwrap();
     assert_eq!([operator.open(link), other.open(link)], [303, 403]);
     // The console refuses data until a leader confirms the member's state. A read waits for that.
@@ -133,7 +134,8 @@ fn the_link_of_dev_lets_one_browser_change_data_and_the_log_names_the_change() {
 fn each_member_has_its_own_links_and_sessions_also_without_a_leader() {
     let mut ensemble = Ensemble::start(3).unwrap();
     ensemble.kill("m1").unwrap();
-    let (first, second) = (link(&ensemble, "m2", &[]), link(&ensemble, "m2", &["--member", "m3"]));
+    let first = link(&ensemble, "m2", &[]);
+    let second = link(&ensemble, "m2", &["--member", "m3"]);
     let [m2, m3] = ["m2", "m3"].map(|name| format!("http://{}/console/", ensemble.member(name).admin));
     assert!(first.starts_with(&m2) && second.starts_with(&m3), "{first} {second}");
     assert!(link(&ensemble, "m1", &[]).starts_with(&m2), "another member answers for a stopped one");
@@ -210,7 +212,8 @@ fn in_read_only_mode_an_operator_sees_values_and_a_reader_only_names() {
     let settings = ["console.mode=see", "admin.anonymous_role=reader", &certificate, &key, &authorities];
     let ensemble = Ensemble::start_with(1, &settings).unwrap();
     etcd(&ensemble, "put some-key some-value");
-    let (operator, reader) = (Visitor::of(&ensemble, "m1"), Visitor::of(&ensemble, "m1"));
+    let operator = Visitor::of(&ensemble, "m1");
+    let reader = Visitor::of(&ensemble, "m1");
     assert!(reader.sees(&format!("data?{KEYS}"), "some-key"));
     assert_eq!(operator.open(ensemble.fact("console").unwrap()), 303);
     for page in ["item", "download"].map(|page| format!("{page}?{KEYS}&name=some-key")) {
@@ -224,7 +227,8 @@ fn in_read_only_mode_an_operator_sees_values_and_a_reader_only_names() {
 
 #[test]
 fn the_own_address_serves_only_the_console_over_tls_and_behind_a_prefix() {
-    let (folder, [address]) = (tempfile::tempdir().unwrap(), free_addresses());
+    let folder = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
     certificates(folder.path(), &["person"]).unwrap();
     let file = |name: &str| folder.path().join(name).display().to_string();
     let settings = [
@@ -236,7 +240,8 @@ fn the_own_address_serves_only_the_console_over_tls_and_behind_a_prefix() {
     let ensemble = Ensemble::start_with(1, &settings.each_ref().map(String::as_str)).unwrap();
     let root = format!("https://{address}");
     assert!(ensemble.fact("console").unwrap().starts_with(&format!("{root}/console/enter?code=")));
-    let (base, authority) = (format!("{root}/a/b/console/"), file("ca.crt"));
+    let base = format!("{root}/a/b/console/");
+    let authority = file("ca.crt");
     assert_eq!(Visitor::at(base.clone(), &["--cacert", &authority]).get("overview").0, 0, "it has no certificate");
 
     let person =

@@ -48,13 +48,16 @@ fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
     let mut dev = dev(&folder.path().join("e"), &[]).unwrap();
     let welcome = hear_welcome(&mut dev);
     let column = row(&welcome, "role").iter().position(|role| *role == "leader").expect("a column says leader");
-    let (leader, pid) = (row(&welcome, "member")[column].to_owned(), row(&welcome, "pid")[column].parse().unwrap());
+    let leader = row(&welcome, "member")[column].to_owned();
+    let pid = row(&welcome, "pid")[column].parse().unwrap();
     for line in ["zkCli.sh -server ", "etcdctl --endpoints ", "kill -9 "] {
         assert!(welcome.iter().any(|printed| printed.contains(line)), "no line to paste with {line:?}: {welcome:?}");
     }
 
     send(pid, Signal::KILL).unwrap();
-    let (mut died, mut back, mut leads) = (None, None, None);
+    let mut died = None;
+    let mut back = None;
+    let mut leads = None;
     dev.wait_for_line("the whole story", |line| {
         let target = if line.contains("was killed (signal 9). To restart it") {
             &mut died

@@ -32,7 +32,9 @@ fn refused(outcome: Result<String, String>, reason: &str) {
 fn etcdctl_administers_users_and_roles() {
     let ensemble = Ensemble::start_with(3, &["etcd.bcrypt_cost=4"]).unwrap();
     let [one, two, three] = ensemble.members() else { panic!("three members were started") };
-    let (one, two, three) = (&one.etcd, &two.etcd, &three.etcd);
+    let one = &one.etcd;
+    let two = &two.etcd;
+    let three = &three.etcd;
     let call = |endpoint: &str, arguments: &[&str]| etcdctl(endpoint, arguments, "").unwrap();
     assert_eq!(call(one, &["user", "add", "root:r"]), "User root created\n");
     assert_eq!(call(two, &["user", "add", "alice:a"]), "User alice created\n");
@@ -313,8 +315,9 @@ fn a_certificate_is_needed_and_names_its_user() {
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let endpoint = format!("https://{}", ensemble.members()[0].etcd);
     let call = |name: &str, arguments: &[&str]| {
-        let (certificate, key, authority) =
-            (path(&format!("{name}.crt")), path(&format!("{name}.key")), path("ca.crt"));
+        let certificate = path(&format!("{name}.crt"));
+        let key = path(&format!("{name}.key"));
+        let authority = path("ca.crt");
         let certified = ["--cert", &certificate, "--key", &key, "--cacert", &authority];
         etcdctl(&endpoint, &[&certified, arguments].concat(), "").map_err(|error| error.to_string())
     };
@@ -340,7 +343,8 @@ fn a_certificate_is_needed_and_names_its_user() {
     // A token says more than a certificate does.
     assert_eq!(call("alice", &["--user", "root:r", "put", "a", "3"]), Ok("OK\n".to_owned()));
     // The gateway does not take the certificate of whoever brings the request for its user.
-    let (certificate, key) = (path("root.crt"), path("root.key"));
+    let certificate = path("root.crt");
+    let key = path("root.key");
     let options = ["--cacert", &authority, "--cert", &certificate, "--key", &key];
     let (status, body) = curl(&format!("{endpoint}/v3/kv/range"), Some(&json!({"key": "YQ=="})), &options);
     assert_eq!(status, "400", "{body}");

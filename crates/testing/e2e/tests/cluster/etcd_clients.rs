@@ -75,8 +75,8 @@ async fn the_rust_client_locks_elects_and_operates() {
 }
 
 async fn lock_and_elect(mut one: Client, mut two: Client, mut three: Client) {
-    let (first, second) =
-        (one.lease_grant(60, None).await.unwrap().id(), two.lease_grant(60, None).await.unwrap().id());
+    let first = one.lease_grant(60, None).await.unwrap().id();
+    let second = two.lease_grant(60, None).await.unwrap().id();
     let held = one.lock("lock", Some(LockOptions::new().with_lease(first))).await.unwrap();
     let waiting = tokio::spawn(async move {
         let passed = two.lock("lock", Some(LockOptions::new().with_lease(second))).await.unwrap();
@@ -107,7 +107,8 @@ async fn operate(mut one: Client, mut two: Client) {
     let revision = one.put("operate", "", None).await.unwrap().header().unwrap().revision();
     // A hash is of what a member has itself: once it has answered a read, that is in it.
     two.get("operate", None).await.unwrap();
-    let (here, there) = (one.hash_kv(revision).await.unwrap(), two.hash_kv(revision).await.unwrap());
+    let here = one.hash_kv(revision).await.unwrap();
+    let there = two.hash_kv(revision).await.unwrap();
     assert_eq!(here.hash(), there.hash());
     one.hash().await.unwrap();
     let mut snapshot = two.snapshot().await.unwrap();
@@ -340,7 +341,8 @@ fn a_new_leader_gives_a_short_lease_its_full_time() {
     let killed = Instant::now();
     ensemble.kill(&leader).unwrap();
     ensemble.leader_other_than(&other.name, &leader).unwrap();
-    let (left, since) = (remaining(), killed.elapsed());
+    let left = remaining();
+    let since = killed.elapsed();
     // What is left is told in whole seconds.
     assert!(
         since + Duration::from_secs(left.unsigned_abs() + 1) >= Duration::from_secs(TTL.unsigned_abs()),

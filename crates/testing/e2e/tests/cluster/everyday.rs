@@ -19,7 +19,8 @@ fn etcdctl_works_against_each_member() {
 fn etcdctl_everyday(endpoint: &str, name: &str) {
     let call = |arguments: &[&str]| etcdctl(endpoint, arguments, "").unwrap();
     let key = |rest: &str| format!("{name}/{rest}");
-    let (a, b) = (key("a"), key("b"));
+    let a = key("a");
+    let b = key("b");
     assert_eq!(call(&["put", &a, "1"]), "OK\n");
     assert_eq!(call(&["get", &a]), format!("{a}\n1\n"));
     assert_eq!(call(&["put", "--prev-kv", &a, "2"]), format!("OK\n{a}\n1\n"));

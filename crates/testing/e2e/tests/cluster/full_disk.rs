@@ -169,7 +169,8 @@ async fn a_single_member_on_a_full_disk_refuses_growth_until_something_is_delete
     writer.check().await;
 
     // Half of it goes, and its history: what there is left to write down is smaller than what was written before.
-    let (from, until) = (key(0), key(writer.next / 2));
+    let from = key(0);
+    let until = key(writer.next / 2);
     let options = DeleteOptions::new().with_range(until.clone());
     let deleted = writer.client.delete(from.clone(), Some(options)).await.unwrap();
     assert_eq!(deleted.deleted(), i64::try_from(writer.next / 2).unwrap());

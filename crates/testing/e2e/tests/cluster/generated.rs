@@ -35,7 +35,8 @@ fn conclave(words: &[&str]) -> String {
 fn sections(words: &[&str]) -> String {
     let help = conclave(&[words, &["--help"]].concat());
     let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
-    let (level, title) = (if words.len() > 1 { "###" } else { "##" }, [&["conclave"], words].concat().join(" "));
+    let level = if words.len() > 1 { "###" } else { "##" };
+    let title = [&["conclave"], words].concat().join(" ");
     let mut text = format!("\n{level} {title}\n\n```text\n{}\n```\n", lines.join("\n"));
     let listed = lines.iter().skip_while(|line| **line != "Commands:").skip(1).take_while(|line| !line.is_empty());
     // A description goes on in lines with a deeper indent.
@@ -128,7 +129,8 @@ struct Metric<'a> {
 
 /// The metrics of a page. The series of each follow its type.
 fn metrics(page: &str) -> BTreeMap<&str, Metric<'_>> {
-    let (mut metrics, mut current) = (BTreeMap::<&str, Metric<'_>>::new(), "");
+    let mut metrics = BTreeMap::<&str, Metric<'_>>::new();
+    let mut current = "";
     for line in page.lines() {
         if let Some((name, help)) = line.strip_prefix("# HELP ").and_then(|rest| rest.split_once(' ')) {
             metrics.entry(name).or_default().help = help;

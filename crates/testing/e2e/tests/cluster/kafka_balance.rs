@@ -32,7 +32,8 @@ impl Cluster {
         // A throttle acts between fetches, so a partition must need many.
         setup.properties += "replica.fetch.max.bytes=32768\n";
         let brokers = Brokers::start_under(&Controllers::of(&ensemble).unwrap(), 4, setup).unwrap();
-        let (client, tools) = (brokers.client().unwrap(), brokers.tools().unwrap());
+        let client = brokers.client().unwrap();
+        let tools = brokers.tools().unwrap();
         let mut cluster = Cluster { client, tools, brokers, ensemble };
         // The brokers report the disk of this machine, which may be nearly full.
         cluster.command("balance set disk_low=100 disk_high=100");

@@ -25,7 +25,9 @@ impl Realm {
     fn start() -> (Realm, Process) {
         let packages = conclave_e2e::tool("debian/kerberos/usr");
         let realm = Realm { folder: tempfile::tempdir().unwrap(), packages };
-        let ([address], folder, libraries) = (free_addresses(), realm.folder.path().display(), realm.libraries("."));
+        let [address] = free_addresses();
+        let folder = realm.folder.path().display();
+        let libraries = realm.libraries(".");
         let configuration = format!(
             "[libdefaults]\ndefault_realm = EXAMPLE.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
              dns_canonicalize_hostname = false\nrdns = false\nqualify_shortname = \"\"\n\
@@ -55,7 +57,8 @@ impl Realm {
     }
 
     fn command(&self, program: &Path) -> Command {
-        let (mut command, configuration) = (Command::new(program), self.file("krb5.conf"));
+        let mut command = Command::new(program);
+        let configuration = self.file("krb5.conf");
         let libraries = std::env::join_paths([self.libraries("."), self.libraries("..")]).unwrap();
         command
             .env("LD_LIBRARY_PATH", libraries)
@@ -77,7 +80,8 @@ impl Realm {
 
     /// The output of zkCli.sh as `hbase/a`.
     fn java(&self, server: &str, commands: &[&str]) -> String {
-        let (jaas, module) = (self.file("jaas.conf"), "com.sun.security.auth.module.Krb5LoginModule");
+        let jaas = self.file("jaas.conf");
+        let module = "com.sun.security.auth.module.Krb5LoginModule";
         let options = format!("useKeyTab=true keyTab=\"{}\" principal=\"hbase/a\"", self.file("a"));
         fs::write(&jaas, format!("Client {{ {module} required {options}; }};\n")).unwrap();
         let flags = format!(

@@ -38,7 +38,8 @@ async fn values_up_to_the_limit_of_requests_are_written_watched_saved_and_read_a
     assert!(events.message().await.unwrap().unwrap().created());
 
     let values = [vec![1; 17 << 20], vec![2; LARGEST], b"small".to_vec()];
-    let (mut revisions, mut before) = (Vec::new(), None);
+    let mut revisions = Vec::new();
+    let mut before = None;
     for value in &values {
         let put = keys.put("key", value.clone(), Some(PutOptions::new().with_prev_key())).await.unwrap();
         assert!(put.prev_key().map(etcd_client::KeyValue::value) == before, "the value before");

@@ -173,7 +173,8 @@ fn a_load_replaces_one_protocol_and_the_others_notice_nothing() {
     etcd(member, "lease/grant", &json!({"ID": 7, "TTL": 1000})).unwrap();
     let first = etcd(member, "kv/put", &json!({"key": "a2V5", "lease": 7})).unwrap()["header"]["revision"].clone();
     let first = first.as_str().unwrap();
-    let (backup, saved_keys) = (save(&ensemble, "backup"), keys(member));
+    let backup = save(&ensemble, "backup");
+    let saved_keys = keys(member);
     client.ask(&create(1, "/later", Some(b""), 0, 0)).unwrap();
     let mut watcher = etcdctl_going_on(&member.etcd, &["watch", "--prefix", "", "--rev", first]).unwrap();
     watcher.wait_for_line("the first key", |line| line == "key").unwrap();
@@ -211,7 +212,8 @@ async fn a_load_that_the_quota_has_no_room_for_changes_nothing() {
     let ensemble = Ensemble::start_with(1, &["quota.soft_bytes=1MiB", "quota.hard_bytes=1MiB"]).unwrap();
     let member = &ensemble.members()[0];
     fill(&member.etcd, Fill { keys: 60, value: 10_000 }).await.unwrap();
-    let (backup, before) = (save(&ensemble, "backup"), page(member, "/load"));
+    let backup = save(&ensemble, "backup");
+    let before = page(member, "/load");
     let errors = refused(&loading(member, &backup, "etcd", &["--replace", "--yes"]));
     assert!(errors.contains("quota.hard_bytes = 1048576"), "{errors}");
     assert_eq!(page(member, "/load"), before);
@@ -305,7 +307,8 @@ fn the_registry_of_a_backup_replaces_the_services_and_leaves_the_configurations(
     let member = &ensemble.members()[0];
     let nacos = Client::when_up(&member.nacos).unwrap();
     let lasting = "metadata=preserved.heart.beat.timeout%3D3600000,preserved.ip.delete.timeout%3D3600000";
-    let (database, web) = ("serviceName=database&ip=127.0.0.1&ephemeral=false", "serviceName=web&ip=127.0.0.1&port=80");
+    let database = "serviceName=database&ip=127.0.0.1&ephemeral=false";
+    let web = "serviceName=web&ip=127.0.0.1&port=80";
     let change = |method: &str, query: String| nacos.call(method, &format!("/v1/ns/instance?{query}")).unwrap();
     change("POST", format!("{database}&port=1"));
     change("POST", format!("{database}&port=2"));

@@ -91,7 +91,8 @@ impl Machines {
 
     /// Runs commands in a shell on the workstation, up to the first that fails.
     pub(crate) fn shell(&self, commands: &str, input: &str) -> CommandOutput {
-        let (holder, folder) = (self.holder.number(), self.folder.path().display());
+        let holder = self.holder.number();
+        let folder = self.folder.path().display();
         let mut enter = Command::new("nsenter");
         enter.args([
             "--mount",
@@ -134,7 +135,8 @@ const STOP: &str =
 
 /// In the place of systemd: the command of the unit, as its user. The member gets the election timeouts of all other tests.
 fn start_of_the_unit() -> String {
-    let (plain, instance) = (start_of(UNIT), start_of(&TEMPLATE.replace("%i", "${3#conclave@}")));
+    let plain = start_of(UNIT);
+    let instance = start_of(&TEMPLATE.replace("%i", "${3#conclave@}"));
     format!(
         "case \"$*\" in\n'enable --now conclave' | 'start conclave') {plain};;\n'stop conclave') {STOP};;\n\
          'enable --now conclave@'*) {instance};;\n*) exit 1;;\nesac"
@@ -143,8 +145,10 @@ fn start_of_the_unit() -> String {
 
 fn start_of(unit: &str) -> String {
     let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).unwrap();
-    let (user, command) = (value("User="), value("ExecStart=").replace("/usr/local/bin", "/run/bin"));
-    let (data, file) = (value("StateDirectory="), command.rsplit(' ').next().unwrap());
+    let user = value("User=");
+    let command = value("ExecStart=").replace("/usr/local/bin", "/run/bin");
+    let data = value("StateDirectory=");
+    let file = command.rsplit(' ').next().unwrap();
     let steady = STEADY.map(|setting| format!("-e '1i {}\"'", setting.replace('=', " = \""))).join(" ");
     format!(
         "install -d -o {user} -g {user} -m 0700 /var/lib/{data}\n\

@@ -101,7 +101,8 @@ fn two_empty_members_of_the_example_wait_for_the_third() {
 #[test]
 fn an_open_admin_address_is_a_problem_once_etcd_demands_logins() {
     let folder = tempfile::tempdir().unwrap();
-    let ([peer, etcd, address], file) = (free_addresses(), folder.path().join("m1.toml"));
+    let [peer, etcd, address] = free_addresses();
+    let file = folder.path().join("m1.toml");
     let member = format!("id = 1, name = \"m1\", peer = {peer:?}, etcd = {etcd:?}, admin = {address:?}");
     let everywhere = address.replace("127.0.0.1", "0.0.0.0");
     let keys = format!("listen.admin = {everywhere:?}\nmembers = [{{ {member} }}]");

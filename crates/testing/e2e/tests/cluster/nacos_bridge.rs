@@ -63,9 +63,12 @@ fn follow<'a>(member: &'a Member, arguments: &[&'a str]) -> Vec<&'a str> {
 
 #[test]
 fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_link() {
-    let (source, mut target) = (Ensemble::start_with(1, LOGINS).unwrap(), Ensemble::start_with(3, LOGINS).unwrap());
-    let (old, member) = (Side::of(&source.members()[0]), target.member("m2").clone());
-    let (new, link) = (Side::of(&member), Relay::start(source.members()[0].nacos.clone()).unwrap());
+    let source = Ensemble::start_with(1, LOGINS).unwrap();
+    let mut target = Ensemble::start_with(3, LOGINS).unwrap();
+    let old = Side::of(&source.members()[0]);
+    let member = target.member("m2").clone();
+    let new = Side::of(&member);
+    let link = Relay::start(source.members()[0].nacos.clone()).unwrap();
     old.ask("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=Development");
     for (name, content) in [("a", "first"), ("a", "second"), ("gone", "soon")] {
         old.ask("POST", &format!("{CONFIG}{name}&content={content}"));
@@ -122,8 +125,10 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
 
 #[test]
 fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
-    let (source, target) = (Ensemble::start(1).unwrap(), Ensemble::start(1).unwrap());
-    let (address, member) = (source.members()[0].nacos.as_str(), &target.members()[0]);
+    let source = Ensemble::start(1).unwrap();
+    let target = Ensemble::start(1).unwrap();
+    let address = source.members()[0].nacos.as_str();
+    let member = &target.members()[0];
     let [old, new] = [address, &member.nacos].map(|address| Side(Client::new(address), String::new()));
     old.ask("POST", &format!("{INSTANCE}web&port=1"));
     for name in ["a", "b", "c"] {
@@ -146,8 +151,10 @@ fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
 
 #[test]
 fn a_restored_cluster_leaves_the_old_servers_alone_until_its_operator_begins_the_bridge() {
-    let (source, mut target) = (Ensemble::start(1).unwrap(), Ensemble::start(1).unwrap());
-    let (address, member) = (source.members()[0].nacos.as_str(), &target.members()[0].clone());
+    let source = Ensemble::start(1).unwrap();
+    let mut target = Ensemble::start(1).unwrap();
+    let address = source.members()[0].nacos.as_str();
+    let member = &target.members()[0].clone();
     let [old, new] = [address, &member.nacos].map(|address| Side(Client::new(address), String::new()));
     old.ask("POST", &format!("{CONFIG}a&content=one"));
     well(&follow(member, &[address, "--namespace", "dev"]));
@@ -182,7 +189,8 @@ enum Stage {
 fn answer_of_nacos(stage: Stage, target: &str) -> Option<Value> {
     let (path, query) = target.strip_prefix("/nacos/v1/")?.split_once('?')?;
     let page = |items: &[Value]| json!({"totalCount": items.len(), "pageItems": items});
-    let (has, is_changed) = (|words| query.contains(words), stage >= Stage::Changed);
+    let has = |words| query.contains(words);
+    let is_changed = stage >= Stage::Changed;
     // The password is U*U.
     let user = json!({"username": "app", "password": "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"});
     let host = json!({"ip": "127.0.0.1", "port": if stage == Stage::WithoutDatabase { 2 } else { 1 },
@@ -239,8 +247,10 @@ fn stand_in(stage: Arc<Mutex<Stage>>) -> String {
 
 #[test]
 fn a_bridge_follows_users_and_betas_and_outlasts_the_database_of_the_old_servers() {
-    let (target, stage) = (Ensemble::start_with(1, LOGINS).unwrap(), Arc::new(Mutex::new(Stage::First)));
-    let (member, file) = (&target.members()[0], target.data().join("password"));
+    let target = Ensemble::start_with(1, LOGINS).unwrap();
+    let stage = Arc::new(Mutex::new(Stage::First));
+    let member = &target.members()[0];
+    let file = target.data().join("password");
     let new = Side::of(member);
     std::fs::write(&file, "only-the-old-servers-know-it").unwrap();
     well(&follow(member, &[&stand_in(Arc::clone(&stage)), "--username", "boss", "--password-file", text(&file)]));
@@ -262,8 +272,10 @@ fn a_bridge_follows_users_and_betas_and_outlasts_the_database_of_the_old_servers
 
 #[test]
 fn a_dry_run_names_the_users_and_configurations_of_the_members_that_the_bridge_replaces() {
-    let (target, address) = (Ensemble::start_with(1, LOGINS).unwrap(), stand_in(Arc::new(Mutex::new(Stage::Changed))));
-    let (member, file) = (&target.members()[0], target.data().join("password"));
+    let target = Ensemble::start_with(1, LOGINS).unwrap();
+    let address = stand_in(Arc::new(Mutex::new(Stage::Changed)));
+    let member = &target.members()[0];
+    let file = target.data().join("password");
     let new = Side::of(member);
     for (config, user) in [("a", "app"), ("own", "own")] {
         new.ask("POST", &format!("{CONFIG}{config}&content=mine"));
@@ -284,8 +296,11 @@ fn a_dry_run_names_the_users_and_configurations_of_the_members_that_the_bridge_r
 
 #[test]
 fn no_view_and_no_console_page_shows_the_password_of_the_old_servers() {
-    let (target, stage) = (Ensemble::start(1).unwrap(), Arc::new(Mutex::new(Stage::Open)));
-    let (member, file, address) = (&target.members()[0], target.data().join("password"), stand_in(Arc::clone(&stage)));
+    let target = Ensemble::start(1).unwrap();
+    let stage = Arc::new(Mutex::new(Stage::Open));
+    let member = &target.members()[0];
+    let file = target.data().join("password");
+    let address = stand_in(Arc::clone(&stage));
     std::fs::write(&file, PASSWORD).unwrap();
     well(&follow(member, &[&address, "--username", "boss", "--password-file", text(&file)]));
     *stage.lock().unwrap() = Stage::WithoutDatabase;
@@ -299,7 +314,9 @@ fn no_view_and_no_console_page_shows_the_password_of_the_old_servers() {
         assert!(code == 200 && !body.contains(PASSWORD), "{path}: {code} {body}");
     }
     // All pages that links lead to, but those of other protocols.
-    let (mut waiting, mut seen, mut shows_bridge) = (vec!["overview".to_owned()], BTreeSet::new(), false);
+    let mut waiting = vec!["overview".to_owned()];
+    let mut seen = BTreeSet::new();
+    let mut shows_bridge = false;
     while let Some(page) = waiting.pop() {
         let body = admin::get(&member.admin, &format!("/console/{page}")).unwrap().1;
         assert!(!body.contains(PASSWORD), "{page}: {body}");

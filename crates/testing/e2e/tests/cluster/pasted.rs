@@ -35,7 +35,9 @@ fn general(line: &str) -> String {
 /// The lines of a page's blocks of properties, and its [`COMMANDS`].
 fn shown(page: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs").join(page)).unwrap();
-    let (mut lines, mut is_compared, mut before) = (BTreeSet::new(), false, "");
+    let mut lines = BTreeSet::new();
+    let mut is_compared = false;
+    let mut before = "";
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
         if line.starts_with("```") {
             is_compared = line == "```properties" && !before.starts_with(NOT_PRINTED);
@@ -52,7 +54,8 @@ fn shown(page: &str) -> BTreeSet<String> {
 /// What `conclave dev` prints with these settings, up to its last line of welcome.
 fn welcome(data: &Path, settings: &[String]) -> Vec<String> {
     let options: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
-    let (mut dev, mut lines) = (dev(data, &options).unwrap(), Vec::new());
+    let mut dev = dev(data, &options).unwrap();
+    let mut lines = Vec::new();
     let is_last = |line: &str| {
         lines.push(line.to_owned());
         line.ends_with("Ctrl-C stops all members.")

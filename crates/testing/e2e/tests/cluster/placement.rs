@@ -45,8 +45,10 @@ async fn a_bad_spec_is_refused_by_field_and_the_last_good_one_stays_in_force() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_epoch_rises_when_a_backup_brings_back_an_earlier_primary() {
-    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
-    let (group, backup) = (Group::connect(&ensemble.etcd(), None).await, folder.path().join("backup"));
+    let ensemble = Ensemble::start(1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let backup = folder.path().join("backup");
     let snapshot = |words: &[&str]| {
         let mut command = Command::new(conclave_e2e::binary());
         let output = command.arg("snapshot").args(words).arg(&backup).args(["--admin", &ensemble.member("m1").admin]);

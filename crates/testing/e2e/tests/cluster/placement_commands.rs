@@ -22,7 +22,8 @@ pub(crate) struct Jobs {
 }
 
 async fn confirm(client: &mut Client, stored: &KeyValue) -> anyhow::Result<()> {
-    let (key, assignment) = (stored.key_str()?, serde_json::from_slice::<Value>(stored.value())?);
+    let key = stored.key_str()?;
+    let assignment = serde_json::from_slice::<Value>(stored.value())?;
     let mut report = json!({"role": assignment["role"], "epoch": assignment["epoch"], "bytes": 4096});
     if assignment["role"] == "primary" {
         report["in_sync"] = assignment["replicas"].clone();
@@ -62,7 +63,8 @@ impl Jobs {
     pub(crate) fn join(&self, worker: &str, zone: &str) {
         let mut client = self.client.clone();
         let lease = self.runtime.block_on(client.lease_grant(3600, None)).unwrap().id();
-        let (value, options) = (json!({"zone": zone}).to_string(), PutOptions::new().with_lease(lease));
+        let value = json!({"zone": zone}).to_string();
+        let options = PutOptions::new().with_lease(lease);
         self.runtime.block_on(client.put(format!("{PREFIX}workers/{worker}"), value, Some(options))).unwrap();
     }
 

@@ -280,7 +280,8 @@ async fn count_up(scene: Arc<Shared>, _: i64) -> Counted {
 /// what was told last.
 async fn hear_all(scene: Arc<Shared>) -> Vec<u64> {
     let client = scene.client().await;
-    let (mut told, mut next) = (Vec::new(), 1);
+    let mut told = Vec::new();
+    let mut next = 1;
     loop {
         let options = WatchOptions::new().with_start_revision(next);
         let mut stream = until_done!(client.watch_client().watch("counter", Some(options.clone())));

@@ -14,7 +14,8 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     let member = &ensemble.members()[0];
     let connector = zookeeper_client::Client::connector().with_session_timeout(conclave_e2e::WAIT_TIMEOUT);
     let zookeeper = connector.connect(&member.zookeeper).await.unwrap();
-    let (options, mut nodes) = (CreateMode::Persistent.with_acls(Acls::anyone_all()), 0);
+    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+    let mut nodes = 0;
     while zookeeper.create(&format!("/{nodes}"), &vec![7; 50_000], &options).await.is_ok() {
         nodes += 1;
     }

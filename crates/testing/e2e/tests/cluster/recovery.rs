@@ -153,7 +153,8 @@ fn members_with_one_file_back_up_side_by_side_and_one_of_them_is_restored_alone(
         admin::ask_until(&member.admin, "the backup", there).unwrap();
     }
     ["m2", "m3"].iter().for_each(|name| ensemble.kill(name).unwrap());
-    let (first, config) = (&members[0], text(&members[0].config));
+    let first = &members[0];
+    let config = text(&members[0].config);
     std::fs::remove_dir_all(&first.data).unwrap();
     assert_eq!(well(&["restore", "--config", config, "--list"]).matches("copies/m").count(), 3);
     let checked = well(&["restore", "--config", config, "--check"]);

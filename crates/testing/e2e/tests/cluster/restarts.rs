@@ -135,7 +135,8 @@ fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
 #[test]
 fn a_member_that_joins_learns_its_id_from_the_cluster() {
     let mut ensemble = Ensemble::start(3).unwrap();
-    let (m1, replaced) = (ensemble.member("m1").clone(), ensemble.member("m3").clone());
+    let m1 = ensemble.member("m1").clone();
+    let replaced = ensemble.member("m3").clone();
     ensemble.make_leader("m1").unwrap();
     let listed = ensemble.member_command(&["list"]).unwrap();
     let peer = listed["members"][2]["peer"].as_str().unwrap().to_owned();

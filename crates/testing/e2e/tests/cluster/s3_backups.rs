@@ -139,7 +139,8 @@ fn a_wrong_key_or_a_bad_object_fails_the_restore_with_its_name_and_changes_nothi
             "{errors}"
         );
     };
-    let (snapshot, entries) = (names(&server, ".snapshot").pop().unwrap(), names(&server, ".entries"));
+    let snapshot = names(&server, ".snapshot").pop().unwrap();
+    let entries = names(&server, ".entries");
     let [.., earlier, middle, last] = &entries[..] else { panic!("{entries:?}") };
 
     let other = ensemble.data().join("other");
@@ -150,7 +151,8 @@ fn a_wrong_key_or_a_bad_object_fails_the_restore_with_its_name_and_changes_nothi
     let with_key = ["--identity", identity.as_str()];
     for name in [&snapshot, middle, last] {
         let whole = server.get(name).unwrap();
-        let (mut changed, end) = (whole.clone(), whole.len() - 1);
+        let mut changed = whole.clone();
+        let end = whole.len() - 1;
         changed[end] ^= 1;
         for (content, words) in [
             (&changed[..], "damaged"),
@@ -232,7 +234,8 @@ fn authority(folder: &Path) -> Vec<u8> {
 #[test]
 fn a_full_copy_of_several_parts_goes_over_https_with_a_private_authority() {
     let [own, foreign] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (right, wrong) = (authority(own.path()), authority(foreign.path()));
+    let right = authority(own.path());
+    let wrong = authority(foreign.path());
     let server = S3Server::start_with_tls(own.path()).unwrap();
     let trusted = own.path().join("trusted.pem");
     fs::write(&trusted, [&wrong[..], &right].concat()).unwrap();

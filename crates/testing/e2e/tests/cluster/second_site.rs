@@ -176,8 +176,10 @@ struct Writer {
 impl Writer {
     fn start(sites: &Sites, first: u64) -> Writer {
         let addresses: Vec<String> = (1..=6).map(|member| sites.etcd(member).to_owned()).collect();
-        let (next, stop) = (Arc::new(AtomicU64::new(first)), Arc::new(AtomicBool::new(false)));
-        let (key, stopped) = (Arc::clone(&next), Arc::clone(&stop));
+        let next = Arc::new(AtomicU64::new(first));
+        let stop = Arc::new(AtomicBool::new(false));
+        let key = Arc::clone(&next);
+        let stopped = Arc::clone(&stop);
         let thread = thread::spawn(move || {
             // After a failure, the test has dropped its handle.
             let goes_on = |_: &&String| !stopped.load(Ordering::SeqCst) && Arc::strong_count(&stopped) > 1;
@@ -343,7 +345,8 @@ fn a_take_over_is_undone_with_all_writes_of_the_old_cluster() {
 
 #[test]
 fn three_sites_go_on_after_the_loss_of_one() {
-    let (a, b) = ("zone = \"a\"\npriority = 2", "zone = \"b\"\npriority = 1");
+    let a = "zone = \"a\"\npriority = 2";
+    let b = "zone = \"b\"\npriority = 1";
     let mut sites = Sites::start(&[a, a, b, b, ""]);
     sites.write(1, 1);
     let status = sites.wait_for_status(1, &["2 voters may fail", "m1 a ", "m3 b ", "m5 c "]);

@@ -148,7 +148,9 @@ fn a_killed_master_is_replaced_on_every_member_and_returns_as_a_replica() {
 fn a_planned_failover_loses_no_write_and_needs_no_full_copy() {
     let (ensemble, sentinel, set) = start(1);
     let full_copies = || set.servers.iter().map(|server| server.info("sync_full").unwrap()).collect::<Vec<_>>();
-    let (writer, before, mut master) = (start_writer(&ensemble), full_copies(), 0);
+    let writer = start_writer(&ensemble);
+    let before = full_copies();
+    let mut master = 0;
     for _ in 0..3 {
         tell(&sentinel, "FAILOVER", &[]);
         master = wait_for_failover(&set, &sentinel, master);

@@ -154,7 +154,8 @@ async fn a_byte_flipped_in_the_log_is_named_and_healed_by_the_peers() {
     assert!(keys as u64 > WRITES, "rows of known tables are shown as such: {lines:?}");
 
     let middle = records[records.len() / 2];
-    let (file, offset) = (middle["file"].as_str().unwrap(), middle["offset"].as_u64().unwrap());
+    let file = middle["file"].as_str().unwrap();
+    let offset = middle["offset"].as_u64().unwrap();
     flip(&member.data.join("log").join(file), offset + HEADER_BYTES);
     let found = conclave(&["log", "verify", "--data", text(&member.data)]);
     let place = offset.to_string();

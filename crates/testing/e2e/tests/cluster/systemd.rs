@@ -50,7 +50,8 @@ fn start(config: &Path, socket: &str, runtime: &Path) -> (MemberProcess, impl Fn
 #[test]
 fn a_restart_ends_only_with_a_quorum_and_a_start_also_without() {
     let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
-    let (member, runtime) = (ensemble.member("m1").clone(), tempfile::tempdir().unwrap());
+    let member = ensemble.member("m1").clone();
+    let runtime = tempfile::tempdir().unwrap();
     let socket = runtime.path().join("notify").display().to_string();
     for name in ["m1", "m2", "m3"] {
         ensemble.kill(name).unwrap();
@@ -95,9 +96,12 @@ fn conclave(folder: &Path, variable: &Path, words: &str) -> CommandOutput {
 
 #[test]
 fn the_variable_stands_for_the_option_unless_another_option_names_the_cluster() {
-    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
-    let (member, folder) = (ensemble.member("m1"), folder.path());
-    let (missing, invalid) = (folder.join("missing.toml"), folder.join("invalid.toml"));
+    let ensemble = Ensemble::start(1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let member = ensemble.member("m1");
+    let folder = folder.path();
+    let missing = folder.join("missing.toml");
+    let invalid = folder.join("invalid.toml");
     std::fs::write(&invalid, "invalid").unwrap();
     let works = |variable: &Path, words: &str| {
         let done = conclave(folder, variable, words);
@@ -124,7 +128,9 @@ fn the_variable_stands_for_the_option_unless_another_option_names_the_cluster() 
     fails(Path::new(""), "status", "missing cluster");
     fails(Path::new(""), "serve", "--config <FILE>");
 
-    let (admin, config, data) = (&member.admin, member.config.display(), ensemble.data());
+    let admin = &member.admin;
+    let config = member.config.display();
+    let data = ensemble.data();
     works(&invalid, &format!("config check --config {config}"));
     works(&invalid, &format!("member --config {config} list"));
     works(&invalid, &format!("member --admin {admin} list"));

@@ -40,7 +40,8 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
     etcdctl(&old.address, &["put", "key", "value"], "").unwrap();
     let hosts = [1, 2].map(machine);
     let _old_peer_port = TcpListener::bind((hosts[0].as_str(), 2380)).unwrap();
-    let (clients, admins) = ([old.address.clone(), format!("{}:2379", hosts[1])], free_addresses::<2>());
+    let clients = [old.address.clone(), format!("{}:2379", hosts[1])];
+    let admins = free_addresses::<2>();
     for (at, name) in ["m1", "m2"].into_iter().enumerate() {
         let flags = format!(
             "--name {name} --listen-peer-urls http://{}:2380 --listen-client-urls http://{client} --advertise-client-urls \
@@ -73,7 +74,8 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
     let errors = refused(&follow);
     assert!(errors.contains("listen.admin") && errors.contains("--skip-unreachable"), "{errors}");
     assert!(well(&[&follow[..], &["--skip-unreachable"]].concat()).contains("equal at revision 2"));
-    let (early, exported) = (path("early.backup"), path("early.db"));
+    let early = path("early.backup");
+    let exported = path("early.db");
     let saved = well(&[&["snapshot", "save", text(&early)], &own[..]].concat());
     assert!(saved.contains("the live import of etcd was not over"), "{saved}");
     let errors = refused(&["export", "etcd", text(&early), "--output", text(&exported)]);
@@ -100,8 +102,10 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
 fn a_member_at_its_listen_address_is_known_by_the_certificate_for_its_listed_one() {
     let folder = tempfile::tempdir().unwrap();
     certificates(folder.path(), &[]).unwrap();
-    let ([peer, etcd, listed], listened) = (free_addresses(), format!("{}:7281", machine(3)));
-    let (config, backup) = (folder.path().join("m1.toml"), folder.path().join("backup"));
+    let [peer, etcd, listed] = free_addresses();
+    let listened = format!("{}:7281", machine(3));
+    let config = folder.path().join("m1.toml");
+    let backup = folder.path().join("backup");
     let file = format!(
         "ensemble = \"e\"\nmember = \"m1\"\ndata = \"data\"\n[[members]]\nid = 1\nname = \"m1\"\npeer = {peer:?}\netcd = {etcd:?}\n\
          admin = {listed:?}\n[listen]\nadmin = {listened:?}\n\
@@ -120,7 +124,8 @@ fn a_member_at_its_listen_address_is_known_by_the_certificate_for_its_listed_one
 #[test]
 fn a_zookeeper_server_for_encrypted_clients_becomes_a_member_without_a_plain_port() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, host) = (|name: &str| folder.path().join(name), machine(0));
+    let path = |name: &str| folder.path().join(name);
+    let host = machine(0);
     certificates(folder.path(), &[]).unwrap();
     fs::write(path("store.pem"), ["server.key", "server.crt"].map(|name| fs::read(path(name)).unwrap()).concat())
         .unwrap();
@@ -147,9 +152,10 @@ fn a_zookeeper_server_for_encrypted_clients_becomes_a_member_without_a_plain_por
 
 #[test]
 fn the_console_of_translated_nacos_servers_hears_all_members_and_is_linked() {
-    let (folder, host) = (tempfile::tempdir().unwrap(), machine(0));
-    let (properties, servers) =
-        (folder.path().join("application.properties"), [18848, 18858, 18868].map(|port| format!("{host}:{port}")));
+    let folder = tempfile::tempdir().unwrap();
+    let host = machine(0);
+    let properties = folder.path().join("application.properties");
+    let servers = [18848, 18858, 18868].map(|port| format!("{host}:{port}"));
     let lines = format!("server.address={host}\nmaxContent=3000000\nnacos.member.list={}\n", servers.join(","));
     fs::write(&properties, lines).unwrap();
     let _members = servers.each_ref().map(|server| {

@@ -35,9 +35,12 @@ pub(crate) fn main() -> anyhow::Result<()> {
     // The first request loads the code of the protocol.
     members.iter().try_for_each(put)?;
 
-    let (terms, before, began) = (each(&members, term)?, each(&members, cpu_time)?, Instant::now());
+    let terms = each(&members, term)?;
+    let before = each(&members, cpu_time)?;
+    let began = Instant::now();
     std::thread::sleep(Duration::from_secs(seconds));
-    let (after, idle) = (each(&members, cpu_time)?, began.elapsed());
+    let after = each(&members, cpu_time)?;
+    let idle = began.elapsed();
 
     say(&format!("{clusters} clusters of three members, idle for {seconds} s\n"))?;
     say("| for each member | mean | largest | all members |\n|---|---|---|---|")?;
@@ -104,7 +107,8 @@ fn kibibytes(member: &Member, field: &str) -> anyhow::Result<u32> {
 }
 
 fn row(title: &str, values: &[f64]) -> anyhow::Result<()> {
-    let (sum, largest) = (values.iter().sum::<f64>(), values.iter().copied().fold(0.0, f64::max));
+    let sum = values.iter().sum::<f64>();
+    let largest = values.iter().copied().fold(0.0, f64::max);
     let mean = sum / f64::from(u32::try_from(values.len())?);
     say(&format!("| {title} | {mean:.1} | {largest:.1} | {sum:.0} |"))
 }

@@ -47,7 +47,8 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         ("--seconds", 15),
     ])?;
     let fill = Fill { keys: usize::try_from(keys)?, value: usize::try_from(value)? };
-    let (pace, lasts) = (Duration::from_millis(pace), Duration::from_secs(seconds));
+    let pace = Duration::from_millis(pace);
+    let lasts = Duration::from_secs(seconds);
     let wanted = Options { fill, ranges, pace, lasts };
     say(&format!("{keys} keys of {value} bytes; one get and one put every {pace:?}, for {lasts:?}"))?;
 
@@ -95,7 +96,8 @@ async fn measure(address: &str, process: u32, wanted: &Options) -> anyhow::Resul
     print(&format!("beside {ranges} ranges at a time"), &beside)?;
     let told: Latencies = told.into_iter().flatten().collect();
     say(&format!("  told by a watch on a range's connection {told}"))?;
-    let (count, bytes) = (scene.ranges.load(Ordering::Relaxed), scene.bytes.load(Ordering::Relaxed));
+    let count = scene.ranges.load(Ordering::Relaxed);
+    let bytes = scene.bytes.load(Ordering::Relaxed);
     say(&format!("{count} ranges of {:.0} MB", bytes as f64 / count.max(1) as f64 / 1e6))?;
     let [before, most] = [before, most].map(|bytes| bytes as f64 / 1e6);
     say(&format!("the server's memory: {before:.0} MB before, {most:.0} MB at most meanwhile"))

@@ -19,7 +19,8 @@ pub(super) fn per_second(
     processes: &[u32],
     load: impl FnOnce(Instant) -> anyhow::Result<usize>,
 ) -> anyhow::Result<[f64; 2]> {
-    let (clock, begin) = (CpuClock::start(processes)?, Instant::now());
+    let clock = CpuClock::start(processes)?;
+    let begin = Instant::now();
     let count = load(begin)?;
     Ok([begin.elapsed(), clock.elapsed()?].map(|time| count as f64 / time.as_secs_f64()))
 }

@@ -33,8 +33,12 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         ("--rounds", 3),
     ])?
     .map(usize::try_from);
-    let (watchers, connections, per_stream) = (watchers?, connections?, per_stream?);
-    let (puts, value, rounds) = (puts?, value?, rounds?);
+    let watchers = watchers?;
+    let connections = connections?;
+    let per_stream = per_stream?;
+    let puts = puts?;
+    let value = value?;
+    let rounds = rounds?;
     let ensemble = Ensemble::start_as_shipped(1, &[])?;
     let member = ensemble.members()[0].clone();
     let mut client = Client::connect([&member.etcd], None).await?;
@@ -60,14 +64,16 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         heard(&mut all_ready).await?;
     }
     for _ in 0..rounds {
-        let (begin, spent) = (Instant::now(), processor_time(member.pid)?);
+        let begin = Instant::now();
+        let spent = processor_time(member.pid)?;
         for _ in 0..puts {
             client.put(KEY, vec![b'v'; value], None).await?;
         }
         for _ in 0..streams {
             heard(&mut rounds_over).await?;
         }
-        let (wall, spent) = (begin.elapsed(), processor_time(member.pid)?.saturating_sub(spent));
+        let wall = begin.elapsed();
+        let spent = processor_time(member.pid)?.saturating_sub(spent);
         let told = (watchers * puts) as f64;
         let memory = resident_bytes(member.pid)? as f64 / 1e6;
         say(&format!(

@@ -46,7 +46,8 @@ impl Api {
             .header("content-type", "application/json")
             .body(if body.is_null() { String::new() } else { body.to_string() })?;
         let mut response = self.agent.run(request).with_context(|| format!("{method} {path}"))?;
-        let (status, text) = (response.status(), response.body_mut().read_to_string()?);
+        let status = response.status();
+        let text = response.body_mut().read_to_string()?;
         if matches!(status.as_u16(), 404 | 409) {
             return Ok(None);
         }

@@ -34,7 +34,8 @@ pub(crate) fn run(program: &Path) -> anyhow::Result<()> {
     let rows = std::thread::scope(|scope| {
         let (sender, inserted) = sync_channel(ROWS);
         let inserting = scope.spawn({
-            let (servers, enough) = (&servers, &enough);
+            let servers = &servers;
+            let enough = &enough;
             move || insert(servers, enough, &sender)
         });
         let killed = kill_leaders(&mut ensemble, &inserted);

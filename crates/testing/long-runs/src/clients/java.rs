@@ -39,7 +39,8 @@ impl Java {
         others: &[&str],
         variable: &str,
     ) -> anyhow::Result<Java> {
-        let (jars, classes) = (told(variable)?, tempfile::tempdir()?);
+        let jars = told(variable)?;
+        let classes = tempfile::tempdir()?;
         let sources: Vec<_> = [main].iter().chain(others).map(|class| source(&format!("{class}.java"))).collect();
         compile_classes(&jars, classes.path(), &sources)?;
         // This file replaces DNS. Dubbo takes no loopback address as its host, and would listen on all interfaces. It takes a name.

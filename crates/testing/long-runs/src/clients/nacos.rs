@@ -41,7 +41,8 @@ pub(crate) fn features() -> anyhow::Result<()> {
         "-Dtls.client.authServer=true",
         "-Dtls.client.trustCertPath=ca.crt",
     ];
-    let (program, folder) = (Java::compile(source, "Features", "CONCLAVE_NACOS_JAVA_3")?, tempfile::tempdir()?);
+    let program = Java::compile(source, "Features", "CONCLAVE_NACOS_JAVA_3")?;
+    let folder = tempfile::tempdir()?;
     certificates(folder.path(), &[])?;
     std::fs::write(folder.path().join("password"), PASSWORD)?;
     let files = [("tls_certificate", "server.crt"), ("tls_key", "server.key"), ("admin_password_file", "password")];
@@ -94,7 +95,8 @@ struct Application {
 impl Application {
     /// Starts the consumer, or a provider with any other name.
     fn start(program: &Java, servers: &str, name: &str) -> anyhow::Result<Application> {
-        let (folder, [address]) = (tempfile::tempdir()?, free_addresses());
+        let folder = tempfile::tempdir()?;
+        let [address] = free_addresses();
         let port = address.rsplit_once(':').context("an address has a port")?.1;
         let mut command = program.command(&[]);
         let mut process = Process::start(name, command.args([servers, port, name]).current_dir(folder.path()))?;
@@ -117,8 +119,10 @@ impl Application {
 /// A consumer finds its provider, and the next one after both that provider and the leader are killed.
 /// With `refresh`, providers answer with a configuration, and a change of it must reach them.
 pub(crate) fn framework(main: &'static str, variable: &str, refresh: bool) -> anyhow::Result<()> {
-    let (program, mut ensemble) = (Java::compile(source, main, variable)?, Ensemble::start(3)?);
-    let (servers, leader) = (ensemble.nacos(), ensemble.leader_known_by("m1")?);
+    let program = Java::compile(source, main, variable)?;
+    let mut ensemble = Ensemble::start(3)?;
+    let servers = ensemble.nacos();
+    let leader = ensemble.leader_known_by("m1")?;
     let survivor = ensemble.members().iter().find(|member| member.name != leader).context("three members")?.clone();
     let server = http::Client::when_up(&survivor.nacos)?;
     let publish = "/v1/cs/configs?dataId=shop.properties&group=DEFAULT_GROUP&type=properties&content=greeting%3D";
@@ -147,7 +151,8 @@ pub(crate) fn without_quorum() -> anyhow::Result<()> {
     /// Longer than the 30 seconds after which an instance without beats is removed.
     const OUTAGE: Duration = Duration::from_secs(35);
     const CONFIG: &str = "/v1/cs/configs?dataId=kept&group=DEFAULT_GROUP";
-    let (mut ensemble, runtime) = (Ensemble::start(3)?, Runtime::new()?);
+    let mut ensemble = Ensemble::start(3)?;
+    let runtime = Runtime::new()?;
     let address = ensemble.member("m1").nacos.clone();
     let server = http::Client::when_up(&address)?;
     server.call("POST", &format!("{CONFIG}&content=before"))?;

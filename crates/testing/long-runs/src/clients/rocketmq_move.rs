@@ -34,7 +34,8 @@ struct Cluster {
 
 impl Cluster {
     fn start(imports: bool) -> anyhow::Result<Cluster> {
-        let (folder, [previous]) = (tempfile::tempdir()?, free_addresses());
+        let folder = tempfile::tempdir()?;
+        let [previous] = free_addresses();
         let real = controller(&folder.path().join("controller"), &previous)?;
         let file = folder.path().join("controller/server.conf");
         let translated = run(Command::new(binary()).args(["config", "from-rocketmq"]).arg(file), "")?;
@@ -42,7 +43,8 @@ impl Cluster {
         let told = told.with_context(|| format!("the translation names no controllers: {translated:?}"))?;
         let key = format!("rocketmq.previous_controllers={}", told.trim_matches('"'));
         let ensemble = if imports { Ensemble::start_with(3, &[&key])? } else { Ensemble::start(3)? };
-        let (servers, member) = (ensemble.rocketmq(), ensemble.members()[0].rocketmq.clone());
+        let servers = ensemble.rocketmq();
+        let member = ensemble.members()[0].rocketmq.clone();
         let brokers = BrokerSet::start(folder.path(), &servers, &previous)?;
         let program = JavaProgram::compile("Messages", &rocketmq_jars())?;
         let [master, slave] = brokers.roles(&previous)?;

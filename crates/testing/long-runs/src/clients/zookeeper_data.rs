@@ -55,7 +55,8 @@ fn check(folder: &Path, session: Session, expected: &Nodes, is_old: bool) -> any
     ensemble.leader_known_by(&member.name)?;
     let mut client = NodeClient::open(&member.zookeeper, session)?;
     ensure!(client.session.id == session.id, "the session is gone");
-    let (mut found, mut expected) = (client.nodes()?, expected.clone());
+    let mut found = client.nodes()?;
+    let mut expected = expected.clone();
     if is_old {
         // It has no list of servers, so the parent has a child less.
         found.remove("/zookeeper");

@@ -44,7 +44,8 @@ pub(crate) async fn print(lines: &[(u64, Line)], protocol: Protocol, lasts: Dura
         control(&side, "--zero")?;
         let operations = clients.run(1, lasts).await?.len() as f64;
         control(&side, "--dump")?;
-        let (mut all_instructions, mut all_allocations) = (0, 0);
+        let mut all_instructions = 0;
+        let mut all_allocations = 0;
         for process in &side.processes {
             let file = folder.path().join(format!("profile.{process}.{dump}"));
             let profile = fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -63,7 +64,8 @@ fn under_callgrind(folder: &Path) -> anyhow::Result<Ensemble> {
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o700))?;
     std::os::unix::fs::symlink(binary().canonicalize()?, folder.join("conclave"))?;
-    let (mut ensemble, names) = (Ensemble::start_with(3, &SLOW)?, ["m1", "m2", "m3"]);
+    let mut ensemble = Ensemble::start_with(3, &SLOW)?;
+    let names = ["m1", "m2", "m3"];
     names.iter().try_for_each(|name| ensemble.kill(name))?;
     ensemble.use_program(&script);
     ensemble.restart_together(&names)?;
@@ -85,7 +87,8 @@ fn instructions(profile: &str) -> anyhow::Result<u64> {
 
 /// A profile names each called function in a line `cfn=NAME`. The next line begins with `calls=COUNT`.
 fn allocations(profile: &str) -> anyhow::Result<u64> {
-    let (mut lines, mut sum) = (profile.lines(), 0);
+    let mut lines = profile.lines();
+    let mut sum = 0;
     while lines.any(|line| line.strip_prefix("cfn=").is_some_and(|called| ALLOCATING.contains(&called))) {
         let calls = lines.next().and_then(|line| line.strip_prefix("calls=")?.split(' ').next());
         sum += calls.context("the profile has a call without a count")?.parse::<u64>()?;

@@ -34,7 +34,8 @@ pub(crate) struct Arrivals {
 impl Arrivals {
     /// Reports that events with these values have just arrived.
     pub(crate) fn report<'a>(&self, values: impl Iterator<Item = &'a [u8]>) -> anyhow::Result<()> {
-        let (now, put_times) = (self.begun.elapsed(), values.filter_map(<[u8]>::first_chunk::<8>));
+        let now = self.begun.elapsed();
+        let put_times = values.filter_map(<[u8]>::first_chunk::<8>);
         let delays = put_times.map(|time| now.saturating_sub(Duration::from_nanos(u64::from_le_bytes(*time))));
         Ok(self.delays.send(delays.collect())?)
     }
@@ -64,10 +65,12 @@ impl Events {
         lasts: Duration,
         mut put: impl AsyncFnMut([u8; 8]) -> anyhow::Result<()>,
     ) -> anyhow::Result<Vec<Duration>> {
-        let (until, Watches { watches, is_lone, .. }) = (Instant::now() + lasts, self.wanted);
+        let until = Instant::now() + lasts;
+        let Watches { watches, is_lone, .. } = self.wanted;
         // A lone put waits for its event. Otherwise the next put could carry the commit to the follower, and hide a delay.
         let ahead = if is_lone { 0 } else { AHEAD };
-        let (mut expected, mut delays) = (0, Vec::new());
+        let mut expected = 0;
+        let mut delays = Vec::new();
         while Instant::now() < until {
             put(u64::try_from(self.arrivals.begun.elapsed().as_nanos())?.to_le_bytes()).await?;
             expected += watches;

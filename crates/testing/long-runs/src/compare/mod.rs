@@ -103,7 +103,8 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     for distance in distances.filter(|distance| !distance.is_zero()).collect::<BTreeSet<_>>() {
         say(&format!("round trip through the relay of {distance:?}: {:.3} ms", distance::round_trip(distance)?))?;
     }
-    let (begin, mut longest) = (Instant::now(), Duration::ZERO);
+    let begin = Instant::now();
+    let mut longest = Duration::ZERO;
     let mut outcome = Ok(());
     for number in 1..=runs {
         let run_begin = Instant::now();
@@ -131,7 +132,8 @@ async fn run(
 ) -> anyhow::Result<()> {
     for table in tables {
         let protocol = table.protocol;
-        let (mut sides, mut running) = (Vec::new(), None);
+        let mut sides = Vec::new();
+        let mut running = None;
         for (line, runs) in &mut table.rows {
             let (title, cluster, measured) = *line;
             // Memory that an earlier line has freed would hide the growth.
@@ -157,7 +159,8 @@ async fn start(
     cluster: Cluster,
     protocol: Protocol,
 ) -> anyhow::Result<Vec<Side>> {
-    let (program, settings): (_, &[&str]) = (binary(), if old.is_some() { &LONG_ELECTIONS } else { &[] });
+    let program = binary();
+    let settings: &[&str] = if old.is_some() { &LONG_ELECTIONS } else { &[] };
     let own = Side::conclave("Conclave", &program, settings, cluster, protocol);
     let other = async {
         match old {

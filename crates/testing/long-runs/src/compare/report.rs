@@ -102,7 +102,8 @@ fn cost_cells(runs: &[&Series]) -> String {
     let middle = |figure: Figure| median(runs.iter().flat_map(|series| &series.rounds).map(figure));
     let short = |number: f64| if number < 10.0 { format!("{number:.3}") } else { format!("{number:.1}") };
     let calls = runs.iter().find_map(|series| series.calls).map_or_else(|| "–".to_owned(), short);
-    let (switches, cpu) = (short(middle(|round| round.switches)), short(middle(|round| 1e6 / round.per_cpu_second)));
+    let switches = short(middle(|round| round.switches));
+    let cpu = short(middle(|round| 1e6 / round.per_cpu_second));
     format!("{switches} | {calls} | {cpu} µs | {:.3} ms", middle(|round| round.median_milliseconds))
 }
 

@@ -68,7 +68,8 @@ impl Side {
         let side = match protocol {
             Protocol::Etcd => {
                 let peers = Peers::start(tempfile::tempdir()?, cluster).await?;
-                let (addresses, processes) = (peers.addresses.clone(), peers.processes());
+                let addresses = peers.addresses.clone();
+                let processes = peers.processes();
                 Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
             }
             Protocol::ZooKeeper => {

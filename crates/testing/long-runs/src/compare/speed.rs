@@ -88,7 +88,8 @@ pub(crate) async fn measure(
         Protocol::Etcd => etcd::term(&side.addresses[0]).await,
         Protocol::ZooKeeper => Ok(0),
     };
-    let (mut loaded, mut terms) = (Vec::new(), Vec::new());
+    let mut loaded = Vec::new();
+    let mut terms = Vec::new();
     for side in sides {
         terms.push(term(side).await?);
         loaded.push(Loaded::new(side.title, side.processes.clone(), side.clients(measured).await?));
@@ -136,7 +137,8 @@ impl Loaded {
 
     async fn round(&mut self, number: usize, lasts: Duration) -> anyhow::Result<Figures> {
         let before = Switches::of(&self.processes)?;
-        let (clock, begin) = (CpuClock::start(&self.processes)?, Instant::now());
+        let clock = CpuClock::start(&self.processes)?;
+        let begin = Instant::now();
         let took = self.clients.run(number, lasts).await?;
         let wall = begin.elapsed();
         let spent = elapsed_when_idle(&clock).await?;

@@ -27,7 +27,8 @@ const HEAD_BYTES: usize = 20;
 
 /// Whether the server at this address is the leader.
 pub(crate) async fn leads(address: &str) -> anyhow::Result<bool> {
-    let (mut socket, mut reply) = (TcpStream::connect(address).await?, String::new());
+    let mut socket = TcpStream::connect(address).await?;
+    let mut reply = String::new();
     socket.write_all(b"srvr").await?;
     socket.read_to_string(&mut reply).await?;
     Ok(reply.contains("Mode: leader"))
@@ -59,7 +60,9 @@ impl Clients {
 
     /// Sends requests for this long, and returns the time of each. `round` is a number that no other run on this ensemble has.
     pub(crate) async fn run(&mut self, round: usize, lasts: Duration) -> anyhow::Result<Vec<Duration>> {
-        let (until, load, mut running) = (Instant::now() + lasts, self.load, JoinSet::new());
+        let until = Instant::now() + lasts;
+        let load = self.load;
+        let mut running = JoinSet::new();
         for (number, mut client) in self.clients.drain(..).enumerate() {
             let counts = (0..).take_while(move |_| Instant::now() < until);
             let requests = counts.map(move |count| request(load.work, round, number, count));
@@ -110,7 +113,9 @@ impl Client {
         mut requests: impl Iterator<Item = Request>,
         in_flight: usize,
     ) -> anyhow::Result<Vec<Duration>> {
-        let (mut sent, mut took, mut frames) = (VecDeque::new(), Vec::new(), Vec::new());
+        let mut sent = VecDeque::new();
+        let mut took = Vec::new();
+        let mut frames = Vec::new();
         loop {
             frames.clear();
             for request in requests.by_ref().take(in_flight - sent.len()) {
@@ -134,7 +139,8 @@ impl Client {
     /// Takes the next reply if it has arrived whole, and returns its error code.
     fn reply(&mut self) -> Option<i32> {
         let head = self.read.get(..HEAD_BYTES)?;
-        let (length, code) = (4 + (&head[..]).get_u32() as usize, (&head[HEAD_BYTES - 4..]).get_i32());
+        let length = 4 + (&head[..]).get_u32() as usize;
+        let code = (&head[HEAD_BYTES - 4..]).get_i32();
         (self.read.len() >= length).then(|| {
             self.read.advance(length);
             code

@@ -135,7 +135,8 @@ impl Lab {
             machine.server = machine.command.as_mut().map(Command::spawn).transpose()?;
             if let Some(server) = machine.server.as_ref().filter(|_| MEMBERS.contains(&host)) {
                 // A member can also exit by itself, and the system forgets its peak then.
-                let (pid, peak) = (server.id(), Arc::clone(&machine.peak));
+                let pid = server.id();
+                let peak = Arc::clone(&machine.peak);
                 std::thread::spawn(move || {
                     while let Ok(bytes) = process::peak_bytes(pid) {
                         peak.fetch_max(bytes, Ordering::Relaxed);

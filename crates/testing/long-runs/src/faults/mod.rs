@@ -61,7 +61,8 @@ struct Arguments {
 
 pub(crate) fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse_from(crate::arguments());
-    let (plan, results) = (plan(&arguments)?, Results(&arguments.folder));
+    let plan = plan(&arguments)?;
+    let results = Results(&arguments.folder);
     if let Some(side) = arguments.inside {
         return run_lab(&results, plan[0].0, side, &plan[0].1);
     }
@@ -121,7 +122,8 @@ fn plan(arguments: &Arguments) -> anyhow::Result<Vec<(&'static System, Vec<Scena
 
 /// Starts labs until each scenario has been tried once. One in which its lab fails gets no outcome.
 fn run_labs(results: &Results, system: &System, side: Side, scenarios: &[Scenario]) -> anyhow::Result<()> {
-    let (mut open, mut has_failed) = (scenarios.to_vec(), false);
+    let mut open = scenarios.to_vec();
+    let mut has_failed = false;
     loop {
         open.retain(|scenario| results.read(system, side, scenario).is_none());
         if has_failed && !open.is_empty() {

@@ -49,7 +49,8 @@ impl Results<'_> {
             None => without_original(system.engines, &own),
         };
         if scenario.is_guard {
-            (bar.losses, bar.not_recovered) = (Losses::default(), None);
+            bar.losses = Losses::default();
+            bar.not_recovered = None;
         }
         if scenario.must_serve {
             bar.missing.clear();

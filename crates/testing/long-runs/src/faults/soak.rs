@@ -53,8 +53,12 @@ pub(crate) fn main() -> anyhow::Result<()> {
     }
     let settings = format!("{SETTINGS}\nlimits.memory_bytes = \"{MEMORY_MEBIBYTES}MiB\"");
     let mut trial = Trial::start(Path::new("target/soak"), ALL, Side::Conclave, &settings)?;
-    let (mut random, begin, duration) = (Random::new(seed), Instant::now(), Duration::from_secs(60) * minutes);
-    let (mut samples, mut failures, mut checked) = (Vec::new(), Vec::new(), 0);
+    let mut random = Random::new(seed);
+    let begin = Instant::now();
+    let duration = Duration::from_secs(60) * minutes;
+    let mut samples = Vec::new();
+    let mut failures = Vec::new();
+    let mut checked = 0;
     let mut highest = 0;
     while begin.elapsed() < duration {
         // A restart would hide a leak, so members restart only in the first third.

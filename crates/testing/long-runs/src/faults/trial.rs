@@ -64,7 +64,8 @@ impl Trial {
             // A service manager would start a server that has ended by itself.
             self.lab.heal()?;
             let mut engines = self.workloads.iter_mut().map(|it| it.settled()).collect::<anyhow::Result<Vec<_>>>()?;
-            let (leader, mut members) = ((self.leader)(&self.lab)?, MEMBERS.to_vec());
+            let leader = (self.leader)(&self.lab)?;
+            let mut members = MEMBERS.to_vec();
             members.sort_by_key(|host| *host != leader);
             anyhow::Ok(Roles { members, engines: engines.swap_remove(workload), leader: self.leader })
         })
@@ -88,7 +89,8 @@ impl Trial {
     ) -> anyhow::Result<(Outcome, Vec<Losses>)> {
         self.served(WAIT_TIMEOUT)?;
         let roles = self.settled(workload)?;
-        let (meter, (running, ended)) = (self.lab.meter.clone(), channel::<()>());
+        let meter = self.lab.meter.clone();
+        let (running, ended) = channel::<()>();
         meter.take_longest_gap();
         let observer = (self.side == Side::Conclave).then(|| std::thread::spawn(move || observe(&meter, &ended)));
 
@@ -121,13 +123,15 @@ impl Trial {
 /// Asks `conclave status` whenever clients have been harmed for [`HARM`], and at the end of the fault. Returns the kinds of problems,
 /// and the services that were missing while it showed none.
 fn observe(meter: &Meter, ended: &Receiver<()>) -> anyhow::Result<(BTreeSet<String>, BTreeSet<String>)> {
-    let (mut named, mut unexplained) = (BTreeSet::new(), BTreeSet::new());
+    let mut named = BTreeSet::new();
+    let mut unexplained = BTreeSet::new();
     while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
         let harmed = meter.missing_for(HARM);
         if harmed.is_empty() {
             continue;
         }
-        let (asked, problems) = (Instant::now(), members::problems()?);
+        let asked = Instant::now();
+        let problems = members::problems()?;
         if problems.is_empty() {
             // The cause may have ended, and the client not have tried again yet.
             std::thread::sleep(LAST_CHANCE);

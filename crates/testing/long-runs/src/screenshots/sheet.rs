@@ -23,7 +23,8 @@ pub(crate) fn write(browser: &Browser, folder: &Path, name: &str) -> anyhow::Res
         html.push_str("<div>");
         for width in WIDTHS {
             for theme in THEMES {
-                let (file, shown) = (picture_name(name, width, theme, language), width.min(960));
+                let file = picture_name(name, width, theme, language);
+                let shown = width.min(960);
                 write!(html, "<img src=\"{file}\" width={shown}>")?;
             }
         }

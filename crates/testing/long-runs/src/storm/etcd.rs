@@ -24,15 +24,20 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         ("--logins", 0),
         ("--users", 100),
     ])?;
-    let (logins, users) = (usize::try_from(logins)?, usize::try_from(users)?);
+    let logins = usize::try_from(logins)?;
+    let users = usize::try_from(users)?;
     if logins > 0 {
         return logins::run(ClientGroup { logins, users }, say).await;
     }
     let [leases, watchers, rooms] = [leases, watchers, rooms].map(usize::try_from);
     let [connections, writers] = [connections, writers].map(usize::try_from);
     let [ttl, burst] = [ttl, burst].map(Duration::from_secs);
-    let (leases, watchers, rooms) = (leases?, watchers?, rooms?);
-    let (connections, writers, silence) = (connections?, writers?, ttl * 3 / 2);
+    let leases = leases?;
+    let watchers = watchers?;
+    let rooms = rooms?;
+    let connections = connections?;
+    let writers = writers?;
+    let silence = ttl * 3 / 2;
     let ensemble = Ensemble::start_as_shipped(3, &[])?;
     run(
         ensemble,

@@ -84,8 +84,10 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let events = File::create(brokers.folder().join("events.log"))?;
     let folders = format!("{} and {}", brokers.folder().display(), ensemble.data().display());
     say(&format!("storm kafka --minutes {minutes} --seed {seed} --gap-seconds {gap}; logs are in {folders}"))?;
-    let (random, gap) = (Random::new(seed), usize::try_from(gap * 1000)?.max(1));
-    let (present, past) = (Vec::new(), Vec::new());
+    let random = Random::new(seed);
+    let gap = usize::try_from(gap * 1000)?.max(1);
+    let present = Vec::new();
+    let past = Vec::new();
     let mut storm = Storm { random, gap, ensemble, brokers, client, present, past, events, findings: 0 };
     let outcome = storm.run(minutes * 60_000);
     if outcome.is_err() {
@@ -152,7 +154,8 @@ impl Storm {
         if living.is_empty() {
             return Ok(());
         }
-        let (node, is_killed) = (self.random.pick(&living), self.random.one_in(2));
+        let node = self.random.pick(&living);
+        let is_killed = self.random.one_in(2);
         let longest = if is_killed { LONGEST_ABSENCE } else { LONGEST_PAUSE };
         let lasts = self.random.index(longest) as u64;
         self.note(&format!("{node} is {} for {lasts} ms", if is_killed { "killed" } else { "paused" }))?;

@@ -94,7 +94,8 @@ pub(super) fn kafka(ensemble: &Ensemble) -> anyhow::Result<(Write, Check)> {
     let mut client = ControllerClient::connect(&ensemble.member(&ensemble.leader_known_by("m1")?).kafka)?;
     let epoch = client.register(ensemble.fact("kafka_cluster_id")?, 1)?;
     let heartbeat = BrokerHeartbeatRequest::default().with_broker_id(1.into()).with_broker_epoch(epoch);
-    let (heartbeat, mut connection) = (heartbeat.with_current_metadata_offset(i64::MAX), Some(client));
+    let heartbeat = heartbeat.with_current_metadata_offset(i64::MAX);
+    let mut connection = Some(client);
     let write = move |member: &Member, number| {
         let mut client = connection.take().map_or_else(|| ControllerClient::open(&member.kafka, WAIT_TIMEOUT), Ok)?;
         let code = client.ask(&heartbeat, 1)?.error_code;
@@ -121,7 +122,8 @@ pub(super) fn kafka(ensemble: &Ensemble) -> anyhow::Result<(Write, Check)> {
 pub(super) fn rocketmq(first: &Member) -> anyhow::Result<(Write, Check)> {
     const GET_ROUTE: i32 = 105;
     const GET_KV_LIST: i32 = 219;
-    let (broker, mut socket) = (Broker::new("upgraded")?, connect(&first.rocketmq)?);
+    let broker = Broker::new("upgraded")?;
+    let mut socket = connect(&first.rocketmq)?;
     // A name server refuses a first registration with only one topic.
     succeed(&mut socket, &broker.registration(VERSION, 2, &[])?)?;
     let mut connection: Option<TcpStream> = Some(socket);
@@ -204,10 +206,12 @@ pub(super) fn sentinel(first: &Member, set: &ReplicaSet) -> anyhow::Result<(Writ
         let value = (FIRST_MILLISECONDS + number + 1).to_string();
         redis::Client::connect(&member.sentinel)?.ok(&["SENTINEL", "SET", &name, OPTION, &value]).map(drop)
     };
-    let (name, master) = (set.name.clone(), set.servers[0].address().to_owned());
+    let name = set.name.clone();
+    let master = set.servers[0].address().to_owned();
     let check = move |member: &Member, count: u64| {
         let mut client = redis::Client::connect(&member.sentinel)?;
-        let (named, shown) = (redis::master_address(&mut client, &name)?, client.ok(&["SENTINEL", "MASTER", &name])?);
+        let named = redis::master_address(&mut client, &name)?;
+        let shown = client.ok(&["SENTINEL", "MASTER", &name])?;
         let value: u64 = shown.field(OPTION).context("the option is missing")?.parse()?;
         let is_kept = named == master && shown.field("num-slaves") == Some("1") && value >= FIRST_MILLISECONDS + count;
         ensure!(is_kept, "after {count} writes the set is {shown:?}");

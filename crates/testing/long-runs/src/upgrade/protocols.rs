@@ -30,7 +30,8 @@ pub(super) struct Protocols {
 impl Protocols {
     /// `None`: the old version lacks a protocol or placement.
     pub(super) fn start(ensemble: &Ensemble) -> anyhow::Result<Option<Protocols>> {
-        let (members, first) = (ensemble.members(), &ensemble.members()[0]);
+        let members = ensemble.members();
+        let first = &ensemble.members()[0];
         let ports = [&first.kafka, &first.rocketmq, &first.nacos, &first.eureka, &first.sentinel, &first.redis];
         if ports.iter().any(|port| port.is_empty()) || admin::get(&first.admin, "/metrics/placement")?.0 == 404 {
             say("the old version lacks protocols, so only etcd and ZooKeeper have clients")?;

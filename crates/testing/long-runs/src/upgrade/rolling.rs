@@ -120,7 +120,8 @@ impl Rolling {
             return self.replace(name, Version::New);
         }
         self.stop_member(name)?;
-        let (config, log) = (&self.ensemble.member(name).config, self.ensemble.data().join("refused.log"));
+        let config = &self.ensemble.member(name).config;
+        let log = self.ensemble.data().join("refused.log");
         let refused = serve_by(&self.old, config, &log)?;
         // A version that knows of levels finds the new one in its own log.
         let is_refusal = |told: &String| told.contains("Upgrade that member") || told.contains("Start a newer version");

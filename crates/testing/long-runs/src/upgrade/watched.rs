@@ -28,11 +28,13 @@ pub(super) struct Watched {
 
 impl Watched {
     pub(super) async fn start(servers: &str) -> anyhow::Result<Watched> {
-        let (writes, watches) = (connect_zookeeper(servers).await?, connect_zookeeper(servers).await?);
+        let writes = connect_zookeeper(servers).await?;
+        let watches = connect_zookeeper(servers).await?;
         writes.create(NODE, b"0", &open(CreateMode::Persistent)).await?;
         // The watcher may be at another member, which may not have the node yet.
         watches.sync(NODE).await?;
-        let (stop, last) = (watch::Sender::new(false), watch::Sender::new(None));
+        let stop = watch::Sender::new(false);
+        let last = watch::Sender::new(None);
         let writer = tokio::spawn(write(writes, stop.subscribe()));
         let watcher = tokio::spawn(follow(watches, last.subscribe()));
         Ok(Watched { stop, writer, watcher, last })
@@ -62,7 +64,8 @@ async fn write(client: Client, stop: watch::Receiver<bool>) -> anyhow::Result<u6
 }
 
 async fn follow(client: Client, mut last: watch::Receiver<Option<u64>>) -> anyhow::Result<u64> {
-    let (mut read, mut told) = (0, 0);
+    let mut read = 0;
+    let mut told = 0;
     loop {
         let (data, _, watcher) = match client.get_and_watch_data(NODE).await {
             Ok(answer) => answer,

@@ -41,8 +41,10 @@ fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
 impl Writer {
     /// Writes through one member after the other. As a client does, it repeats a write until that is acknowledged.
     pub(super) fn start(title: &'static str, members: &[Member], (mut write, check): (Write, Check)) -> Writer {
-        let ((wake, woken), progress) = (sync_channel(1), Arc::<Mutex<Progress>>::default());
-        let (members, shared) = (members.to_vec(), Arc::clone(&progress));
+        let (wake, woken) = sync_channel(1);
+        let progress = Arc::<Mutex<Progress>>::default();
+        let members = members.to_vec();
+        let shared = Arc::clone(&progress);
         let thread = std::thread::spawn(move || {
             for member in members.iter().cycle() {
                 let number = lock(&shared).acknowledged;

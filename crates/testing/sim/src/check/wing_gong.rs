@@ -261,13 +261,15 @@ impl List {
     }
 
     fn unlink(&mut self, node: usize) {
-        let (previous, next) = (self.previous[node], self.next[node]);
+        let previous = self.previous[node];
+        let next = self.next[node];
         self.next[previous] = next;
         self.previous[next] = previous;
     }
 
     fn relink(&mut self, node: usize) {
-        let (previous, next) = (self.previous[node], self.next[node]);
+        let previous = self.previous[node];
+        let next = self.next[node];
         self.next[previous] = node;
         self.previous[next] = node;
     }

@@ -119,7 +119,10 @@ pub fn progress_is_ordered(id: NodeId, view: &View, marks: &raft::LogPositions) 
         && view.commit <= marks.commit
         && view.applied <= marks.applied;
     ensure(ordered, Invariant::ProgressIsOrdered, || {
-        let (base, applied, commit, last) = (marks.base, marks.applied, marks.commit, marks.last);
+        let base = marks.base;
+        let applied = marks.applied;
+        let commit = marks.commit;
+        let last = marks.last;
         format!("{id}: base {base}, applied {applied}, commit {commit}, last {last}; before: commit {}", view.commit)
     })
 }

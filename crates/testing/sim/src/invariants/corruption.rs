@@ -49,7 +49,8 @@ pub fn lost_writes_are_owed(
     ensure(same, Invariant::LostWritesAreOwed, || {
         format!("{id} finds {}, acknowledged was {}", found.ballot, acknowledged.ballot)
     })?;
-    let (last, due) = (found.last(), acknowledged.last().max(before.owed.unwrap_or_default()));
+    let last = found.last();
+    let due = acknowledged.last().max(before.owed.unwrap_or_default());
     let owes = last < due;
     ensure(!owes || found.missing >= Some(due), Invariant::LostWritesAreOwed, || {
         format!(
@@ -119,9 +120,11 @@ pub fn snapshots_arrive_whole(id: NodeId, last: LogId, hash: u128, ledger: &Ledg
 /// It is not.
 pub fn disks_end_whole(id: NodeId, found: &Found, durable: &Recovered<Batch>, ledger: &Ledger) -> Verdict {
     const NAME: Invariant = Invariant::DisksEndWhole;
-    let (missing, findings) = (found.consensus.missing, &found.findings);
+    let missing = found.consensus.missing;
+    let findings = &found.findings;
     ensure(missing.is_none() && findings.is_empty(), NAME, || format!("{id}: misses {missing:?}, finds {findings:?}"))?;
-    let (last, due) = (found.consensus.last(), durable.last());
+    let last = found.consensus.last();
+    let due = durable.last();
     ensure(last == due && found.consensus.ballot == durable.ballot, NAME, || {
         format!("{id}: the log ends at {last} with {}, acknowledged was {due}", found.consensus.ballot)
     })?;

@@ -115,8 +115,12 @@ pub fn acknowledged_writes_are_recovered(
     let mut rest = doubtful.iter();
     while !same(&due) {
         let Some(write) = rest.next() else {
-            let (ballot, last, base) = (found.ballot, found.last(), found.base.last);
-            let (due_ballot, due_last, due_base) = (acknowledged.ballot, acknowledged.last(), acknowledged.base.last);
+            let ballot = found.ballot;
+            let last = found.last();
+            let base = found.base.last;
+            let due_ballot = acknowledged.ballot;
+            let due_last = acknowledged.last();
+            let due_base = acknowledged.base.last;
             return Err(violation(
                 NAME,
                 format!(

@@ -89,7 +89,8 @@ impl LeaseHistory {
         let jumps = self.jumps.iter().filter(|&&at| at >= heard && at <= proposed).count() as u64;
         let due = (heard + life.shortest()).saturating_sub(jumps * COUNTED_OF_A_JUMP);
         ensure(proposed >= due, Invariant::LeasesNeverExpireEarly, || {
-            let (ttl, heard) = (ttl / MILLISECOND, heard / MILLISECOND);
+            let ttl = ttl / MILLISECOND;
+            let heard = heard / MILLISECOND;
             let proposed = proposed / MILLISECOND;
             format!("lease {lease} of {ttl} ms, heard at {heard} ms, ended at {proposed} ms, after {jumps} clock jumps")
         })

@@ -180,7 +180,8 @@ impl Observer {
         if !harmed {
             recovered?;
         }
-        let (mut owed, mut lost) = (before.owed, before.lost.clone());
+        let mut owed = before.owed;
+        let mut lost = before.lost.clone();
         if harmed && (!all || owed.is_some()) {
             owed = corruption::lost_writes_are_owed(id, &found, before, doubtful, &self.entries)?;
         }
@@ -193,7 +194,8 @@ impl Observer {
         let votes = before.votes.clone();
         let mut view = View::new(found, (state.index, state.state.revision()));
         view.votes = votes;
-        (view.owed, view.lost) = (owed, lost);
+        view.owed = owed;
+        view.lost = lost;
         durability::one_vote_per_term(id, &mut view.votes, view.durable.ballot)?;
         self.views.insert(id, view);
         Ok(())
@@ -210,7 +212,8 @@ impl Observer {
         let view = self.view_mut(id);
         let empty = View::new(Recovered::empty(Membership::default()), (0, 0));
         let View { durable, kept, .. } = std::mem::replace(view, empty);
-        (view.lost, view.kept) = (Some(durable), kept);
+        view.lost = Some(durable);
+        view.kept = kept;
     }
 
     /// A process ended: it leads nothing any more.
@@ -232,7 +235,8 @@ impl Observer {
         }
         // Not before: what the log has in memory alone the next start owes again.
         if view.owed.is_some_and(|owed| view.durable.last() >= owed) {
-            (view.owed, view.lost) = (None, None);
+            view.owed = None;
+            view.lost = None;
         }
         Ok(())
     }
@@ -344,7 +348,8 @@ impl Observer {
         commit: Index,
     ) -> Result<Vec<(u64, EntryEffect)>, Violation> {
         let mut deeds = Vec::new();
-        let (before, term) = (self.views[&id].commit, self.views[&id].term);
+        let before = self.views[&id].commit;
+        let term = self.views[&id].term;
         // A leader can drop an entry from memory in the turn that commits it. Its log on disk still has the entry.
         let undecided = self.views[&id].entries_after(self.ledger.last());
         let dropped = undecided.take_while(|(index, _)| *index <= raft.held_from());

@@ -25,7 +25,8 @@ pub fn states_are_equal(id: NodeId, published: &Published, ledger: &Ledger) -> V
 /// # Errors
 /// It does.
 pub fn published_states_move_forward(id: NodeId, view: &View, published: &Published) -> Verdict {
-    let (index, revision) = (published.index, published.state.revision());
+    let index = published.index;
+    let revision = published.state.revision();
     ensure(index >= view.published.0 && revision >= view.published.1, Invariant::PublishedStatesMoveForward, || {
         format!("{id} publishes entry {index}, revision {revision} after {:?}", view.published)
     })
@@ -70,7 +71,8 @@ pub fn ended_leases_hold_nothing(lease: i64, state: &State) -> Verdict {
 /// # Errors
 /// It is not.
 pub fn running_hashes_are_true(id: NodeId, state: &State) -> Verdict {
-    let (running, anew) = (state.hash(), state.recompute_hash());
+    let running = state.hash();
+    let anew = state.recompute_hash();
     ensure(running == anew, Invariant::RunningHashesAreTrue, || format!("{id}: the hash is {running:x}, anew {anew:x}"))
 }
 

@@ -61,7 +61,8 @@ impl World {
     }
 
     pub(super) fn carry_messages(&mut self) {
-        let (mut arrived, mut ended) = (Vec::new(), Vec::new());
+        let mut arrived = Vec::new();
+        let mut ended = Vec::new();
         for (&(from, to), link) in &mut self.links {
             ended.extend(link.ends_at.filter(|end| *end <= self.now).map(|_| (from, to)));
             let due = link.messages.iter().take_while(|(time, _)| *time <= self.now).count();

@@ -137,12 +137,15 @@ impl World {
             return Err("the ensemble goes on without a quorum".into());
         }
         // The survivor becomes an ensemble of its own, or all volumes are lost and one is restored, or none is.
-        let (pod, way) = (self.pod_of(survivor), self.rng.below(3));
+        let pod = self.pod_of(survivor);
+        let way = self.rng.below(3);
         let number = if way == 0 { self.pods[pod].volume.number } else { NodeId(survivor) };
         (1..=3).filter(|id| way > 0 || *id == survivor).for_each(|id| self.lose_volume(id));
         self.pods[pod].volume = Volume { is_alone: way < 2, ..Volume::empty(number, &mut self.rng) };
         self.count(if way < 2 { "restored alone" } else { "all volumes lost" });
-        (self.members, self.applied, self.acknowledged) = (Arc::default(), 0, Vec::new());
+        self.members = Arc::default();
+        self.applied = 0;
+        self.acknowledged = Vec::new();
         self.leaders.clear();
         self.doomed.clear();
         self.requests.clear();
@@ -174,14 +177,16 @@ impl World {
             self.scale(size);
             self.heal()?;
         }
-        let (last, to) = (self.pod_of(5), Some(self.pods[self.pod_of(5)].volume.number));
+        let last = self.pod_of(5);
+        let to = Some(self.pods[self.pod_of(5)].volume.number);
         self.until("the last member leads", |world| {
             if world.now.is_multiple_of(500) {
                 world.post(last, Event::Lead { tag: RequestTag(0), to });
             }
             world.leader() == Some(last)
         })?;
-        (self.resizes_to, self.faults_until) = (Some(3), self.now + 2000);
+        self.resizes_to = Some(3);
+        self.faults_until = self.now + 2000;
         self.until("three members are left", |world| world.members.list.len() == 3)?;
         self.scale(3);
         self.heal()?;
@@ -258,7 +263,8 @@ impl World {
     fn strike(&mut self) {
         let votes = |pod: &Pod| self.members.get(pod.volume.number).is_some_and(|entry| entry.voter);
         let joining: Vec<usize> = (0..self.pods.len()).filter(|pod| !votes(&self.pods[*pod])).collect();
-        let (any, other) = (self.rng.position(self.pods.len()), self.rng.position(self.pods.len()));
+        let any = self.rng.position(self.pods.len());
+        let other = self.rng.position(self.pods.len());
         let pod = match self.rng.below(3) {
             0 => self.leader().unwrap_or(any),
             1 => self.rng.pick(&joining).unwrap_or(any),
@@ -278,10 +284,12 @@ impl World {
 
     fn write(&mut self) {
         self.written += 1;
-        let (register, value) = (self.written, u64::from(self.written));
+        let register = self.written;
+        let value = u64::from(self.written);
         let request =
             Request { id: value, client: 0, action: Action::Put { register, value, lease: 0, padding: 0 } }.encode();
-        let (pod, protocol) = (self.rng.position(self.pods.len()), Registers::ID);
+        let pod = self.rng.position(self.pods.len());
+        let protocol = Registers::ID;
         self.post(pod, Event::Submit { tag: RequestTag(value), protocol, client: 0, stream: StreamId::NONE, request });
     }
 
@@ -325,7 +333,8 @@ impl World {
 
     /// A member has applied this list.
     fn observe(&mut self, members: &Arc<Members>, applied: u64) -> Verdict {
-        let (known, seen) = (self.members.ensemble_id, members.ensemble_id);
+        let known = self.members.ensemble_id;
+        let seen = members.ensemble_id;
         if known != 0 && seen != 0 && known != seen {
             return Err(format!("a second ensemble {seen:x} appears beside {known:x}"));
         }

@@ -55,7 +55,8 @@ pub(super) struct Process {
 
 fn limits() -> Limits {
     let limits = Limits { entry_bytes: 8 << 10, change_bytes: 8 << 10, auto_join: true, ..Limits::default() };
-    let (replace_after, bootstrap_wait) = (Duration::from_millis(REPLACE_AFTER), Duration::from_secs(1));
+    let replace_after = Duration::from_millis(REPLACE_AFTER);
+    let bootstrap_wait = Duration::from_secs(1);
     Limits { segment_bytes: limits.segment_bytes_min(), replace_after, bootstrap_wait, ..limits }
 }
 
@@ -102,7 +103,8 @@ impl World {
     }
 
     pub(super) fn add_pod(&mut self, id: u64) {
-        let (volume, starts_at) = (Volume::empty(NodeId(id), &mut self.rng), self.now + self.rng.below(100));
+        let volume = Volume::empty(NodeId(id), &mut self.rng);
+        let starts_at = self.now + self.rng.below(100);
         self.pods.push(Pod {
             id,
             is_wanted: true,
@@ -127,7 +129,8 @@ impl World {
     }
 
     pub(super) fn lose_volume(&mut self, id: u64) {
-        let (pod, time) = (self.pod_of(id), self.rng.magnitude(10, 2 * REPLACE_AFTER));
+        let pod = self.pod_of(id);
+        let time = self.rng.magnitude(10, 2 * REPLACE_AFTER);
         self.stop(pod, Death::PowerLost, time);
         let lost = std::mem::replace(&mut self.pods[pod].volume, Volume::empty(NodeId(id), &mut self.rng));
         self.doomed.insert(lost.number);
@@ -140,7 +143,8 @@ impl World {
         if pod.process.take().is_some() {
             pod.volume.disk.die(death, &mut self.rng);
         }
-        (pod.starts_at, pod.paused_until) = (self.now + time, 0);
+        pod.starts_at = self.now + time;
+        pod.paused_until = 0;
     }
 
     pub(super) fn post(&mut self, pod: usize, event: Event) {
@@ -154,8 +158,10 @@ impl World {
     }
 
     fn start(&mut self, pod: usize) -> Verdict {
-        let (now, pod) = (self.clock(), &mut self.pods[pod]);
-        let (options, salt) = (pod.options(self.listed), u32::try_from(self.rng.below(1 << 32)).expect("below 2^32"));
+        let now = self.clock();
+        let pod = &mut self.pods[pod];
+        let options = pod.options(self.listed);
+        let salt = u32::try_from(self.rng.below(1 << 32)).expect("below 2^32");
         let found = pod.volume.disk.recover(&options, &protocols(), salt)?;
         let member =
             Member::restore(options.of_member(false), protocols(), found.restored, found.state, now, self.rng.next());
@@ -209,7 +215,8 @@ impl World {
 
     fn carry_out(&mut self, pod: usize, effects: MemberEffects) -> Verdict {
         let Pod { process: Some(process), volume, .. } = &mut self.pods[pod] else { return Ok(()) };
-        let (number, has_data) = (volume.number, process.member.raft().last().index.0 > 0);
+        let number = volume.number;
+        let has_data = process.member.raft().last().index.0 > 0;
         if let Some(why) = effects.fatal {
             return Err(format!("{number} stops: {why}"));
         }
@@ -250,7 +257,8 @@ impl World {
                 self.count("crashes before the number was written");
             } else {
                 let volume = &mut self.pods[pod].volume;
-                (volume.number, volume.disk) = (given, Disk::new(limits().segment_bytes, None));
+                volume.number = given;
+                volume.disk = Disk::new(limits().segment_bytes, None);
             }
         }
         Ok(())

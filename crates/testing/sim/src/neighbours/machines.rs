@@ -68,7 +68,8 @@ impl Machines {
     pub(super) fn new(chance: &mut Rng, isolation: bool) -> Machines {
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Greedy), Arc::new(Quiet)];
         let address = |id: NodeId| {
-            let (name, client) = (format!("m{}", id.0), BTreeMap::new());
+            let name = format!("m{}", id.0);
+            let client = BTreeMap::new();
             MemberAddress { id, peer: name.clone(), name, client, priority: 0 }
         };
         let machine = |id: NodeId| {
@@ -82,7 +83,8 @@ impl Machines {
                 archives: false,
                 peer_version: NEWEST_VERSION,
             };
-            let (recovered, state) = (raft::Recovered::default(), State::new(&TABLES));
+            let recovered = raft::Recovered::default();
+            let state = State::new(&TABLES);
             let member = Member::restore(options, protocols.clone(), recovered, state, Now::default(), chance.next());
             (id, Machine { member, inbox: Vec::new(), busy_until: 0, disk_until: 0 })
         };

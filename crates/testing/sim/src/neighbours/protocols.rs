@@ -96,7 +96,8 @@ impl Protocol for Greedy {
     }
 
     fn step(&self, _: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
-        let (stream, number) = (&request[1..9], &request[9..17]);
+        let stream = &request[1..9];
+        let number = &request[9..17];
         if transaction.state().get(STREAMS, stream).is_some_and(|last| last.value() > number) {
             transaction.put(STREAMS, OUT_OF_ORDER, number, LeaseId::NONE);
         }

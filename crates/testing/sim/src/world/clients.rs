@@ -114,7 +114,8 @@ impl Client {
 
 impl World {
     pub(super) fn wake_client(&mut self, client: usize, within: u64) {
-        let (now, timeout) = (self.now, self.timeout());
+        let now = self.now;
+        let timeout = self.timeout();
         let this = &mut self.clients[client];
         this.token += 1;
         let mut at = now + this.chance.below(within + 1);
@@ -175,7 +176,8 @@ impl World {
 
     /// Gives up everything if the oldest request waits for too long.
     fn time_out_requests(&mut self, client: usize) {
-        let (now, timeout) = (self.now, self.timeout());
+        let now = self.now;
+        let timeout = self.timeout();
         let this = &mut self.clients[client];
         if this.outstanding.values().all(|asked| now - asked < timeout) {
             return;
@@ -189,7 +191,8 @@ impl World {
     fn leave(&mut self, client: usize) {
         let this = &mut self.clients[client];
         this.outstanding.clear();
-        let (home, stream) = (this.home.take(), std::mem::replace(&mut this.stream, StreamId::NONE));
+        let home = this.home.take();
+        let stream = std::mem::replace(&mut this.stream, StreamId::NONE);
         if let Some((id, life)) = home
             && stream != StreamId::NONE
             && self.hosts[&id].life == life
@@ -292,7 +295,8 @@ impl World {
             return;
         }
         let ttl = self.plan.clients.ttl;
-        let (now, silent) = (self.now, self.client_mode.silent);
+        let now = self.now;
+        let silent = self.client_mode.silent;
         let next_request = self.next_request;
         let this = &mut self.clients[client];
         let Some(holding) = &mut this.holding else {
@@ -316,7 +320,8 @@ impl World {
             }
             return;
         };
-        let (lease, asks) = (holding.lease, holding.asks);
+        let lease = holding.lease;
+        let asks = holding.asks;
         if holding.granted && now >= holding.keep_at && holding.faithful && !silent {
             holding.keep_at = now + holding.pause;
             return self.keep(client, lease, asks);

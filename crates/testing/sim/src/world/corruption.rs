@@ -80,7 +80,8 @@ impl World {
             _ if host.chance.percent(60) => Place::Log,
             _ => Place::Snapshots,
         };
-        let (disk, chance) = (&mut host.disk, &mut host.chance);
+        let disk = &mut host.disk;
+        let chance = &mut host.chance;
         let done = match fault {
             Fault::RotInLog | Fault::RotInSnapshot => disk.rot(place, chance),
             Fault::LostWrite => disk.misdirect_next(place, false, chance),
@@ -176,7 +177,8 @@ impl World {
 
     /// The scrub of a process that has just started begins after a while.
     pub(super) fn scrub_in_time(&mut self, id: NodeId) {
-        let (life, wait) = (self.hosts[&id].life, self.scrub_interval());
+        let life = self.hosts[&id].life;
+        let wait = self.scrub_interval();
         self.after(wait, Action::Scrub { id, life });
     }
 

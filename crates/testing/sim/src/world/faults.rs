@@ -412,7 +412,8 @@ impl World {
         let long = timeout + self.span();
         match fault {
             Fault::ShortPause => {
-                let (id, short) = (self.anybody(), self.chance.magnitude(MILLISECOND, timeout));
+                let id = self.anybody();
+                let short = self.chance.magnitude(MILLISECOND, timeout);
                 self.pause(id, short);
             }
             Fault::LongPause => {
@@ -425,7 +426,8 @@ impl World {
             }
             Fault::PauseAll => self.ids().into_iter().for_each(|id| self.pause(id, long)),
             _ => {
-                let (id, span) = (self.anybody(), self.span());
+                let id = self.anybody();
+                let span = self.span();
                 let late = self.chance.magnitude(MILLISECOND, 100 * MILLISECOND);
                 self.host(id).sluggish = late;
                 self.until(span, FaultUndo::Sluggish(id));

@@ -20,7 +20,8 @@ pub(super) struct Read {
 
 impl World {
     pub(super) fn begin_fetch(&mut self, id: NodeId, fetch: Fetch) {
-        let (wait, life) = (self.read_time(id), self.host(id).life);
+        let wait = self.read_time(id);
+        let life = self.host(id).life;
         let may_hang = self.hanging_reads && self.epoch == 0;
         let host = self.host(id);
         let hangs = may_hang && host.chance.percent(20);
@@ -43,7 +44,8 @@ impl World {
         let weight = usize::try_from(host.chance.magnitude(64, 1 << 20)).expect("small").min(fetch.weight);
         let entries = read.early.map_or_else(|| host.disk.fetch(&Fetch { weight, ..fetch }), Ok);
         let raft = process.member.raft();
-        let (is_current, is_for_peer) = (raft.is_current(&fetch), matches!(fetch.reader, Reader::Peer(_)));
+        let is_current = raft.is_current(&fetch);
+        let is_for_peer = matches!(fetch.reader, Reader::Peer(_));
         if let Some(why) = entries.as_ref().err().filter(|_| is_current) {
             corruption::whole_disks_raise_no_alarm(id, host.harmed.is_some(), std::slice::from_ref(why))?;
             process.read_failed = true;

@@ -185,7 +185,8 @@ impl World {
             let death = if host.chance.percent(50) { Death::Killed } else { Death::PowerLost };
             host.disk.die(death, &mut host.chance);
             host.life += 1;
-            let (life, wait) = (host.life, host.chance.below(SECOND));
+            let life = host.life;
+            let wait = host.chance.below(SECOND);
             self.coverage.count("starts killed");
             self.note_of(id, || format!("killed while starting ({death:?})"));
             self.after(wait, Action::Start { id, life });
@@ -203,7 +204,8 @@ impl World {
             return self.start_refused(id, why);
         }
         let recovered = must(recovered, Invariant::MembersStartAgain, || id.to_string())?;
-        (host.unsettled, host.unsaved) = (false, false);
+        host.unsettled = false;
+        host.unsaved = false;
         let doubtful = host.disk.take_unacknowledged();
         let Found { restored, consensus: found, state, findings } = recovered;
         let seed = host.chance.next();
@@ -212,14 +214,16 @@ impl World {
         host.peer_version = if is_first && host.chance.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
         let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
         let restore = |options: &MemberOptions| {
-            let (protocols, now) = (self.protocols.clone(), host.clock.now(now));
+            let protocols = self.protocols.clone();
+            let now = host.clock.now(now);
             Member::restore(options.clone(), protocols, restored.clone(), state.clone(), now, seed)
         };
         let mut member = restore(&options);
         if member.check_release().is_err() {
             // The level rose while it was down: its log tells, and an older program refuses to start.
             self.coverage.count("older versions refused at their start");
-            (host.peer_version, options.peer_version) = (NEWEST_VERSION, NEWEST_VERSION);
+            host.peer_version = NEWEST_VERSION;
+            options.peer_version = NEWEST_VERSION;
             member = restore(&options);
         }
         self.coverage.count_if(host.peer_version == FIRST_VERSION, "starts of the first version");
@@ -406,7 +410,8 @@ impl World {
         let host = self.host(id);
         let Some(process) = host.process.as_mut() else { return };
         let shortage = host.disk.shortage();
-        let (was_full, is_full) = (process.shortage.is_some(), shortage.is_some());
+        let was_full = process.shortage.is_some();
+        let is_full = shortage.is_some();
         if shortage != process.shortage {
             process.shortage.clone_from(&shortage);
             process.inbox.push(Event::DiskShort(shortage.clone()));

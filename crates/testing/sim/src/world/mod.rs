@@ -345,7 +345,8 @@ impl World {
     /// Writes a line of the trace, if anybody reads it.
     fn note(&mut self, who: &str, what: impl FnOnce() -> String) {
         if let Some(trace) = &mut self.trace {
-            let (seconds, rest) = (self.now / SECOND, self.now % SECOND / 1000);
+            let seconds = self.now / SECOND;
+            let rest = self.now % SECOND / 1000;
             trace(&format!("[{seconds:>5}.{rest:06}] {who:<8} {}", what()));
         }
     }

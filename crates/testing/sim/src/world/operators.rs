@@ -174,7 +174,8 @@ impl World {
                     Order::Lead => false,
                 };
                 ensure(done, Invariant::OrdersAreCarriedOut, || {
-                    let (voters, outgoing) = (&now.voters, &now.outgoing);
+                    let voters = &now.voters;
+                    let outgoing = &now.outgoing;
                     format!("{order:?} is said to be carried out, voters are {voters:?}, and half way {outgoing:?}")
                 })
             }

@@ -115,7 +115,8 @@ impl World {
                 return Some(format!("{id} waits for its disk"));
             }
             if status.applied != last || process.published.index != last.0 || status.last.index != last {
-                let (applied, end) = (status.applied, status.last);
+                let applied = status.applied;
+                let end = status.last;
                 return Some(format!("{id} applied {applied}, its log ends at {end}, the ledger at {last}"));
             }
         }

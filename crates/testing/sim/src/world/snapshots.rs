@@ -38,7 +38,8 @@ pub(super) struct Transfers {
 impl Transfers {
     /// Ends the faults of all transfers, present and future.
     pub(super) fn heal(&mut self) {
-        (self.breaking, self.healed) = (false, true);
+        self.breaking = false;
+        self.healed = true;
     }
 }
 

@@ -52,7 +52,8 @@ impl World {
         if now.nanoseconds >= process.member.deadline() {
             process.member.step(now, Event::Tick);
         }
-        let (refused, replayed) = (process.member.refused_for_space(), process.member.replayed());
+        let refused = process.member.refused_for_space();
+        let replayed = process.member.replayed();
         let effects = process.member.drain(now);
         effects.committed.into_iter().for_each(|committed| host.disk.set_committed(committed));
         process.busy_until = at + (process.member.replayed() - replayed) * self.plan.replay;
@@ -125,7 +126,8 @@ impl World {
         }
         for job in effects.jobs {
             self.coverage.count("decisions in the background");
-            let (takes, life) = (self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND), self.host(id).life);
+            let takes = self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND);
+            let life = self.host(id).life;
             self.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
         }
         effects.fetch.into_iter().for_each(|fetch| self.begin_fetch(id, fetch));

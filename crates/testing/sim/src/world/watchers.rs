@@ -35,7 +35,8 @@ struct Connection {
 impl Watcher {
     pub(super) fn new(number: usize, groups: [Register; 3], counts: [u16; 3], mut chance: Rng) -> Watcher {
         let group = chance.position(groups.len());
-        let (first, count) = (groups[group], counts[group]);
+        let first = groups[group];
+        let count = counts[group];
         let once = chance.percent(40);
         let begin = first + Register::try_from(chance.below(u64::from(count))).expect("a few registers");
         let end = if once { begin + 1 } else { first + count };
@@ -170,7 +171,8 @@ impl World {
     /// These changes are told to a watcher: each must be the next one of its registers that was decided.
     fn tell_watcher(&mut self, watcher: usize, told: Vec<(u64, Register, Option<u64>)>) -> Verdict {
         let this = &self.watchers[watcher];
-        let (number, registers) = (this.number, this.registers);
+        let number = this.number;
+        let registers = this.registers;
         let news: Vec<_> = told
             .into_iter()
             // A member that is behind repeats what this watcher knows from another; its protocol passes over that.

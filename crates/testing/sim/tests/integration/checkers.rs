@@ -17,7 +17,8 @@ struct Story {
 impl Story {
     fn tell(&mut self, stream: u64, times: (u64, u64), done: Done, outcome: Outcome) -> RequestId {
         self.next += 1;
-        let (asked, answered) = (times.0, Some(times.1));
+        let asked = times.0;
+        let answered = Some(times.1);
         self.history.operations.insert(self.next, Operation { stream, done, asked, answered, outcome });
         self.next
     }

@@ -9,7 +9,9 @@ const STEPS: u64 = 60;
 fn at_every_step(seed: u64, blow: LeaderFault) {
     let first = busy_steps(seed, 1).expect("nothing is wrong before the blow").start;
     let steps = first..first + STEPS;
-    let (mut blows, mut overwritten, mut unknown) = (0, 0, 0);
+    let mut blows = 0;
+    let mut overwritten = 0;
+    let mut unknown = 0;
     for step in steps.clone() {
         match run(seed, step, blow) {
             Ok(report) => {

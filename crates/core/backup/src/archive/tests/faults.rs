@@ -94,7 +94,8 @@ impl World {
     fn commit(&mut self) {
         let mut deltas = Vec::new();
         for _ in 0..=self.below(3) {
-            let (key, value) = (self.below(40), self.chance.next());
+            let key = self.below(40);
+            let value = self.chance.next();
             let time = 1000 * (self.state.revision() + 1);
             let mut transaction = self.state.begin(time);
             transaction.put(TABLE, &key.to_be_bytes(), &value.to_be_bytes(), LeaseId::NONE);
@@ -202,7 +203,8 @@ impl World {
             self.meet("losses of power");
             self.folder.crash(self.chance.next())
         };
-        (self.store, self.copy) = (None, None);
+        self.store = None;
+        self.copy = None;
         self.writer = writer(self.keep);
         // What the member's log holds behind its own snapshot is applied again.
         self.given = self.given.saturating_sub(usize::try_from(self.below(30)).expect("a small number"));
@@ -313,7 +315,9 @@ pub(super) fn take(
 
 #[test]
 fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
-    let (mut store, mut writer, entries) = (Memory::default(), writer(Duration::ZERO), entries(40));
+    let mut store = Memory::default();
+    let mut writer = writer(Duration::ZERO);
+    let entries = entries(40);
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("memory takes it");
@@ -327,7 +331,8 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
     take(&mut writer, &entries, 11..=40);
     writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("memory takes it");
     for (_, state) in &entries {
-        let (revision, time) = (state.revision(), state.time_milliseconds());
+        let revision = state.revision();
+        let time = state.time_milliseconds();
         for until in [Until::Revision(revision), Until::UnixMilliseconds(time)] {
             let found = restored(&store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
             assert_eq!(found.state.hash(), state.hash(), "{until:?}");
@@ -339,7 +344,8 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
 fn entries_wait_while_nothing_can_be_put_there() {
     let folder = MemoryStorage::new();
     let mut store = FolderStore::over(folder.clone()).expect("nothing fails yet");
-    let (mut writer, entries) = (writer(Duration::ZERO), entries(20));
+    let mut writer = writer(Duration::ZERO);
+    let entries = entries(20);
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("there is room");

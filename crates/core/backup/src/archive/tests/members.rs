@@ -59,7 +59,8 @@ fn each_missing_or_damaged_object_fails_the_restore_with_its_name() {
 #[test]
 fn the_member_that_reaches_furthest_is_used_and_none_that_ends_earlier_stands_in_for_it() {
     let log = entries(20);
-    let (short, late) = (member(&log, 1..=12), member(&log, 10..=20));
+    let short = member(&log, 1..=12);
+    let late = member(&log, 10..=20);
     let mut store = bucket(&[("m1", &short), ("m2", &late)]);
     let from = |until| restored(&store, until).map(|found| (found.from.to_string(), found.last.1)).unwrap();
     assert_eq!(from(Until::Newest), ("memory/m2".into(), 20));
@@ -107,7 +108,9 @@ fn a_replaced_member_goes_on_in_the_folder_of_its_name() {
 #[test]
 fn a_member_that_caught_up_by_a_snapshot_backs_it_up_although_no_entry_follows() {
     let log = entries(20);
-    let (mut store, mut writer, idle) = (member(&log, 1..=10), writer(Duration::ZERO), view_at(&log, 15));
+    let mut store = member(&log, 1..=10);
+    let mut writer = writer(Duration::ZERO);
+    let idle = view_at(&log, 15);
     writer.expect_no_entries();
     writer.put_entries(&mut store, &idle).unwrap();
     assert!(writer.lacks_state(&idle));
@@ -148,7 +151,8 @@ const RESTORED: u64 = 7;
 
 /// Adds a cluster that was restored from this state, and changes at these times.
 fn add_restored(store: &mut Memory, mut state: State, times: &[u64]) {
-    let (revision, time_milliseconds) = (state.revision() + crate::REVISIONS_AHEAD, state.time_milliseconds());
+    let revision = state.revision() + crate::REVISIONS_AHEAD;
+    let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
     store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).unwrap();
     for (index, time) in (2..).zip(times) {
@@ -186,7 +190,9 @@ fn a_drill_that_wrote_to_the_same_place_is_not_taken_for_its_origin() {
 fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
     let log = entries(20);
     for deleted in [".snapshot", "5.entries", "10.entries"] {
-        let (mut store, mut writer, idle) = (Memory::default(), writer(Duration::ZERO), view_at(&log, 10));
+        let mut store = Memory::default();
+        let mut writer = writer(Duration::ZERO);
+        let idle = view_at(&log, 10);
         write(&mut writer, &mut store, &log, 1..=10);
         writer.verify(&mut store).unwrap();
         assert!(!writer.lacks_state(&idle));
@@ -207,7 +213,8 @@ fn copy(ensemble: u64, index: u64, time_milliseconds: u64) -> Object {
 
 #[test]
 fn an_earlier_cluster_expires_once_this_one_has_run_for_the_whole_time() {
-    let (old, tail) = (copy(1, 9, 10), Object::Entries { ensemble: 1, first: 10, last: 11 });
+    let old = copy(1, 9, 10);
+    let tail = Object::Entries { ensemble: 1, first: 10, last: 11 };
     // The cluster 2 was restored at 900, from a backup that ends at 20. The cluster 3 has changed of late.
     let all = [old, tail, copy(2, 1, 20), copy(2, 5, 950), copy(3, 1, 5), copy(3, 2, 1040)].map(Object::name);
     let expired = |now, keep| expiry::expired(&all, 2, now, Duration::from_millis(keep));
@@ -239,7 +246,9 @@ fn a_full_copy_by_a_clock_that_was_set_back_expires_no_recent_one() {
 
 #[test]
 fn full_copies_go_on_after_one_by_a_clock_that_was_ahead() {
-    let (log, mut store, mut writer) = (entries(3), Memory::default(), writer(Duration::ZERO));
+    let log = entries(3);
+    let mut store = Memory::default();
+    let mut writer = writer(Duration::ZERO);
     take(&mut writer, &log, 1..=2);
     let mut ahead = log[1].1.clone();
     let mut transaction = ahead.begin(1 << 40);

@@ -132,7 +132,8 @@ fn history() -> (Memory, Vec<State>) {
 }
 
 fn put_state(store: &mut Memory, index: u64, state: &State) {
-    let (revision, time_milliseconds) = (state.revision(), state.time_milliseconds());
+    let revision = state.revision();
+    let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: ENSEMBLE, index, revision, time_milliseconds }.name();
     let membership = Membership::of_voters([NodeId(1)]);
     let meta = SnapshotMeta { last: raft::LogId::new(Term(1), Index(index)), membership };
@@ -208,7 +209,8 @@ fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
     let (mut store, states) = history();
     // It begins with a state that is older than the snapshots of the other one.
     let mut state = states[10].clone();
-    let (revision, time_milliseconds) = (state.revision(), state.time_milliseconds());
+    let revision = state.revision();
+    let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
     store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("memory takes it");
     let mut transaction = state.begin(100_000);

@@ -29,12 +29,14 @@ impl DiaryWriter {
             }
             RaftEvent::TransferStarted { to, why } => {
                 let text = format!("transfers leadership to {}: {}", self.name(*to), transfer(*why));
-                let (peer, because) = (Some(self.name(*to)), Some(transfer(*why).to_owned()));
+                let peer = Some(self.name(*to));
+                let because = Some(transfer(*why).to_owned());
                 let cause = Some(transfer_cause(*why));
                 self.write(DiaryKind::Transfer, text, Facts { because, cause, peer, ..Facts::default() });
             }
             RaftEvent::TransferFailed { to, why, because } => {
-                let (to_name, because) = (self.name(*to), self.names.refusal(*because));
+                let to_name = self.name(*to);
+                let because = self.names.refusal(*because);
                 let text = format!("leadership transfer to {to_name} failed ({}): {because}", transfer(*why));
                 let facts = Facts { peer: Some(to_name), because: Some(because), ..Facts::default() };
                 self.write(DiaryKind::TransferFailed, text, facts);

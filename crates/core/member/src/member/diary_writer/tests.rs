@@ -80,7 +80,9 @@ fn membership() -> Membership {
 
 fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
     use DiaryKind as Kind;
-    let (term, pre_vote, vote) = (Term(5), ElectionKind::PreVote, ElectionKind::Vote);
+    let term = Term(5);
+    let pre_vote = ElectionKind::PreVote;
+    let vote = ElectionKind::Vote;
     let tallied = |kind, end| RaftEvent::Tallied {
         kind,
         term,

@@ -119,7 +119,8 @@ fn what_a_former_leader_says_nothing_of_is_unknown_and_never_asked_again() {
 
 #[test]
 fn nothing_overtakes_a_lost_request_in_a_stream_that_was_refused_at_the_door() {
-    let (mut forwarder, stream) = (Forwarder::new(1, TIMEOUT, 1), StreamId(3));
+    let mut forwarder = Forwarder::new(1, TIMEOUT, 1);
+    let stream = StreamId(3);
     for tag in [7, 8] {
         let question = LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
         forwarder.post(0, RequestTag(tag), stream, question, false);

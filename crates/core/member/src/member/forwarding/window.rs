@@ -37,7 +37,8 @@ impl Window {
     /// Whether a new question may be sent now. If not, [`Window::leave`] gives it later.
     pub(super) fn enter(&mut self, number: u64, question: &LeaderRequest, is_urgent: bool) -> bool {
         let LeaderRequest::Decide { protocol, client, stream, request } = question else { return true };
-        let (flow, bytes) = (Flow::of(*client, *stream), request.len() + REQUEST_BYTES);
+        let flow = Flow::of(*client, *stream);
+        let bytes = request.len() + REQUEST_BYTES;
         let open = self.protocols.entry(*protocol).or_default();
         let has_room = open.bytes < self.limit && open.waiting.is_empty();
         if has_room || (is_urgent && !open.waiting.contains(flow)) {

@@ -101,7 +101,8 @@ impl LeaderState {
     ) {
         self.report.of(protocol.id()).background += 1;
         let call = Call { limit: (context.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
-        let (attempts, stage) = (if is_short || !context.may_reserve { 0 } else { ATTEMPTS }, Stage::Waiting);
+        let attempts = if is_short || !context.may_reserve { 0 } else { ATTEMPTS };
+        let stage = Stage::Waiting;
         self.background.push_back(Background {
             protocol,
             task,
@@ -265,7 +266,8 @@ impl LeaderState {
 
     /// The decision is the last one of its entry, because a rollback would apply it once more.
     fn merge(&mut self, context: &DecisionContext<'_>, first: Background, applying: Applying) {
-        let (before, is_long) = (self.working.clone(), applying.is_long);
+        let before = self.working.clone();
+        let is_long = applying.is_long;
         let mut transaction = self.working.begin(context.now.unix_milliseconds);
         let has_advanced = transaction.advance(first.revision).is_ok();
         let advance = transaction.finish();
@@ -275,7 +277,8 @@ impl LeaderState {
             merged.err().into_iter().for_each(|copy| self.give_up_branch(*copy, is_long));
             return self.decide_again(first);
         }
-        let (deltas, merged) = (self.turn.deltas.len(), self.working.clone());
+        let deltas = self.turn.deltas.len();
+        let merged = self.working.clone();
         self.conclude(context, first.protocol.as_ref(), first.task, applying.decided, Some(before), advance);
         if self.turn.deltas.len() > deltas {
             self.turn.is_closed = true;
@@ -295,7 +298,8 @@ impl LeaderState {
     /// Another protocol took the revision.
     fn reserve_more(&mut self, first: Background) {
         let used = first.reserved + (self.working.revision() - first.revision);
-        let (attempts, reserved) = (first.attempts.saturating_sub(1), used.saturating_mul(GROWTH).max(RESERVED_MIN));
+        let attempts = first.attempts.saturating_sub(1);
+        let reserved = used.saturating_mul(GROWTH).max(RESERVED_MIN);
         self.background.push_front(Background { attempts, reserved, stage: Stage::Waiting, ..first });
     }
 

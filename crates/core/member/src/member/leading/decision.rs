@@ -24,7 +24,8 @@ const SHORT_DELETION_TURNS: u64 = 8;
 impl LeaderState {
     /// Decides a task, or hands it to the background if it costs too much.
     pub(super) fn decide_one(&mut self, context: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
-        let (limits, id) = (context.limits, protocol.id());
+        let limits = context.limits;
+        let id = protocol.id();
         let (origin, source, expiry) = match &task {
             Task::Request(request) => (request.asker.member, Some(request.source()), None),
             Task::Expiry(lease, is_renewed) => {

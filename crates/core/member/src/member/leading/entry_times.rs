@@ -44,7 +44,8 @@ impl EntryTimes {
     /// Time stands still within a turn. Without this call, a long turn would count as the disk's time.
     pub(in crate::member) fn turn_ended(&mut self, now: u64) {
         for entry in self.in_flight.iter_mut().rev().take_while(|entry| !entry.is_turn_over) {
-            (entry.trace.proposed, entry.is_turn_over) = (now, true);
+            entry.trace.proposed = now;
+            entry.is_turn_over = true;
         }
     }
 

@@ -16,7 +16,8 @@ impl LeaderState {
         if self.has_branch() {
             return;
         }
-        let (now, limits) = (context.now.unix_milliseconds, context.limits);
+        let now = context.now.unix_milliseconds;
+        let limits = context.limits;
         let age = self.age_to_check(context);
         let state = &self.working;
         let total = limits.total_history_bytes.min(disk_bytes);

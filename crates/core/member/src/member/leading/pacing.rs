@@ -35,7 +35,8 @@ impl Pacing {
     pub(in crate::member) fn committed(&mut self, index: Index, now: u64) {
         let Some((_, proposed)) = self.in_flight.pop_front_if(|(oldest, _)| *oldest == index) else { return };
         if now >= self.period_ends {
-            (self.period_ends, self.shortest) = (now.saturating_add(PERIOD), [None, self.shortest[0]]);
+            self.period_ends = now.saturating_add(PERIOD);
+            self.shortest = [None, self.shortest[0]];
         }
         let took = now.saturating_sub(proposed);
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));

@@ -17,7 +17,8 @@ impl LeaderState {
     /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
     /// them. A turn begins here.
     pub(in crate::member) fn expire(&mut self, context: &mut DecisionContext<'_>) {
-        let (protocols, limits) = (context.protocols, context.limits);
+        let protocols = context.protocols;
+        let limits = context.limits;
         self.spent = 0;
         if self.turn.deltas.is_empty() && !self.has_branch() {
             self.turn.savepoint = None;
@@ -32,7 +33,8 @@ impl LeaderState {
         if !self.takes_more(limits) || !self.has_room(limits) {
             return;
         }
-        let (mut spent, mut arrivals) = (Tally::default(), BTreeMap::new());
+        let mut spent = Tally::default();
+        let mut arrivals = BTreeMap::new();
         for (id, is_renewed, deadline) in self.deadlines.take_due(context.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.working.lease(id) else { continue };
             let Some(protocol) = protocols.find(ProtocolId(owner)) else {
@@ -71,7 +73,8 @@ impl LeaderState {
         if protocol.lease_renewal() != LeaseRenewal::Logged {
             return;
         }
-        let (limits, owner) = (context.limits, protocol.id());
+        let limits = context.limits;
+        let owner = protocol.id();
         let most = self.spent.saturating_add(limits.step_rows as u64);
         let arrived = self.backlog.first_arrival(owner).map_or(arrived, |first| first.min(arrived));
         for (id, is_renewed, deadline) in self.deadlines.overdue(context.awake).collect::<Vec<_>>() {

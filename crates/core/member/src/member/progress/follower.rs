@@ -55,7 +55,9 @@ impl Member {
     }
 
     pub(super) fn check_lag(&mut self) {
-        let (awake, timeout, marks) = (self.clock.awake(), self.stall_timeout(), self.raft.positions());
+        let awake = self.clock.awake();
+        let timeout = self.stall_timeout();
+        let marks = self.raft.positions();
         // The other members commit without this one, so its clients need not wait for a slow disk.
         let is_disk_slow = self.disk_wait() >= self.contact_timeout();
         let is_working = (self.is_taking_entries() && !is_disk_slow) || marks.applied < marks.commit;
@@ -64,7 +66,8 @@ impl Member {
         // A slow link falls silent again and again. Only a long silence stops the clock of the goal.
         let is_alone = awake - self.progress.contact.heard_at >= self.long_stall_timeout();
         let lag = &mut self.progress.lag;
-        let (position, was_behind) = ((marks.last, marks.applied), lag.is_behind);
+        let position = (marks.last, marks.applied);
+        let was_behind = lag.is_behind;
         if std::mem::replace(&mut lag.position, position) != position
             || is_working
             || !has_contact

@@ -75,11 +75,14 @@ impl Follower {
 
     fn observe(&mut self, peer: &PeerStatus, last: Index, awake: u64, timeout: u64) {
         if std::mem::replace(&mut self.matched, peer.matched) != peer.matched || peer.matched == last {
-            (self.moved_at, self.needs_snapshot) = (awake, false);
+            self.moved_at = awake;
+            self.needs_snapshot = false;
         }
         self.needs_snapshot |= peer.flow == FlowStatus::Snapshot;
         if awake - self.control_at >= timeout / 2 {
-            (self.absent_at, self.report, self.skew) = (awake, ProgressReport::default(), None);
+            self.absent_at = awake;
+            self.report = ProgressReport::default();
+            self.skew = None;
         }
     }
 
@@ -149,7 +152,9 @@ impl Member {
     }
 
     pub(super) fn check_replication(&mut self) {
-        let (awake, timeout, core) = (self.clock.awake(), self.stall_timeout(), self.raft.status());
+        let awake = self.clock.awake();
+        let timeout = self.stall_timeout();
+        let core = self.raft.status();
         let Some(leading) = core.leading else { return };
         self.progress.replication.followers.retain(|id, _| leading.peers.contains_key(id));
         for (&id, peer) in &leading.peers {
@@ -178,7 +183,9 @@ impl Member {
 
     /// Nothing was committed for `timeout`. Another leader helps only if links are the cause, and the other voters can elect one.
     fn step_down_if_stalled(&mut self, timeout: u64) {
-        let (awake, own, followers) = (self.clock.awake(), self.options.id, &self.progress.replication.followers);
+        let awake = self.clock.awake();
+        let own = self.options.id;
+        let followers = &self.progress.replication.followers;
         let stalled: Vec<NodeId> =
             followers.iter().filter(|(_, follower)| follower.is_stalled(awake, timeout)).map(|(id, _)| *id).collect();
         let is_present = |id| followers.get(&id).is_none_or(|follower| follower.absent_at < awake);
@@ -202,7 +209,8 @@ impl Member {
     }
 
     pub(super) fn findings_of_followers(&self) -> Vec<Finding> {
-        let (awake, timeout) = (self.clock.awake(), self.long_stall_timeout());
+        let awake = self.clock.awake();
+        let timeout = self.long_stall_timeout();
         let of_follower = |(&member, follower): (&NodeId, &Follower)| {
             // One late report looks like a clock that is behind.
             let skew = follower.skew.filter(|(since, _)| awake - since >= LONG_STALL);

@@ -44,8 +44,8 @@ fn a_majority_bootstraps_once_the_others_were_silent_for_long_enough() {
 fn empty_members_bootstrap_nothing_until_the_store_is_known_to_hold_no_backup() {
     for size in [1, 3] {
         let limits = Limits { bootstrap_checks_backup: true, ..Limits::default() };
-        let (mut ensemble, all) =
-            (Ensemble::apart(size, limits, Timing::default()), &ALL[..if size == 1 { 1 } else { 3 }]);
+        let mut ensemble = Ensemble::apart(size, limits, Timing::default());
+        let all = &ALL[..if size == 1 { 1 } else { 3 }];
         ensemble.connect(all);
         let tell = |ensemble: &mut Ensemble, obstacle: Option<&str>| {
             for id in all {

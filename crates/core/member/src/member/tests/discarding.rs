@@ -23,7 +23,8 @@ fn freed_with<T>(what: T) -> i64 {
 #[test]
 fn what_a_snapshot_takes_the_place_of_is_handed_out_and_nothing_of_it_freed() {
     let mut ensemble = Ensemble::new(3, Limits { snapshot_log_bytes: 64 * 1024, ..Limits::default() });
-    let (leader, away) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let away = ensemble.follower();
     fill(&mut ensemble, leader, 50);
     ensemble.cut(away, true);
     fill(&mut ensemble, leader, 60);
@@ -43,7 +44,8 @@ fn what_a_snapshot_takes_the_place_of_is_handed_out_and_nothing_of_it_freed() {
 #[test]
 fn a_received_state_that_is_not_needed_is_handed_out_as_well() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"key", 10));
     for (receiver, last) in [(leader, ensemble.seat(leader).member.applied), (follower, Default::default())] {
         let mut state = State::new(&SPECS);

@@ -108,7 +108,8 @@ fn a_single_member_takes_what_makes_it_smaller_when_half_of_the_reserve_is_gone(
 #[test]
 fn a_follower_whose_reserve_is_used_up_acknowledges_nothing_and_goes_on_in_order() {
     let mut ensemble = ensemble(3);
-    let (leader, full) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let full = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"a", 100));
     ensemble.waiting.insert(full);
     ensemble.step(full, short(0));
@@ -135,7 +136,8 @@ fn a_follower_whose_reserve_is_used_up_acknowledges_nothing_and_goes_on_in_order
 #[test]
 fn a_member_whose_disk_stands_still_keeps_no_second_acknowledgement_of_the_same_write() {
     let mut ensemble = ensemble(3);
-    let (leader, hung) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let hung = ensemble.follower();
     ensemble.waiting.insert(hung);
     ensemble.done(leader, &Ask::Put(b"a", 100));
     ensemble.done(leader, &Ask::Put(b"a", 100));
@@ -169,7 +171,8 @@ fn a_single_member_whose_reserve_is_used_up_answers_when_there_is_room_again() {
 #[test]
 fn a_member_with_a_full_disk_campaigns_after_those_with_room() {
     let mut ensemble = ensemble(3);
-    let (leader, full) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let full = ensemble.follower();
     ensemble.step(full, short(900));
     ensemble.cut(leader, true);
     ensemble.pass(Duration::from_secs(2));
@@ -247,7 +250,8 @@ fn rewrite(ensemble: &mut Ensemble) -> u64 {
 #[test]
 fn the_smallest_disk_limits_the_history_and_has_earlier_snapshots() {
     let mut ensemble = with_small_segments(3);
-    let (leader, small) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let small = ensemble.follower();
     ensemble.step(leader, measured(1, 1_000_000));
     ensemble.step(small, measured(1, 13));
     assert!((SEGMENT / 3..=SEGMENT).contains(&rewrite(&mut ensemble)));
@@ -270,7 +274,8 @@ fn the_smallest_disk_limits_the_history_and_has_earlier_snapshots() {
 #[test]
 fn a_follower_with_a_full_disk_saves_the_state_without_its_history_although_its_log_stops() {
     let mut ensemble = with_small_segments(3);
-    let (leader, full) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let full = ensemble.follower();
     rewrite(&mut ensemble);
     // Its first snapshot has all history, and fails only when the reserve is used up.
     let member = &mut ensemble.seats.get_mut(&full).expect("it is a member").member;
@@ -306,7 +311,8 @@ fn a_deletion_on_a_full_disk_makes_room_without_a_further_request() {
 #[test]
 fn the_disk_of_a_member_without_a_vote_costs_no_history() {
     let mut ensemble = with_small_segments(1);
-    let (own, from) = (ensemble.leader(), NodeId(9));
+    let own = ensemble.leader();
+    let from = NodeId(9);
     ensemble.step(own, Event::Connected(from));
     let room = Some(DiskSpace { bytes_left: 0, reserve_bytes: RESERVE, waits: true });
     for message in [PeerMessage::HistoryRoom { bytes: 1 }, PeerMessage::Space { room }] {

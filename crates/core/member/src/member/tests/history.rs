@@ -209,7 +209,8 @@ fn a_snapshot_follows_the_compaction_of_a_large_history() {
 #[test]
 fn a_snapshot_follows_the_deletion_of_much_data() {
     let mut ensemble = Ensemble::new(1, Limits { history_bytes: 1 << 20, ..Limits::default() });
-    let (own, keys) = (ensemble.leader(), 0..1_000_u32);
+    let own = ensemble.leader();
+    let keys = 0..1_000_u32;
     for key in keys.clone() {
         ensemble.done(own, &Ask::Put(&key.to_be_bytes(), 50_000));
     }

@@ -45,7 +45,8 @@ fn only_a_silent_member_at_the_same_address_is_replaced() {
     ensemble.cut(holder, true);
     for number in [holder.0, 0x1_0000 + holder.0] {
         let mut copied = request.clone();
-        (copied.member.id, copied.member.peer) = (NodeId(number), "elsewhere:7271".into());
+        copied.member.id = NodeId(number);
+        copied.member.peer = "elsewhere:7271".into();
         assert!(waits_with(&insist(&mut ensemble, &copied), "belongs to the member at"));
     }
     assert_eq!(insist(&mut ensemble, &request), JoinAnswer::Adding, "the first request has removed the silent member");
@@ -57,7 +58,8 @@ fn no_member_joins_beside_one_that_knows_no_numbers() {
     let old = ensemble.follower();
     introduce(&mut ensemble, Some(old));
     let mut request = request_of(&ensemble, old);
-    (request.member.name, request.member.peer) = ("m4".into(), "m4:7271".into());
+    request.member.name = "m4".into();
+    request.member.peer = "m4:7271".into();
     for number in [4, 0x1_0004] {
         request.member.id = NodeId(number);
         assert!(waits_with(&insist(&mut ensemble, &request), "too old"));
@@ -67,7 +69,8 @@ fn no_member_joins_beside_one_that_knows_no_numbers() {
 #[test]
 fn an_emptied_member_elects_no_member_that_lacks_an_acknowledged_write() {
     let mut ensemble = three();
-    let (leader, behind) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let behind = ensemble.follower();
     let emptied = NodeId(6 - leader.0 - behind.0);
     ensemble.cut(behind, true);
     ensemble.done(leader, &Ask::Put(b"key", 8));

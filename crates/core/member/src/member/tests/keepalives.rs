@@ -10,7 +10,8 @@ use super::{Answer, Ask, Ensemble, Event, Limits, NodeId, RequestTag, TABLE, Tim
 fn keepalives_cost_no_entry_and_keep_leases_for_ever() {
     const LEASES: i64 = 2_000;
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, through) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let through = ensemble.follower();
     for lease in 1..=LEASES {
         ensemble.done(through, &Ask::Grant(lease, 2_000));
     }

@@ -58,9 +58,10 @@ fn the_state_before_a_deletion_of_few_long_rows_is_freed_on_another_thread() {
 #[test]
 fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
     let mut ensemble = filled();
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
-    let (term, revision) =
-        (ensemble.seat(leader).member.soft_state.term, ensemble.seat(leader).member.committed.revision());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
+    let term = ensemble.seat(leader).member.soft_state.term;
+    let revision = ensemble.seat(leader).member.committed.revision();
     post(&mut ensemble, follower, 900, &Ask::Clear);
     post(&mut ensemble, follower, 901, &Ask::Put(b"behind", 10));
     let mut turns = 0;
@@ -125,7 +126,8 @@ fn a_lease_with_very_many_rows_runs_out_in_one_step_and_nobody_keeps_it_any_more
 #[test]
 fn a_leader_that_goes_in_the_middle_leaves_nothing_of_a_large_change() {
     let mut ensemble = filled();
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     post(&mut ensemble, leader, 900, &Ask::Clear);
     (0..TURNS / 2).for_each(|_| turn(&mut ensemble));
     ensemble.step(leader, Event::Lead { tag: RequestTag(901), to: Some(follower) });
@@ -165,7 +167,8 @@ fn a_member_that_is_elected_with_a_large_change_to_apply_is_heard_meanwhile() {
 #[test]
 fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, through) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let through = ensemble.follower();
     ensemble.done(leader, &Ask::Grant(1, 60_000));
     ensemble.done(leader, &Ask::Attach(1, 100));
     post(&mut ensemble, through, 900, &Ask::End(1, 10));

@@ -52,7 +52,8 @@ fn a_leader_that_is_cut_off_stops_answering_within_an_election_timeout() {
 #[test]
 fn a_leader_that_stood_still_is_deposed_once_and_its_successor_is_waited_for() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (first, follower) = (ensemble.leader(), ensemble.follower());
+    let first = ensemble.leader();
+    let follower = ensemble.follower();
     let longest = Timing::default().election_max;
     let allowance = |ensemble: &Ensemble| ensemble.seat(follower).member.status().election_allowance_milliseconds;
     assert_eq!(allowance(&ensemble), 0);
@@ -75,7 +76,8 @@ fn a_leader_that_stood_still_is_deposed_once_and_its_successor_is_waited_for() {
 #[test]
 fn what_a_deposed_leader_never_read_is_asked_of_the_next_one() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (first, follower) = (ensemble.leader(), ensemble.follower());
+    let first = ensemble.leader();
+    let follower = ensemble.follower();
     ensemble.still.insert(first, Vec::new());
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     let tag = ensemble.asked;
@@ -90,7 +92,8 @@ fn what_a_deposed_leader_never_read_is_asked_of_the_next_one() {
 #[test]
 fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (first, follower) = (ensemble.leader(), ensemble.follower());
+    let first = ensemble.leader();
+    let follower = ensemble.follower();
     ensemble.still.insert(first, Vec::new());
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     ensemble.pass(Timing::default().election_max + TICK * 2);
@@ -115,7 +118,8 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
 #[test]
 fn a_leader_counts_the_heartbeats_that_it_had_no_turn_for() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     let late = |ensemble: &Ensemble, of| ensemble.seat(of).member.status().counters.late_heartbeats;
     ensemble.pass(Duration::from_secs(2));
     assert_eq!(late(&ensemble, leader), 0);
@@ -132,11 +136,13 @@ fn a_leader_counts_the_heartbeats_that_it_had_no_turn_for() {
 #[test]
 fn who_gives_its_vote_does_not_campaign_in_the_same_turn() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, voter) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let voter = ensemble.follower();
     let candidate = *ensemble.seats.keys().find(|id| ![leader, voter].contains(id)).expect("there is a third");
     ensemble.step(voter, Event::ConnectionLost(leader));
     ensemble.now.nanoseconds += 10 * MILLISECOND;
-    let (now, seat) = (ensemble.now, ensemble.seats.get_mut(&voter).expect("it is a member"));
+    let now = ensemble.now;
+    let seat = ensemble.seats.get_mut(&voter).expect("it is a member");
     seat.diary.clear();
     assert!(seat.member.deadline() <= now.nanoseconds);
     let marks = seat.member.raft.positions();
@@ -165,7 +171,8 @@ fn a_leader_that_is_to_stop_hands_over_first() {
 #[test]
 fn who_lost_its_leader_and_is_not_elected_names_none() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     let named = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("it was told").leader;
     assert_eq!(named(&ensemble), Some(leader));
     ensemble.cut(follower, true);
@@ -180,7 +187,8 @@ fn who_lost_its_leader_and_is_not_elected_names_none() {
 #[test]
 fn a_connection_to_who_led_makes_no_leader_of_it() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     let can_read = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("it was told").can_read;
     assert!(can_read(&ensemble));
     ensemble.cut(follower, true);

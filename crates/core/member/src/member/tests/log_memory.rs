@@ -84,7 +84,8 @@ pub(super) fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
 #[test]
 fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_the_log() {
     let mut ensemble = ensemble(Limits::default());
-    let (leader, away) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let away = ensemble.follower();
     for _ in 0..5 {
         write(&mut ensemble);
         for id in (1..=3).map(NodeId) {
@@ -111,7 +112,8 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
 fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_stalls() {
     let mut ensemble = ensemble(Limits::default());
     write(&mut ensemble);
-    let (before, slow) = (hash(&ensemble, ensemble.leader()), NodeId(3));
+    let before = hash(&ensemble, ensemble.leader());
+    let slow = NodeId(3);
     ensemble.restart();
     log(&mut ensemble, slow).stalled = Some(Vec::new());
     ensemble.stand_still(slow, Duration::from_secs(3));
@@ -165,7 +167,8 @@ fn requests_wait_while_a_window_of_committed_entries_waits_for_the_disk_of_the_l
 #[test]
 fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
     let mut ensemble = ensemble(Limits::default());
-    let (former, away) = (ensemble.leader(), ensemble.follower());
+    let former = ensemble.leader();
+    let away = ensemble.follower();
     write(&mut ensemble);
     ensemble.cut(away, true);
     ensemble.pass(Duration::from_secs(2));
@@ -182,7 +185,8 @@ fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
 fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
     for version in [HELD_VERSION - 1, HELD_VERSION] {
         let mut ensemble = ensemble(Limits::default());
-        let (leader, old) = (ensemble.leader(), ensemble.follower());
+        let leader = ensemble.leader();
+        let old = ensemble.follower();
         ensemble.step(leader, Event::PeerRelease { peer: old, release: Release::own(&protocols(), version) });
         ensemble.done(leader, &Ask::Put(b"first", 8));
         let durable = ensemble.seat(old).durable;
@@ -199,7 +203,8 @@ fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
 #[test]
 fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
     let mut ensemble = ensemble(Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     log(&mut ensemble, leader).is_unreadable = true;
     write(&mut ensemble);
     ensemble.cut(victim, true);
@@ -217,7 +222,8 @@ fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
 #[test]
 fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_removed() {
     let mut ensemble = ensemble(Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     write(&mut ensemble);
     ensemble.unsaved.insert(leader);
     let above = ensemble.seat(leader).member.applied.0;

@@ -18,7 +18,8 @@ pub(super) fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Re
 }
 
 fn change(ensemble: &mut Ensemble, through: NodeId, change: MembershipChange) -> Result<Answer, Failure> {
-    let (now, tag) = (ensemble.now, RequestTag(1));
+    let now = ensemble.now;
+    let tag = RequestTag(1);
     let seat = ensemble.seats.get_mut(&through).expect("it is a member");
     seat.member.step(now, Event::Change { tag, change });
     loop {
@@ -34,7 +35,8 @@ fn change(ensemble: &mut Ensemble, through: NodeId, change: MembershipChange) ->
 fn a_leader_that_is_removed_answers_before_it_goes() {
     for through_the_leader in [true, false] {
         let mut ensemble = Ensemble::new(3, Limits::default());
-        let (leader, follower) = (ensemble.leader(), ensemble.follower());
+        let leader = ensemble.leader();
+        let follower = ensemble.follower();
         let through = if through_the_leader { leader } else { follower };
         let answer = remove(&mut ensemble, through, leader);
         assert_eq!(answer, Ok(Answer::Changed { member: leader }), "asked at the leader: {through_the_leader}");
@@ -63,7 +65,8 @@ fn a_leader_that_is_removed_answers_before_it_goes_even_in_the_turn_of_a_heartbe
 #[test]
 fn a_removal_is_answered_when_those_who_stay_have_decided_it_alone() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     assert_eq!(remove(&mut ensemble, leader, follower), Ok(Answer::Changed { member: follower }));
     let membership = ensemble.seat(leader).member.membership.applied();
     assert!(!membership.is_voter(follower), "it still counts: {membership}");
@@ -98,7 +101,8 @@ const WAITING: u64 = 64;
 #[test]
 fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_for() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     let wish = |id, priority| MembershipChange::Update {
         id,
         name: None,
@@ -135,7 +139,8 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
 #[test]
 fn a_member_takes_back_an_address_that_its_configuration_no_longer_has() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     let ports = |ensemble: &Ensemble| {
         let members = ensemble.seat(ensemble.leader()).member.membership.members().clone();
         members.get(follower).map(|entry| entry.address.client.len())
@@ -156,7 +161,9 @@ fn a_member_takes_back_an_address_that_its_configuration_no_longer_has() {
 /// Two empty folders under the ids of removed members are a majority of the founders that their configurations name.
 #[test]
 fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
-    let (present, told, untold) = (NodeId(1), NodeId(2), NodeId(3));
+    let present = NodeId(1);
+    let told = NodeId(2);
+    let untold = NodeId(3);
     let mut ensemble = Ensemble::new(3, Limits::default());
     ensemble.cut(present, true);
     for id in [told, untold] {
@@ -172,7 +179,8 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
         assert_eq!(ensemble.seat(id).member.soft_state.leader, None, "{id} has a leader");
     }
     // It can still become a member.
-    let (now, number) = (ensemble.now, NodeId(0x1_0002));
+    let now = ensemble.now;
+    let number = NodeId(0x1_0002);
     let member = &mut ensemble.seats.get_mut(&told).expect("it is a member").member;
     member.step(now, Event::Numbered { number });
     assert_eq!(member.drain(now).numbered, Some(number));
@@ -180,7 +188,8 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
 
 #[test]
 fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
-    let (first, new) = (NodeId(1), NodeId(2));
+    let first = NodeId(1);
+    let new = NodeId(2);
     let mut ensemble = Ensemble::new(1, Limits::default());
     let seat = Ensemble::apart(2, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
     let member = seat.member.options.members[1].clone();
@@ -218,7 +227,9 @@ fn a_survivor_neither_stops_nor_follows_the_members_of_its_old_ensemble() {
 /// The file of the new member lists a learner with which somebody runs a drill.
 #[test]
 fn another_ensemble_keeps_no_member_from_joining() {
-    let (first, new, drill) = (NodeId(1), NodeId(2), NodeId(3));
+    let first = NodeId(1);
+    let new = NodeId(2);
+    let drill = NodeId(3);
     let mut ensemble = Ensemble::new(1, Limits::default());
     let mut seat = Ensemble::apart(3, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
     seat.member.options.join = true;
@@ -249,7 +260,8 @@ fn another_ensemble_keeps_no_member_from_joining() {
 #[test]
 fn a_preferred_member_that_gives_way_leads_again_only_when_it_is_fit() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (preferred, other) = (ensemble.leader(), ensemble.follower());
+    let preferred = ensemble.leader();
+    let other = ensemble.follower();
     let change =
         MembershipChange::Update { id: preferred, name: None, peer: None, client: BTreeMap::new(), priority: Some(1) };
     ensemble.step(preferred, Event::Change { tag: RequestTag(1), change });

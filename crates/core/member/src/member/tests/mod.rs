@@ -389,7 +389,8 @@ impl Ensemble {
         for (id, seat) in &mut self.seats {
             let before = &seat.member;
             let recovered = seat.log.recovered(&before.options.limits);
-            let (options, state) = (before.options.clone(), State::new(&SPECS));
+            let options = before.options.clone();
+            let state = State::new(&SPECS);
             seat.member = Member::restore(options, protocols(), recovered, state, self.now, 0xface ^ id.0);
             seat.diary.clear();
             seat.writes.clear();
@@ -405,7 +406,8 @@ impl Ensemble {
     /// A member starts with an empty data folder.
     fn wipe(&mut self, id: NodeId) {
         let seat = self.seats.get_mut(&id).expect("it is a member");
-        let (options, state) = (seat.member.options.clone(), State::new(&SPECS));
+        let options = seat.member.options.clone();
+        let state = State::new(&SPECS);
         let recovered = Recovered::default();
         seat.member = Member::restore(options, protocols(), recovered, state, self.now, 0xe3b7 ^ id.0);
         seat.writes.clear();
@@ -444,7 +446,8 @@ impl Ensemble {
         for (&id, seat) in self.seats.iter_mut().filter(|(id, _)| !self.still.contains_key(id)) {
             let replayed = seat.member.replayed();
             let effects = seat.member.drain(self.now);
-            let (took, most) = (seat.member.replayed() - replayed, seat.member.options.limits.entry_bytes as u64);
+            let took = seat.member.replayed() - replayed;
+            let most = seat.member.options.limits.entry_bytes as u64;
             assert!(took <= 3 * most + LARGEST, "{id} applies {took} bytes in one turn, where {most} are to be enough");
             assert_eq!(effects.fatal, None, "{id} stops");
             for (to, message) in effects.send {

@@ -36,7 +36,8 @@ fn shared(limits: Limits) -> Ensemble {
 /// Posts a request through a follower, on a stream or with none, without letting anything happen.
 fn post_to(ensemble: &mut Ensemble, protocol: ProtocolId, stream: u64, request: Bytes) -> u64 {
     ensemble.asked += 1;
-    let (tag, through) = (RequestTag(ensemble.asked), ensemble.follower());
+    let tag = RequestTag(ensemble.asked);
+    let through = ensemble.follower();
     let event = Event::Submit { tag, protocol, client: 1, stream: StreamId(stream), request };
     ensemble.seats.get_mut(&through).expect("it is a member").member.step(ensemble.now, event);
     tag.0
@@ -59,12 +60,14 @@ fn wait(ensemble: &mut Ensemble, tag: u64) -> (Result<Answer, Failure>, u64) {
 
 /// Writes in the other protocol, one after the other, until `tag` is answered. Gives the number of writes and the longest wait.
 fn write_beside(ensemble: &mut Ensemble, tag: u64) -> (u64, u64) {
-    let (mut writes, mut longest) = (0, 0);
+    let mut writes = 0;
+    let mut longest = 0;
     while !ensemble.answers.contains_key(&tag) {
         let write = post_to(ensemble, ANNEX, 0, Bytes::from(format!("key {writes}")));
         let (answer, turns) = wait(ensemble, write);
         assert!(answer.is_ok(), "{answer:?}");
-        (writes, longest) = (writes + 1, longest.max(turns));
+        writes += 1;
+        longest = longest.max(turns);
     }
     (writes, longest)
 }
@@ -89,7 +92,8 @@ fn rows_of_all(ensemble: &mut Ensemble) -> u64 {
 #[test]
 fn another_protocol_goes_on_while_very_many_rows_are_deleted_at_one_revision() {
     let mut ensemble = shared(limits());
-    let (clear, behind) = (post(&mut ensemble, 1, &Ask::Clear), post(&mut ensemble, 1, &Ask::Put(b"behind", 1)));
+    let clear = post(&mut ensemble, 1, &Ask::Clear);
+    let behind = post(&mut ensemble, 1, &Ask::Put(b"behind", 1));
     let (writes, longest) = write_beside(&mut ensemble, clear);
     assert!(writes >= 20 && longest <= QUIET_TURNS, "{writes} writes, of which one waited {longest} turns");
     assert_eq!((wait(&mut ensemble, clear).0, wait(&mut ensemble, behind).0), (done(), done()));
@@ -153,7 +157,8 @@ fn a_follower_keeps_its_branch_when_the_next_delta_is_announced_before_the_commi
     let mut ensemble = shared(limits());
     let leader = ensemble.leader();
     let revision = ensemble.seat(leader).member.committed.revision();
-    let (fill, clear) = (post(&mut ensemble, 1, &Ask::Fill(ROWS)), post(&mut ensemble, 1, &Ask::Clear));
+    let fill = post(&mut ensemble, 1, &Ask::Fill(ROWS));
+    let clear = post(&mut ensemble, 1, &Ask::Clear);
     while ensemble.seat(leader).member.committed.revision() == revision {
         turn(&mut ensemble);
     }
@@ -233,7 +238,8 @@ fn a_lease_with_logged_renewals_outlasts_the_requests_that_came_before_its_deadl
     ensemble.done(leader, &Ask::Grant(-1, 100));
     // Each takes a whole turn.
     for byte in 0..8 {
-        let (tag, request) = (RequestTag(9_000 + u64::from(byte)), vec![byte; 30_000].into());
+        let tag = RequestTag(9_000 + u64::from(byte));
+        let request = vec![byte; 30_000].into();
         let event = Event::Submit { tag, protocol: ANNEX, client: tag.0, stream: StreamId::NONE, request };
         ensemble.seats.get_mut(&leader).unwrap().member.step(ensemble.now, event);
     }
@@ -262,7 +268,8 @@ fn a_renewal_in_the_turn_of_the_deadline_keeps_the_lease() {
 fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
     let mut ensemble = shared(limits());
     let before = work(&ensemble);
-    let (spread, behind) = (post(&mut ensemble, 1, &Ask::Spread(SPREAD)), post(&mut ensemble, 1, &Ask::Put(b"z", 1)));
+    let spread = post(&mut ensemble, 1, &Ask::Spread(SPREAD));
+    let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
     let beside = post(&mut ensemble, 2, &Ask::Put(b"beside", 1));
     assert!(wait(&mut ensemble, beside).1 <= QUIET_TURNS);
     let (writes, longest) = write_beside(&mut ensemble, spread);
@@ -278,9 +285,11 @@ fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
 #[test]
 fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
     let mut ensemble = shared(limits());
-    let (spread, behind) = (post(&mut ensemble, 1, &Ask::Spread(9 * ROWS)), post(&mut ensemble, 1, &Ask::Put(b"z", 1)));
+    let spread = post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
+    let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
     (0..500).for_each(|_| turn(&mut ensemble));
-    let (leader, to) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let to = ensemble.follower();
     ensemble.step(leader, Event::Lead { tag: RequestTag(9_000), to: Some(to) });
     assert_eq!(wait(&mut ensemble, spread).0, Err(Failure::Unknown(Reason::LeaderLost)));
     assert_eq!(wait(&mut ensemble, behind).0, Err(Failure::NotApplied(Reason::StreamBroken)));

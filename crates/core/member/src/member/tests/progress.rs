@@ -208,7 +208,8 @@ fn the_leader_names_a_member_that_starts_from_an_old_disk() {
 #[test]
 fn a_clock_is_named_only_if_it_differs_for_long() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, from) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let from = ensemble.follower();
     for _ in 0..3 {
         assert_eq!(ensemble.found_by(leader), []);
         let unix_milliseconds = ensemble.now.unix_milliseconds - 60_001;

@@ -22,7 +22,8 @@ fn refusal(answer: Option<Result<Answer, Failure>>) -> (u64, u64) {
 #[test]
 fn growth_is_refused_and_everything_else_goes_on_and_writes_resume_by_themselves() {
     let mut ensemble = Ensemble::new(3, limits());
-    let (leader, through) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let through = ensemble.follower();
     ensemble.done(through, &Ask::Put(b"a", 1_500));
     assert!(ensemble.told(leader, DiaryKind::Quota).is_empty());
     ensemble.done(through, &Ask::Put(b"b", 1_500));
@@ -92,7 +93,8 @@ fn with_both_protocols(limits: Limits) -> Ensemble {
 /// Has the second protocol put a key of this length.
 fn put_in_annex(ensemble: &mut Ensemble, through: NodeId, length: usize) -> Option<Result<Answer, Failure>> {
     ensemble.asked += 1;
-    let (tag, request) = (RequestTag(ensemble.asked), vec![b'k'; length].into());
+    let tag = RequestTag(ensemble.asked);
+    let request = vec![b'k'; length].into();
     ensemble.step(through, Event::Submit { tag, protocol: ANNEX, client: 0, stream: StreamId::NONE, request });
     ensemble.answers.remove(&ensemble.asked)
 }
@@ -110,7 +112,8 @@ fn a_small_protocol_writes_up_to_its_reserve_when_another_has_filled_the_quota()
     assert!(matches!(put_in_annex(&mut ensemble, through, 200), Some(Ok(_))), "the reserve is 250 bytes");
     let text = text_of(put_in_annex(&mut ensemble, through, 100));
     let state = &ensemble.seat(through).member.committed;
-    let (shelf, annex) = (state.table_bytes(super::TABLE), state.table_bytes(super::ANNEX_TABLE));
+    let shelf = state.table_bytes(super::TABLE);
+    let annex = state.table_bytes(super::ANNEX_TABLE);
     assert!(
         text.contains(&format!("quota.hard_bytes = 4000. Bytes by protocol: shelf {shelf}, annex {annex}.")),
         "{text}"

@@ -37,7 +37,8 @@ fn alone_behind_a_snapshot() -> (Ensemble, NodeId) {
 #[test]
 fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     for number in 0..20u64 {
         ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
     }

@@ -17,7 +17,8 @@ fn damage(ensemble: &mut Ensemble, id: NodeId, key: &[u8]) {
 /// Brings a follower out of step, and lets it heal while clients go on. `before` is what happens first.
 fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     let mut ensemble = Ensemble::new(3, limits);
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     for number in 0..20u64 {
         ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
     }
@@ -83,11 +84,13 @@ fn a_member_heals_though_a_turn_applies_but_a_part_of_what_is_missing() {
 #[test]
 fn a_member_that_heals_serves_nobody_and_does_not_campaign() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"key", 10));
     damage(&mut ensemble, victim, b"key");
     // Cut off from the leader at the moment when it learns of it, so that it cannot heal.
-    let (index, hash) = (ensemble.seat(leader).member.applied.0, hash(&ensemble, leader));
+    let index = ensemble.seat(leader).member.applied.0;
+    let hash = hash(&ensemble, leader);
     ensemble.done(leader, &Ask::Put(b"key", 10));
     let divergence = super::super::digests::Divergence { index, own: !hash, others: hash };
     let now = ensemble.now;
@@ -112,10 +115,12 @@ fn a_member_that_heals_serves_nobody_and_does_not_campaign() {
 #[test]
 fn a_member_that_heals_and_is_made_leader_hands_leadership_on() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"key", 10));
     damage(&mut ensemble, victim, b"key");
-    let (index, right) = (ensemble.seat(leader).member.applied.0, hash(&ensemble, leader));
+    let index = ensemble.seat(leader).member.applied.0;
+    let right = hash(&ensemble, leader);
     let divergence = super::super::digests::Divergence { index, own: !right, others: right };
     let now = ensemble.now;
     ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
@@ -132,13 +137,15 @@ fn a_member_that_heals_and_is_made_leader_hands_leadership_on() {
 #[test]
 fn two_members_that_heal_do_not_hand_leadership_to_each_other_for_ever() {
     let mut ensemble = Ensemble::new(5, Limits::default());
-    let (first, leader) = (ensemble.leader(), NodeId(5));
+    let first = ensemble.leader();
+    let leader = NodeId(5);
     ensemble.step(first, Event::Lead { tag: RequestTag(1 << 31), to: Some(leader) });
     ensemble.pass(Duration::from_secs(1));
     ensemble.done(leader, &Ask::Put(b"key", 10));
     // Each is the best placed in the eyes of the other.
     let victims = [NodeId(1), NodeId(2)];
-    let (index, right) = (ensemble.seat(leader).member.applied.0, hash(&ensemble, leader));
+    let index = ensemble.seat(leader).member.applied.0;
+    let right = hash(&ensemble, leader);
     let now = ensemble.now;
     for &victim in &victims {
         damage(&mut ensemble, victim, b"key");
@@ -158,13 +165,15 @@ fn two_members_that_heal_do_not_hand_leadership_to_each_other_for_ever() {
 #[test]
 fn a_member_that_heals_leads_for_a_moment_if_only_it_has_the_whole_log() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     let late = *ensemble.seats.keys().find(|id| ![leader, victim].contains(id)).expect("there are three");
     ensemble.done(leader, &Ask::Put(b"key", 10));
     ensemble.cut(late, true);
     ensemble.done(leader, &Ask::Put(b"missed by one", 10));
     damage(&mut ensemble, victim, b"key");
-    let (index, right) = (ensemble.seat(leader).member.applied.0, hash(&ensemble, leader));
+    let index = ensemble.seat(leader).member.applied.0;
+    let right = hash(&ensemble, leader);
     let divergence = super::super::digests::Divergence { index, own: !right, others: right };
     let now = ensemble.now;
     ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
@@ -209,11 +218,13 @@ fn a_leader_that_is_wrong_steps_down_and_heals() {
 #[test]
 fn a_leader_that_is_wrong_soon_gives_up_a_successor_that_hangs() {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (victim, hung) = (ensemble.leader(), ensemble.follower());
+    let victim = ensemble.leader();
+    let hung = ensemble.follower();
     ensemble.done(victim, &Ask::Put(b"key", 10));
     // Its messages vanish, and no connection breaks.
     ensemble.away.push(hung);
-    let (index, own) = (ensemble.seat(victim).member.applied.0, hash(&ensemble, victim));
+    let index = ensemble.seat(victim).member.applied.0;
+    let own = hash(&ensemble, victim);
     let divergence = super::super::digests::Divergence { index, own, others: !own };
     let now = ensemble.now;
     ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
@@ -256,7 +267,8 @@ fn nobody_copies_a_state_that_only_its_leader_has() {
 #[test]
 fn of_two_the_leader_is_right() {
     let mut ensemble = Ensemble::new(2, Limits::default());
-    let (leader, victim) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"key", 10));
     damage(&mut ensemble, victim, b"key");
     ensemble.pass(Duration::from_secs(12));

@@ -9,7 +9,8 @@ const STALL_MILLISECONDS: u64 = 200;
 /// Sends a request through a follower while the followers' disks stall, and perhaps the leader's too.
 fn stalled(is_leader_stalled: bool) -> Ensemble {
     let mut ensemble = Ensemble::new(3, Limits::default());
-    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
     ensemble.waiting.extend(ensemble.seats.keys().filter(|id| is_leader_stalled || **id != leader));
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     ensemble.pass(Duration::from_millis(STALL_MILLISECONDS));

@@ -43,7 +43,8 @@ fn leads(ensemble: &Ensemble) -> bool {
 #[test]
 fn a_leader_with_a_long_log_to_apply_is_heard_meanwhile_and_stays_elected() {
     let mut ensemble = restarted();
-    let (mut elections, mut turns) = (0, 0);
+    let mut elections = 0;
+    let mut turns = 0;
     while !leads(&ensemble) {
         turn(&mut ensemble);
         let won = elected(&ensemble).len();

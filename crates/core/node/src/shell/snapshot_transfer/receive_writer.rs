@@ -50,7 +50,8 @@ impl ReceiveWriter {
         }
         self.end().await;
         self.begun_at = bytes;
-        let (target, file) = (self.target.clone(), self.file.clone());
+        let target = self.target.clone();
+        let file = self.file.clone();
         self.sync = Some(spawn_blocking(move || {
             crash_site("transfer.receive.before-early-sync");
             if let Err(problem) = file.sync_data() {

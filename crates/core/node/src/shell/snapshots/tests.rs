@@ -308,7 +308,8 @@ fn carry(
 ) -> (IncomingSnapshot<MemoryFile>, u64, usize) {
     let file = sender.newest_file().expect("reads").expect("there is one");
     let mut target = receiver.begin_receiving().expect("creates");
-    let (mut at, mut pieces) = (0, 0);
+    let mut at = 0;
+    let mut pieces = 0;
     while at < file.length && !target.is_refused() {
         let mut piece = sender.read(&file, at, 1000).expect("reads");
         at += piece.len() as u64;

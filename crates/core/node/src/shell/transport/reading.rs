@@ -106,7 +106,8 @@ impl Transport {
         generation: u64,
         mut stream: MaybeTls,
     ) -> io::Result<()> {
-        let (flow, mut received) = (self.shared.traffic.with(peer.id), BytesMut::with_capacity(READ_BYTES));
+        let flow = self.shared.traffic.with(peer.id);
+        let mut received = BytesMut::with_capacity(READ_BYTES);
         // The first message may be a large one, of which the member must hear while it arrives.
         while received.is_empty() {
             match timeout(SILENCE_MAX, stream.read_buf(&mut received)).await?? {
@@ -116,7 +117,8 @@ impl Transport {
             skip_pings(&mut received);
         }
         timeout(SILENCE_MAX, peer.until_connected()).await?;
-        let ((socket, decryptor), (ended, mut end)) = (stream.into_receiver()?, oneshot::channel());
+        let (socket, decryptor) = stream.into_receiver()?;
+        let (ended, mut end) = oneshot::channel();
         let inbound = Arc::new(Mutex::new(Inbound {
             peer: peer.clone(),
             lane,
@@ -171,7 +173,8 @@ impl Transport {
 impl Inbound {
     /// Reads until the socket is empty, or until the lane has had its share.
     fn read(&mut self, shared: &Shared, token: u64, is_closing: bool, buffer: &mut [u8]) -> io::Result<()> {
-        let (mut share, mut is_empty) = (BYTES_PER_TURN, false);
+        let mut share = BYTES_PER_TURN;
+        let mut is_empty = false;
         loop {
             self.post_messages(shared)?;
             if is_empty {
@@ -202,7 +205,8 @@ impl Inbound {
     }
 
     fn post_messages(&mut self, shared: &Shared) -> io::Result<()> {
-        let (from, questions) = (self.peer.id, &shared.questions);
+        let from = self.peer.id;
+        let questions = &shared.questions;
         let stands = || *self.peer.generation.borrow() == self.generation;
         while let Some(mut message) = decode_frame(&mut self.received, FRAME_MAX).map_err(io::Error::other)? {
             let weight = message.weight();
@@ -302,7 +306,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let shared = crate::shell::tests::shared(folder.path());
         let sent: Vec<_> = (0..16).map(|after| announcement(after, BYTES_PER_TURN / 4)).collect();
-        let ((mut inbound, _far), mut received) = (lane_with(&shared, &sent), Vec::new());
+        let (mut inbound, _far) = lane_with(&shared, &sent);
+        let mut received = Vec::new();
         while received.len() < sent.len() {
             let (messages, result) = turn(&shared, &mut inbound);
             result.unwrap();
@@ -316,8 +321,10 @@ mod tests {
     fn a_lane_that_closes_behind_a_large_message_delivers_it_and_then_ends() {
         for bytes in [BYTES_PER_TURN / 2, BYTES_PER_TURN, 3 * BYTES_PER_TURN + 1, 4 * BYTES_PER_TURN] {
             let folder = tempfile::tempdir().unwrap();
-            let (shared, sent) = (crate::shell::tests::shared(folder.path()), [announcement(1, bytes)]);
-            let ((mut inbound, far), mut received) = (lane_with(&shared, &sent), Vec::new());
+            let shared = crate::shell::tests::shared(folder.path());
+            let sent = [announcement(1, bytes)];
+            let (mut inbound, far) = lane_with(&shared, &sent);
+            let mut received = Vec::new();
             far.shutdown(Shutdown::Write).unwrap();
             let end = loop {
                 let (messages, result) = turn(&shared, &mut inbound);

@@ -10,7 +10,8 @@ fn shared_bytes_are_what_they_were_made_of() {
         let bytes: Vec<u8> = (0..length).map(|at| u8::try_from(at % 251).expect("below 251")).collect();
         let shared = Shared::from(&bytes[..]);
         assert_eq!(*shared, bytes[..], "{length} bytes");
-        let (again, same) = (Shared::from(&bytes[..]), shared.clone());
+        let again = Shared::from(&bytes[..]);
+        let same = shared.clone();
         assert!(shared == again && !shared.is(&again) && shared.is(&same));
         drop(shared);
         assert_eq!(*same, bytes[..], "{length} bytes, held by another");

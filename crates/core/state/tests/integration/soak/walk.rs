@@ -259,7 +259,8 @@ impl Walk {
         let (tree, oracle) = self.held[index].clone();
         self.difference(&tree, &oracle);
         self.present = oracle.iter().map(|(key, number)| (key.clone(), *number)).collect();
-        (self.tree, self.oracle) = (tree, oracle);
+        self.tree = tree;
+        self.oracle = oracle;
     }
 
     /// A snapshot is written to itself.
@@ -271,7 +272,8 @@ impl Walk {
         let index = self.random.index(self.held.len());
         let (mut tree, mut oracle) = self.held.swap_remove(index);
         for _ in 0..self.random.index(20) {
-            let (key, number) = (self.key(), self.random.number());
+            let key = self.key();
+            let number = self.random.number();
             if self.random.index(3) == 0 {
                 assert_eq!(tree.remove(&key).map(|value| value.number), oracle.remove(&key));
             } else {
@@ -284,7 +286,8 @@ impl Walk {
 
     fn range(&mut self) {
         self.counts.ranges += 1;
-        let (from, to) = (self.key(), self.key());
+        let from = self.key();
+        let to = self.key();
         let (from, to) = if from <= to { (from, to) } else { (to, from) };
         let bounds = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
         let mut found = self.tree.range(bounds.0, bounds.1);
@@ -310,7 +313,8 @@ impl Walk {
         let mut found = tree.diff(&self.tree);
         let mut count = 0;
         while let Some(difference) = found.next() {
-            let (before, after) = (self.present.get(difference.key), oracle.get(difference.key));
+            let before = self.present.get(difference.key);
+            let after = oracle.get(difference.key);
             assert_ne!(before, after);
             assert_eq!(difference.before.map(|value| value.number), before.copied());
             assert_eq!(difference.after.map(|value| value.number), after.copied());

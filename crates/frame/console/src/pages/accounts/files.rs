@@ -71,8 +71,10 @@ pub(super) async fn add(context: Context) -> Answer {
 
 /// The page follows the files, so it shows the members that still have the account.
 pub(super) async fn revoke(context: Context) -> Answer {
-    let (language, name) = (context.language, String::from_utf8_lossy(context.query.required("name")?));
-    let (answers, title) = (ask(&context).await?, words::revoke(language, html::visible(&*name)));
+    let language = context.language;
+    let name = String::from_utf8_lossy(context.query.required("name")?);
+    let answers = ask(&context).await?;
+    let title = words::revoke(language, html::visible(&*name));
     let is_complete = answers.iter().all(|answer| answer.failure.is_none());
     let body = html! {
         (html::heading(&title, html! {}))

@@ -67,7 +67,9 @@ fn silent(language: Language, answers: &[MemberAnswer<AccountsReport>]) -> Marku
 }
 
 async fn show(context: Context) -> Answer {
-    let (answers, language, open) = (ask(&context).await?, context.language, context.console.open_sessions());
+    let answers = ask(&context).await?;
+    let language = context.language;
+    let open = context.console.open_sessions();
     let accounts = html! { (silent(language, &answers)) (table(language, &reports(&answers), &open)) };
     let body = html! {
         (html::heading(language.of(words::OPERATORS), html! {}))

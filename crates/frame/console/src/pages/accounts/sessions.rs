@@ -10,7 +10,8 @@ use crate::words::accounts as words;
 use crate::{Answer, Context, Refusal, redirect};
 
 pub(super) fn section(context: &Context, open: &[OpenSession]) -> Markup {
-    let (language, viewer) = (context.language, context.viewer());
+    let language = context.language;
+    let viewer = context.viewer();
     let titles = [words::USERS, words::ROLE, words::ADDRESS, words::LAST_USE, words::TIME_LEFT];
     let mut table =
         titles.into_iter().fold(Table::new("sessions"), |table, title| table.column(language.of(title))).column("");

@@ -12,7 +12,8 @@ fn report(member: &str, users: &[(&str, usize)]) -> AccountsReport {
 
 #[test]
 fn the_list_shows_where_the_files_of_members_differ() {
-    let (one, other) = (report("m1", &[("ada", 1), ("bo", 2), ("<i>", 1)]), report("m2", &[("ada", 1), ("bo", 1)]));
+    let one = report("m1", &[("ada", 1), ("bo", 2), ("<i>", 1)]);
+    let other = report("m2", &[("ada", 1), ("bo", 1)]);
     let page = table(Language::English, &[&one, &other], &[]).into_string();
     let row = |name: &str| page.split("<tr>").find(|row| row.contains(name)).unwrap();
     assert!(row(">ada<").contains("m1, m2") && !row(">ada<").contains("warning"), "{page}");

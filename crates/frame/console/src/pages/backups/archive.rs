@@ -112,7 +112,8 @@ fn lane(language: Language, member: &str, spans: &[Span], now: u64) -> Markup {
     };
     let edges = |from: Moment, to: Moment| (position(from), position(to).max(position(from)) + NARROWEST);
     let gaps: Vec<_> = (0..spans.len()).filter_map(|place| gap_before(spans, place)).collect();
-    let (first, last) = (moment(start, now), moment(end, now));
+    let first = moment(start, now);
+    let last = moment(end, now);
     html! {
         div.lanes {
             span { (text(member)) }

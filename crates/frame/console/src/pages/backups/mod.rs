@@ -42,7 +42,8 @@ pub(crate) fn routes(routes: &mut Routes) {
 }
 
 async fn show(context: Context) -> Answer {
-    let (admin, language) = (Arc::clone(context.admin()), context.language);
+    let admin = Arc::clone(context.admin());
+    let language = context.language;
     let asked = context.console.archives.0.of_all(&context, "/backup", async move { Some(admin.archive().await) });
     let (answers, snapshot) = tokio::join!(asked, context.console.cluster.look());
     let answers = answers?;

@@ -105,7 +105,8 @@ pub(super) fn answer(language: Language, query: &Query, archives: &[(&str, &Arch
     let Some((span, at)) = held.max_by_key(|(span, _)| span.end.unix_milliseconds) else {
         return refusal(language.of(words::NOT_HELD), nearest(language, &member, &spans, wanted));
     };
-    let (folder, cluster) = (shell_word(&archive.folder), shell_word(&span.ensemble_id));
+    let folder = shell_word(&archive.folder);
+    let cluster = shell_word(&span.ensemble_id);
     let line = format!("conclave restore --from {folder} --ensemble {cluster} --at {at} --config MEMBER.toml");
     html! {
         div id="restore-command" { (command(language, &line)) }

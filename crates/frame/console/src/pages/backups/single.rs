@@ -40,7 +40,8 @@ pub(super) fn markup(context: &Context, snapshot: &Snapshot) -> Markup {
 }
 
 pub(super) async fn download(context: Context) -> Answer {
-    let (admin, is_stale) = (context.admin(), context.form.bytes(STALE).is_some());
+    let admin = context.admin();
+    let is_stale = context.form.bytes(STALE).is_some();
     let taken = admin.snapshot(is_stale).await;
     let logged = taken.as_ref().map(drop).map_err(|why| why as &dyn Display);
     context.log_change("start a backup", None, admin.ensemble().as_bytes(), logged);

@@ -60,7 +60,8 @@ fn has_all(place: &Place) -> bool {
 
 /// A table with boxes, below the buttons of the tasks for its selected rows.
 pub(super) fn selection(place: &Place, folder: &[u8], tasks: &[&Task], table: &impl Render) -> Markup {
-    let (target, has_all) = (place.folder_link("task-step", folder), has_all(place));
+    let target = place.folder_link("task-step", folder);
+    let has_all = has_all(place);
     let toggle =
         Link::of("data", place.context().query.clone()).without("done").with_some("all", (!has_all).then_some("1"));
     let controls = html! {

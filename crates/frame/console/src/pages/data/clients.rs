@@ -37,7 +37,8 @@ impl<'a> Joined<'a> {
     fn of(answers: &'a [MemberAnswer<ItemClientsReport>], version: &str) -> Joined<'a> {
         let mut joined = Joined::default();
         for (report, _) in answers.iter().filter_map(|answer| answer.report.as_ref()) {
-            let (member, clients) = (report.member.as_str(), &report.clients);
+            let member = report.member.as_str();
+            let clients = &report.clients;
             let is_behind = clients.version != version;
             joined.count += clients.count;
             joined.outdated += if is_behind { clients.count } else { clients.outdated };
@@ -51,10 +52,13 @@ impl<'a> Joined<'a> {
 
 /// The section for an item that the caller has read.
 pub(super) async fn section(place: &Place, name: &[u8], title: Text, version: &str) -> Result<Markup, Refusal> {
-    let (context, language) = (place.context(), place.language());
-    let (protocol, collection) = (place.protocol.name(), place.collection.name);
-    let (admin, path, name) =
-        (Arc::clone(context.admin()), ItemClientsReport::path(protocol, collection, name), name.to_vec());
+    let context = place.context();
+    let language = place.language();
+    let protocol = place.protocol.name();
+    let collection = place.collection.name;
+    let admin = Arc::clone(context.admin());
+    let path = ItemClientsReport::path(protocol, collection, name);
+    let name = name.to_vec();
     let own = async move { ItemClientsReport::of(&admin, protocol, collection.to_owned(), name).await.ok() };
     let mut answers = context.console.item_clients.of_all(context, &path, own).await?;
     // The clients of a silent member may be at another one by now.

@@ -53,7 +53,8 @@ fn restorable(place: &Place, value: Option<Vec<u8>>) -> Result<Vec<u8>, Refusal>
 
 pub(super) async fn ask_restore(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let (mut version, _) = history::find(&place, &caller, 1).await?;
     let old = restorable(&place, version.value.take())?;
     let current = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
@@ -73,7 +74,8 @@ pub(super) async fn ask_restore(context: Context) -> Answer {
 /// The value is read again, so it may have any size and any bytes.
 pub(super) async fn restore(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let (version, _) = history::find(&place, &caller, 1).await?;
     let change =
         Change::Put { name: name.to_vec(), value: restorable(&place, version.value)?, expected: expected(&place) };
@@ -83,7 +85,8 @@ pub(super) async fn restore(context: Context) -> Answer {
 
 pub(super) async fn ask_delete(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let entry = place.read(&caller, name).await?;
     if !entry.can_delete {
         return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(words::NOT_DELETABLE)));
@@ -101,7 +104,8 @@ pub(super) async fn ask_delete(context: Context) -> Answer {
 
 pub(super) async fn delete(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let expected = String::from_utf8_lossy(place.context().query.required("expected")?).into_owned();
     let change = Change::Delete { name: name.to_vec(), expected };
     place.change(caller, "delete", name, change).await.map_err(|error| place.refusal(&error))?;
@@ -110,7 +114,8 @@ pub(super) async fn delete(context: Context) -> Answer {
 
 /// The folder that the query names. The top is never deleted.
 fn folder_to_delete(place: &Place) -> Result<(&[u8], Caller), Refusal> {
-    let (caller, folder) = (place.changing_caller()?, place.folder()?);
+    let caller = place.changing_caller()?;
+    let folder = place.folder()?;
     if folder.is_empty() || !place.collection.can_delete_folders {
         return Err(Refusal::invalid(place.say(words::NOT_DELETABLE)));
     }
@@ -120,7 +125,8 @@ fn folder_to_delete(place: &Place) -> Result<(&[u8], Caller), Refusal> {
 pub(super) async fn ask_delete_folder(context: Context) -> Answer {
     let place = Place::of(context)?;
     let (folder, caller) = folder_to_delete(&place)?;
-    let (counted, turn) = (folder.to_vec(), place.turn().await.map_err(|error| place.refusal(&error))?);
+    let counted = folder.to_vec();
+    let turn = place.turn().await.map_err(|error| place.refusal(&error))?;
     let count = place.call(move |browser, collection| {
         let _turn = turn;
         browser.count(&caller, collection, &counted)
@@ -153,7 +159,8 @@ pub(super) async fn delete_folder(context: Context) -> Answer {
 /// The action that the query names, if the item offers it now, and the row of a table that it belongs to.
 fn offered<'a>(place: &Place, entry: &'a Entry) -> Result<(&'a Action, Option<&'a Row>), Refusal> {
     let query = &place.context().query;
-    let (name, argument) = (query.required("action")?, query.bytes("argument").unwrap_or_default());
+    let name = query.required("action")?;
+    let argument = query.bytes("argument").unwrap_or_default();
     let rows = entry.tables.iter().flat_map(|table| &table.rows);
     let of_rows = rows.flat_map(|row| row.actions.iter().map(move |action| (action, Some(row))));
     let mut all = entry.actions.iter().map(|action| (action, None)).chain(of_rows);
@@ -173,7 +180,8 @@ fn form_name(input: &str) -> String {
 
 pub(super) async fn ask_action(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let entry = place.read(&caller, name).await?;
     if let Some(task) = successor(&place, &entry) {
         return Ok(redirect(&place.item_link("task", name).with("task", task)));
@@ -196,7 +204,8 @@ pub(super) async fn ask_action(context: Context) -> Answer {
 
 pub(super) async fn action(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let entry = place.read(&caller, name).await?;
     // The protocol refuses it, unless it has had such an action.
     if let Some(task) = successor(&place, &entry) {

@@ -55,7 +55,8 @@ impl Diff {
         }
         let (start, end) = equal_ends(old, new);
         let first = 1 + old[..start].iter().filter(|byte| **byte == b'\n').count();
-        let (old, new) = (lines(&old[start..old.len() - end]), lines(&new[start..new.len() - end]));
+        let old = lines(&old[start..old.len() - end]);
+        let new = lines(&new[start..new.len() - end]);
         let mut groups = group_diff_ops(operations(&old, &new), CONTEXT_LINES);
         diff.is_cut = old.len().max(new.len()) == COMPARED_LINES_MAX;
         // The cut itself can look like a change.
@@ -84,7 +85,8 @@ impl Diff {
 
     /// Adds the lines of one operation. `first` has the numbers of its first old and new line.
     fn push(&mut self, hunk: &mut Vec<Line>, tag: DiffTag, first: (usize, usize), old: &[&[u8]], new: &[&[u8]]) {
-        let (is_equal, is_paired) = (tag == DiffTag::Equal, old.len() == new.len());
+        let is_equal = tag == DiffTag::Equal;
+        let is_paired = old.len() == new.len();
         let removed = old.iter().enumerate().map(|(at, line)| {
             (Some(first.0 + at), is_equal.then_some(first.1 + at), *line, new.get(at).filter(|_| is_paired))
         });
@@ -101,7 +103,8 @@ impl Diff {
             } else if let Some(partner) = partner {
                 let changed = changed_part(text, without_line_end(partner));
                 self.is_cut |= changed.len() > CHANGED_BYTES_MAX;
-                let (before, after) = (tail(&text[..changed.start]), head(&text[changed.end..], CONTEXT_BYTES));
+                let before = tail(&text[..changed.start]);
+                let after = head(&text[changed.end..], CONTEXT_BYTES);
                 [before, head(&text[changed], CHANGED_BYTES_MAX), after]
             } else {
                 self.is_cut |= text.len() > CHANGED_BYTES_MAX;

@@ -35,7 +35,8 @@ struct Editor<'a> {
 
 pub(super) async fn edit(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.changing_caller()?);
+    let name = place.name()?;
+    let caller = place.changing_caller()?;
     let entry = match place.read(&caller, name).await {
         // The browser may still have a draft of a deleted item.
         Err(_) if place.collection.create_hint.is_some() && matches!(place.find(&caller, name).await, Ok(None)) => {
@@ -75,7 +76,9 @@ pub(super) async fn create(context: Context) -> Answer {
 
 pub(super) async fn preview(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (editor, caller, form) = (Editor::of(&place)?, place.changing_caller()?, &place.context().form);
+    let editor = Editor::of(&place)?;
+    let caller = place.changing_caller()?;
+    let form = &place.context().form;
     let format = Format::ALL.into_iter().find(|format| form.text("format") == Some(format.name()));
     let (Some(format), Some(text)) = (format, form.text("value")) else {
         return Err(Refusal::invalid(place.say(words::INVALID_FORM)));
@@ -86,7 +89,8 @@ pub(super) async fn preview(context: Context) -> Answer {
 
 pub(super) async fn save(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (editor, caller) = (Editor::of(&place)?, place.changing_caller()?);
+    let editor = Editor::of(&place)?;
+    let caller = place.changing_caller()?;
     let value = place.context().form.required("value")?;
     check_size(&place, value).and_then(|()| editor.check_name()).map_err(|error| place.refusal(&error))?;
     if place.context().form.bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {

@@ -108,7 +108,8 @@ fn escape(value: &[u8]) -> String {
 
 fn unescape(mut text: &[u8]) -> Result<Vec<u8>, InvalidEscape> {
     let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
-    let (mut value, mut line) = (Vec::with_capacity(text.len()), 1);
+    let mut value = Vec::with_capacity(text.len());
+    let mut line = 1;
     loop {
         let (byte, length) = match *text {
             [] => return Ok(value),

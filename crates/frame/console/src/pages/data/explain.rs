@@ -15,7 +15,8 @@ use crate::{Answer, Context, Need, Refusal};
 pub(super) async fn show(context: Context) -> Answer {
     // The subject comes from the item, so the protocol has checked the caller.
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.caller()?);
+    let name = place.name()?;
+    let caller = place.caller()?;
     let Some(entry) = place.find(&caller, name).await.map_err(|error| place.refusal(&error))? else {
         return Ok(crate::redirect(&timeline_of_missing(&place, &caller, name).await));
     };
@@ -40,7 +41,9 @@ pub(super) fn subject<'a>(place: &Place, entry: &'a Entry) -> Option<&'a str> {
 }
 
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {
-    let (admin, component, subject) = (protocol.context.admin(), protocol.component, subject.to_owned());
+    let admin = protocol.context.admin();
+    let component = protocol.component;
+    let subject = subject.to_owned();
     let member = admin.handle().cloned().ok_or(Refusal::Starting)?;
     let start = format!("{}{}: ", admin::LOCAL_SENTENCE, admin.member());
     let explain = move |view: &dyn ProtocolView| {

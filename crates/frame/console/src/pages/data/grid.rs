@@ -32,7 +32,9 @@ pub(super) fn show(place: &Place, grid: &Grid) -> Markup {
     let sets: BTreeSet<&str> = grid.shards.iter().map(|shard| shard.set.as_str()).collect();
     let sets = if sets.len() <= SET_COLUMNS_MAX { Vec::from_iter(sets) } else { Vec::new() };
     let view = View { place, grid, sets };
-    let (nodes, moves, unplaced) = (view.nodes(), view.moves(), view.unplaced());
+    let nodes = view.nodes();
+    let moves = view.moves();
+    let unplaced = view.unplaced();
     let body = html! {
         @if nodes.is_empty() { (html::empty(place.say(words::EMPTY))) } @else { (nodes) (view.legend()) (view.omissions()) }
     };
@@ -80,7 +82,8 @@ impl<'a> View<'a> {
     }
 
     fn nodes(&self) -> Table {
-        let (place, language) = (self.place, self.place.language());
+        let place = self.place;
+        let language = self.place.language();
         let columns = Columns::of(self.grid.nodes.iter().map(|node| &node.fields));
         let mut table = columns.add_to(Table::new("grid").column(place.say(self.grid.words.node)), &place.protocol);
         table = self.sets.iter().fold(table, |table, set| table.column(&html::visible(set)));
@@ -153,8 +156,10 @@ impl<'a> View<'a> {
     }
 
     fn omissions(&self) -> Markup {
-        let (grid, language) = (self.grid, self.place.language());
-        let (shards, nodes) = (grid.shards.len() as u64, grid.nodes.len() as u64);
+        let grid = self.grid;
+        let language = self.place.language();
+        let shards = grid.shards.len() as u64;
+        let nodes = grid.nodes.len() as u64;
         let part =
             |kind, shown, all| words::shown(language, self.place.say(kind), html::count(shown), html::count(all));
         html! {

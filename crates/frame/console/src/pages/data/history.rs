@@ -18,7 +18,8 @@ const VERSIONS_MAX: usize = 50;
 
 async fn read(place: &Place, caller: &Caller, start: Option<&[u8]>, limit: usize) -> Result<History, Refusal> {
     let start = start.map(|start| String::from_utf8_lossy(start).into_owned());
-    let (caller, query) = (caller.clone(), HistoryQuery { name: place.name()?.to_vec(), start, limit });
+    let caller = caller.clone();
+    let query = HistoryQuery { name: place.name()?.to_vec(), start, limit };
     let history = place.call(move |browser, collection| browser.history(&caller, collection, &query)).await;
     history.map_err(|error| place.refusal(&error))
 }
@@ -40,7 +41,9 @@ pub(super) fn version_link(place: &Place, page: &'static str, name: &[u8], versi
 
 pub(super) async fn list(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller, start) = (place.name()?, place.value_caller()?, place.context().query.bytes("start"));
+    let name = place.name()?;
+    let caller = place.value_caller()?;
+    let start = place.context().query.bytes("start");
     let history = read(&place, &caller, start, VERSIONS_MAX).await?;
     let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
     let may_restore = place.may_change() && entry.as_ref().is_none_or(|entry| entry.can_put);
@@ -82,7 +85,9 @@ fn size(place: &Place, version: &Version) -> Markup {
 
 pub(super) async fn version(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller, language) = (place.name()?, place.value_caller()?, place.language());
+    let name = place.name()?;
+    let caller = place.value_caller()?;
+    let language = place.language();
     let (version, older) = find(&place, &caller, 2).await?;
     let previous = older.versions.first();
     let differences = if previous.is_none() && (older.next.is_some() || older.compacted.is_some()) {

@@ -24,7 +24,8 @@ fn lists(protocol: &Protocol) -> Markup {
     let Ok(Some(browser)) = protocol.context.admin().browser(protocol.name()) else {
         return html::badge(Tone::Unknown, protocol.say(words::PORTS_CLOSED));
     };
-    let (lists, base) = (protocol.open_lists(&*browser), protocol.base());
+    let lists = protocol.open_lists(&*browser);
+    let base = protocol.base();
     html! {
         div.row {
             @if lists.is_empty() && browser.has_login() {

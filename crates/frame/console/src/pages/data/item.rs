@@ -29,7 +29,8 @@ pub(super) enum Tab {
 
 pub(super) async fn show(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.caller()?);
+    let name = place.name()?;
+    let caller = place.caller()?;
     let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
     let entry = entry.as_ref();
     let clients = match entry.and_then(|entry| Some((entry.clients?, &entry.version))) {
@@ -151,7 +152,8 @@ pub(super) fn row_name(place: &Place, row: &Row) -> Markup {
 
 /// A table with its title. `links` gives the last cell of a row.
 pub(super) fn related(place: &Place, table: &Table, links: impl Fn(&Row) -> Markup) -> Markup {
-    let (language, first) = (place.language(), |row: &Row| row_name(place, row));
+    let language = place.language();
+    let first = |row: &Row| row_name(place, row);
     let id = format!("rows-{}", table.name);
     let with_value = |row: &Row| match row.value_field.as_deref() {
         Some((name, value)) if place.may_read_values() => row.clone().field(name, value.clone()),
@@ -170,7 +172,8 @@ pub(super) fn related(place: &Place, table: &Table, links: impl Fn(&Row) -> Mark
 /// The whole value of an item, or of one of its versions, as a file.
 pub(super) async fn download(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (name, caller) = (place.name()?, place.value_caller()?);
+    let name = place.name()?;
+    let caller = place.value_caller()?;
     let value = if place.context().query.bytes("version").is_some() {
         history::find(&place, &caller, 1).await?.0.value
     } else {

@@ -185,7 +185,8 @@ impl<'a> List<'a> {
     }
 
     fn title(&self) -> Markup {
-        let (place, folder) = (self.place, self.folder);
+        let place = self.place;
+        let folder = self.folder;
         let Some((_, id)) = folder.split_last() else { return html! { (place.say(place.collection.title)) } };
         // Applications name a top folder by its ID.
         let has_id = place.split_top(folder).is_some_and(|(top, rest)| rest.is_empty() && top.as_bytes() != id);
@@ -193,7 +194,8 @@ impl<'a> List<'a> {
     }
 
     fn tools(&self, caller: &Caller, offers: &Folder) -> Markup {
-        let (place, collection) = (self.place, self.place.collection);
+        let place = self.place;
+        let collection = self.place.collection;
         let may_change = place.may_change() && !offers.is_read_only;
         html! {
             @if caller.login.is_none() && place.browser.has_login() {
@@ -247,7 +249,8 @@ impl<'a> List<'a> {
     }
 
     fn table(&self, listing: &Listing, offers: &Folder) -> Markup {
-        let (place, tasks) = (self.place, choices::tasks(self.place, offers, true));
+        let place = self.place;
+        let tasks = choices::tasks(self.place, offers, true);
         let name = |row: &Row| html! { @if !tasks.is_empty() { (choices::pick(place, row)) } (self.name(row)) };
         let links = |row: &Row| html! { (self.children(row)) (self.edit(row)) };
         let table = rows::table(&place.protocol, "rows", &listing.rows, name, links);
@@ -296,7 +299,8 @@ impl<'a> List<'a> {
 
     /// The text in place of a table without rows.
     fn nothing(&self, has_next: bool, goes_on: bool) -> Markup {
-        let (place, query) = (self.place, &self.place.context().query);
+        let place = self.place;
+        let query = &self.place.context().query;
         if goes_on {
             let stop = Link::of("data", query.clone()).with("stop", "1");
             return html! { p.empty { (place.say(words::SEARCHING)) " " a id="stop" href=(stop) { (place.say(words::STOP)) } } };

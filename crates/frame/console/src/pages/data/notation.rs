@@ -19,14 +19,18 @@ pub(super) fn indented_json(value: &[u8]) -> Option<Vec<u8>> {
     }
     serde_json::from_slice::<IgnoredAny>(value).ok()?;
     let mut out = Vec::with_capacity(value.len());
-    let (mut depth, mut last, mut is_in_string, mut is_escaped) = (0_usize, 0, false, false);
+    let mut depth = 0_usize;
+    let mut last = 0;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for &byte in value {
         if is_in_string {
             is_in_string = is_escaped || byte != b'"';
             is_escaped = !is_escaped && byte == b'\\';
             out.push(byte);
         } else if !byte.is_ascii_whitespace() {
-            let (has_opened, closes) = (matches!(last, b'{' | b'['), matches!(byte, b'}' | b']'));
+            let has_opened = matches!(last, b'{' | b'[');
+            let closes = matches!(byte, b'}' | b']');
             depth = depth.saturating_sub(usize::from(closes));
             if last == b',' || has_opened != closes {
                 out.push(b'\n');
@@ -36,7 +40,8 @@ pub(super) fn indented_json(value: &[u8]) -> Option<Vec<u8>> {
             }
             out.push(byte);
             depth += usize::from(matches!(byte, b'{' | b'['));
-            (last, is_in_string) = (byte, byte == b'"');
+            last = byte;
+            is_in_string = byte == b'"';
         }
         if out.len() > JSON_GROWTH_MAX * value.len() + JSON_EXTRA_BYTES {
             return None;

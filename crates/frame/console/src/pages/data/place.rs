@@ -235,14 +235,16 @@ impl Place {
         &self,
         call: impl FnOnce(&dyn Browser, &'static str) -> BrowseResult<T> + Send + 'static,
     ) -> BrowseResult<T> {
-        let (browser, collection) = (Arc::clone(&self.browser), self.collection.name);
+        let browser = Arc::clone(&self.browser);
+        let collection = self.collection.name;
         let answer = self.context().admin().call(self.protocol.name(), move |_| call(&*browser, collection)).await;
         answer.map_err(|reason| BrowseError::new(BrowseErrorKind::Unavailable, reason))?
     }
 
     /// One item, or `None` if it does not exist.
     pub(super) async fn find(&self, caller: &Caller, name: &[u8]) -> BrowseResult<Option<Entry>> {
-        let (caller, name) = (caller.clone(), name.to_vec());
+        let caller = caller.clone();
+        let name = name.to_vec();
         match self.call(move |browser, collection| browser.read(&caller, collection, &name)).await {
             Err(error) if error.kind == BrowseErrorKind::NotFound => Ok(None),
             read => read.map(Some),
@@ -251,7 +253,8 @@ impl Place {
 
     /// The type and the notices of an item that does not exist yet.
     pub(super) async fn new_item(&self, caller: &Caller, name: &[u8]) -> BrowseResult<Entry> {
-        let (caller, name) = (caller.clone(), name.to_vec());
+        let caller = caller.clone();
+        let name = name.to_vec();
         self.call(move |browser, collection| browser.new_item(&caller, collection, &name)).await
     }
 
@@ -295,7 +298,8 @@ impl Place {
         subject: &[u8],
         change: Change,
     ) -> BrowseResult<()> {
-        let (protocol, collection) = (self.protocol.name(), self.collection.name);
+        let protocol = self.protocol.name();
+        let collection = self.collection.name;
         let outcome =
             self.run(|browser, collection| async move { browser.change(&caller, collection, change).await }).await;
         let subject = [collection.as_bytes(), b" ", subject].concat();

@@ -59,7 +59,8 @@ pub(super) fn table(
     first: impl Fn(&Row) -> Markup,
     last: impl Fn(&Row) -> Markup,
 ) -> Table {
-    let (language, columns) = (protocol.context.language, Columns::of(rows.iter().map(|row| &row.fields)));
+    let language = protocol.context.language;
+    let columns = Columns::of(rows.iter().map(|row| &row.fields));
     let links: Vec<Markup> = rows.iter().map(last).collect();
     let has_links = links.iter().any(|cell| !cell.0.is_empty());
     let mut table = columns.add_to(Table::new(id).column(language.of(words::NAME)), protocol);

@@ -102,7 +102,10 @@ fn cut_note(language: Language, value: &[u8], most: usize) -> Markup {
 
 /// The changed lines from one value to another. They are compared on a blocking thread.
 pub(super) async fn differences(place: &Place, old: &[u8], new: &[u8]) -> BrowseResult<Markup> {
-    let (turn, language, old, new) = (place.turn().await?, place.language(), old.to_vec(), new.to_vec());
+    let turn = place.turn().await?;
+    let language = place.language();
+    let old = old.to_vec();
+    let new = new.to_vec();
     let compared = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         // If all lines of both values end with CR LF, the CR is no news.
@@ -111,7 +114,8 @@ pub(super) async fn differences(place: &Place, old: &[u8], new: &[u8]) -> Browse
             value.retain(|byte| !hides_returns || *byte != b'\r');
             value
         };
-        let (old, new) = (plain(old), plain(new));
+        let old = plain(old);
+        let new = plain(new);
         let marks_line_ends = !old.is_empty() && !new.is_empty() && old.ends_with(b"\n") != new.ends_with(b"\n");
         diff_table(language, &Diff::of(&old, &new), marks_line_ends)
     });

@@ -117,7 +117,8 @@ impl<T: Report> Answers<T> {
             let slot = self.ask(&name, path, ask_other(Arc::clone(admin), source, path.to_owned()));
             slots.push((name, slot.ok_or_else(busy)?));
         }
-        let (began, mut answers) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut answers = Vec::new();
         for (member, slot) in slots {
             let wait = if member == admin.member() { OWN_WAIT } else { OTHERS_WAIT };
             answers.push(answer_by(member, &slot, began + wait).await);
@@ -148,7 +149,8 @@ impl<T: Report> Answers<T> {
             if is_due {
                 // A page does not wait for a member that has failed, so it would show a failure from before a pause.
                 slot.failure.take_if(|_| slot.asked.is_some_and(|asked| asked.elapsed() > CURRENT_AGE_MAX));
-                (slot.is_asking, slot.asked) = (true, Some(Instant::now()));
+                slot.is_asking = true;
+                slot.asked = Some(Instant::now());
             }
             is_due
         });
@@ -162,7 +164,8 @@ impl<T: Report> Answers<T> {
 async fn fill<T>(slot: SharedSlot<T>, query: impl Future<Output = anyhow::Result<T>>) {
     let answer = query.await;
     slot.send_modify(|slot| {
-        (slot.is_asking, slot.failure) = (false, answer.as_ref().err().map(Failure::of));
+        slot.is_asking = false;
+        slot.failure = answer.as_ref().err().map(Failure::of);
         if let Ok(report) = answer {
             slot.report = Some((Arc::new(report), Instant::now()));
         }

@@ -28,7 +28,8 @@ const MEASURES: [(Measure, &str, Text); 4] = [
 
 pub(super) async fn show(context: Context) -> Answer {
     let query = read_query(&context.query);
-    let (admin, own) = (Arc::clone(context.admin()), query.clone());
+    let admin = Arc::clone(context.admin());
+    let own = query.clone();
     // The route of the admin address has the name and the query of this page.
     let path = format!("/{}", link(&query));
     let answers = context.console.load.talkers.of_all(&context, &path, async move { admin.talkers(own).await }).await?;
@@ -164,7 +165,8 @@ impl Lists<'_> {
             .number_column(self.word(words::CLOSED));
         let mut table = self.with_measures(table);
         for ((talker, protocol), load) in sums::talkers(self.reports, self.query.order).into_iter().take(TALKERS_MAX) {
-            let (only_protocol, only_talker) = (Some(protocol.to_owned()), Some(talker.to_owned()));
+            let only_protocol = Some(protocol.to_owned());
+            let only_talker = Some(talker.to_owned());
             let only = link(&ClientsQuery { protocol: only_protocol, talker: only_talker, ..self.query.clone() });
             let first = [
                 html! { a href=(only) { (self.talker_name(talker)) } },

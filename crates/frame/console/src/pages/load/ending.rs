@@ -32,7 +32,9 @@ struct Target {
 impl Target {
     fn of(context: &Context) -> Result<Target, Refusal> {
         let text = |name| context.query.required(name).map(|text| String::from_utf8_lossy(text).into_owned());
-        let (admin, member, id) = (context.admin(), text("member")?, text("id")?);
+        let admin = context.admin();
+        let member = text("member")?;
+        let id = text("id")?;
         admin.handle().ok_or(Refusal::Starting)?;
         if member == admin.member() {
             return Ok(Target { member, id, other: None });
@@ -70,7 +72,9 @@ fn page(context: &Context, content: &Markup) -> Answer {
 
 pub(super) async fn preview(context: Context) -> Answer {
     context.check_mode()?;
-    let (admin, language, target) = (context.admin(), context.language, Target::of(&context)?);
+    let admin = context.admin();
+    let language = context.language;
+    let target = Target::of(&context)?;
     let report = match &target.other {
         None => admin.connection(&target.id).await.ok_or_else(|| gone(language)),
         Some(address) => {
@@ -117,7 +121,9 @@ fn facts(context: &Context, member: &str, report: &ConnectionReport) -> Markup {
 }
 
 pub(super) async fn end(context: Context) -> Answer {
-    let (admin, language, target) = (context.admin(), context.language, Target::of(&context)?);
+    let admin = context.admin();
+    let language = context.language;
+    let target = Target::of(&context)?;
     let ended = match &target.other {
         None => admin.end_connection(&target.id).ok_or_else(|| gone(language)),
         Some(address) => {

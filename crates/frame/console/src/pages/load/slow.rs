@@ -104,7 +104,8 @@ fn explanation(language: Language, reports: &[&SlowReport], (report, line): Row<
         return html! { div { (badge(Tone::Warning, language.of(words::CANCELLED))) " " (language.of(words::CANCELLED_CAUSE)) } };
     }
     let found = reports.iter().find_map(|leader| Some((leader.member.as_str(), leader.entry_of(report.id, line)?)));
-    let (leader, stages) = (found.map_or("", |(leader, _)| leader), line.stages(found.map(|(_, entry)| entry)));
+    let leader = found.map_or("", |(leader, _)| leader);
+    let stages = line.stages(found.map(|(_, entry)| entry));
     let longest = stages.iter().copied().max_by_key(|(_, time)| *time).unwrap_or((Stage::Waiting, 0));
     let parts = stages.iter().map(|&(stage, time)| {
         let (title, class) = look(stage);

@@ -76,7 +76,8 @@ fn a_member_without_a_current_report_is_named_and_adds_no_load() {
 
 #[test]
 fn the_link_of_a_query_gives_the_same_query() {
-    let (protocol, talker) = (Some("one".to_owned()), Some(HOSTILE.to_owned()));
+    let protocol = Some("one".to_owned());
+    let talker = Some(HOSTILE.to_owned());
     let query = ClientsQuery { by: Grouping::User, order: Measure::Watches, protocol, talker };
     assert_eq!(clients::read_query(clients::link(&query).query()), query);
     let uri = format!("/{}", clients::link(&query)).parse().unwrap();

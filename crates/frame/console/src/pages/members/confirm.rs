@@ -39,7 +39,8 @@ pub(super) async fn show(context: Context) -> Answer {
 
 /// `problem` is the reason why the last attempt was refused.
 async fn preview(context: &Context, request: &Request, problem: Option<&str>) -> Result<Page, Refusal> {
-    let (admin, language) = (context.admin(), context.language);
+    let admin = context.admin();
+    let language = context.language;
     let member = admin.handle().ok_or(Refusal::Starting)?;
     let snapshot = context.console.cluster.look().await;
     let status = status(&snapshot)?;
@@ -103,8 +104,10 @@ pub(super) fn comparison(language: Language, preview: &Preview) -> Markup {
 
 /// The sentences about an order that is not refused. `own` is the member of this console.
 pub(super) fn effects(language: Language, request: &Request, preview: &Preview, status: &Report, own: &str) -> Markup {
-    let (member, after) = (&request.member, &preview.after);
-    let (mut warnings, mut notes) = (Vec::new(), Vec::new());
+    let member = &request.member;
+    let after = &preview.after;
+    let mut warnings = Vec::new();
+    let mut notes = Vec::new();
     let say = |sentence| language.of(sentence).to_owned();
     match &request.order {
         Order::Add { learner: false, .. } => notes.push(words::joins(language, member)),
@@ -162,7 +165,8 @@ fn confirmation(context: &Context, request: &Request, preview: &Preview) -> Mark
 }
 
 pub(super) async fn carry_out(context: Context) -> Answer {
-    let (admin, language) = (context.admin(), context.language);
+    let admin = context.admin();
+    let language = context.language;
     let request = request(&context).map_err(Refusal::invalid)?;
     let Request { kind, member, order } = &request;
     let seen = String::from_utf8_lossy(context.query.required(STAMP)?);

@@ -27,7 +27,8 @@ pub(super) struct Input<'a> {
 }
 
 pub(super) async fn show(context: Context) -> Answer {
-    let (cluster, language) = (&context.console.cluster, context.language);
+    let cluster = &context.console.cluster;
+    let language = context.language;
     let changes = cluster.changes();
     let snapshot = cluster.look().await;
     let members = context.admin().members().ok_or(Refusal::Starting)?;

@@ -88,7 +88,8 @@ impl Request {
             Kind::Lead => Order::Lead { member: Some(member.clone()) },
             Kind::Add => {
                 let address = |port: &str| required(&port_field(port)).map(|address| address.trim().to_owned());
-                let (peer, mut client) = (address(PEER)?, BTreeMap::new());
+                let peer = address(PEER)?;
+                let mut client = BTreeMap::new();
                 for port in protocols.iter().copied().filter(|port| is_given(&port_field(port))).chain([ADMIN]) {
                     client.insert(port.to_owned(), address(port)?);
                 }

@@ -24,7 +24,9 @@ fn members(further: &[(&str, &str)]) -> MembersReport {
         client: [(name.to_owned(), name.to_owned())].into(),
         added_unix_milliseconds: 0,
     };
-    let (ensemble, ensemble_id, members) = ("e".to_owned(), "7".to_owned(), (1..).zip(all).map(line).collect());
+    let ensemble = "e".to_owned();
+    let ensemble_id = "7".to_owned();
+    let members = (1..).zip(all).map(line).collect();
     MembersReport { ensemble, ensemble_id, version: 1, changing: false, leader: None, about: None, members }
 }
 
@@ -45,7 +47,8 @@ fn assert_has(page: &str, present: &[&str], absent: &[&str]) {
 
 #[test]
 fn each_member_has_the_orders_that_fit_it_and_only_for_an_operator() {
-    let (members, snapshot) = (members(&[("m4", "learner"), ("m5", "joining")]), after_the_kill(Vec::new()));
+    let members = members(&[("m4", "learner"), ("m5", "joining")]);
+    let snapshot = after_the_kill(Vec::new());
     let link = |kind: Kind, member| format!("order={}&amp;member={member}", kind.name());
     let offered = [link(Kind::Lead, "m3"), link(Kind::Promote, "m4"), link(Kind::Remove, "m2")];
     let absent = [link(Kind::Lead, "m2"), link(Kind::Lead, "m4"), link(Kind::Promote, "m5")];

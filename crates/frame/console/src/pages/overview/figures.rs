@@ -64,7 +64,8 @@ fn connections(input: &Input<'_>, overview: &Overview) -> Markup {
 /// The backup that reaches furthest. That of a silent member still exists.
 fn backup(input: &Input<'_>, current: &Report) -> Markup {
     let Input { language, snapshot, .. } = *input;
-    let (label, page) = (language.of(words::BACKUP), Link::to("backups"));
+    let label = language.of(words::BACKUP);
+    let page = Link::to("backups");
     let all =
         snapshot.members.iter().filter_map(|member| Some((&member.name, member.report.as_ref()?.backup.as_ref()?)));
     let Some((member, backup)) = all.max_by_key(|(_, backup)| (backup.failing.is_none(), backup.reached)) else {

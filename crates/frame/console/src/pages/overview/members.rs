@@ -43,7 +43,8 @@ pub(super) fn markup(input: &Input<'_>) -> Markup {
 
 fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 11] {
     let Input { language, snapshot, .. } = *input;
-    let (report, name) = (member.report.as_ref(), &member.name);
+    let report = member.report.as_ref();
+    let name = &member.name;
     let host = report.and_then(|report| report.host.as_ref());
     // The most current member is the leader, if that answers.
     let round_trip = snapshot.current().and_then(|current| current.host.as_ref()?.round_trip_microseconds.get(name));

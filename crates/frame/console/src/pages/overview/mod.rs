@@ -69,10 +69,13 @@ pub(crate) fn routes(routes: &mut Routes) {
 }
 
 async fn show(context: Context) -> Answer {
-    let (cluster, admin, language) = (&context.console.cluster, context.admin(), context.language);
+    let cluster = &context.console.cluster;
+    let admin = context.admin();
+    let language = context.language;
     let changes = cluster.changes();
     let snapshot = cluster.look().await;
-    let (front_ends, components) = (Vec::from_iter(admin.front_ends()), Vec::from_iter(admin.components()));
+    let front_ends = Vec::from_iter(admin.front_ends());
+    let components = Vec::from_iter(admin.components());
     let body = body(&Input {
         language,
         snapshot: &snapshot,

@@ -13,7 +13,8 @@ use crate::html::Tone;
 const DAY: u64 = 86_400_000;
 
 fn input(snapshot: &Snapshot) -> Input<'_> {
-    let (language, anonymous_role) = (Language::English, Role::Monitor);
+    let language = Language::English;
+    let anonymous_role = Role::Monitor;
     Input { language, snapshot, front_ends: &[], components: &[], shows_names: false, anonymous_role, started: NOON }
 }
 
@@ -110,8 +111,9 @@ fn the_most_urgent_problem_comes_first() {
 #[test]
 fn a_problem_of_an_application_leaves_the_verdict_green_and_has_its_own_list() {
     let problem = Problem::critical("lost", "shards without a primary", "Start the workers.").with_count(6);
-    let (name, title, summary) =
-        ("sets".to_owned(), "Sets".to_owned(), Summary::default().figure("sets", 1_u64).problem(problem));
+    let name = "sets".to_owned();
+    let title = "Sets".to_owned();
+    let summary = Summary::default().figure("sets", 1_u64).problem(problem);
     let protocols =
         vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
     let mut members = [1, 2, 3].map(|id| answering(report(id, &[1, 2, 3])));
@@ -124,7 +126,8 @@ fn a_problem_of_an_application_leaves_the_verdict_green_and_has_its_own_list() {
 fn an_alarm_turns_the_verdict_red() {
     let problem = Problem::critical("alarms", "alarms", "Disarm them.").of_cluster().with_count(1);
     let summary = Summary::default().figure("keys", 1_u64).problem(problem);
-    let (name, title) = ("keys".to_owned(), "Keys".to_owned());
+    let name = "keys".to_owned();
+    let title = "Keys".to_owned();
     let protocols =
         vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];
     let mut members = [1, 2, 3].map(|id| answering(report(id, &[1, 2, 3])));
@@ -145,7 +148,8 @@ fn a_member_has_its_cores_and_its_resident_memory() {
 fn an_admin_address_is_judged_by_the_address_at_which_it_listens() {
     for (address, count) in [("127.0.0.1:7281", 0), ("0.0.0.0:7281", 1)] {
         let mut snapshot = connected(|_| {});
-        let (port, address) = (admin::ADMIN.to_owned(), address.to_owned());
+        let port = admin::ADMIN.to_owned();
+        let address = address.to_owned();
         let ports = vec![admin::PortAccess { port, address, ..admin::PortAccess::default() }];
         snapshot.members[2].view =
             Some(ViewReport { member: "m3".to_owned(), problems: Vec::new(), protocols: Vec::new(), ports });
@@ -163,7 +167,8 @@ fn a_protocol_that_this_program_lacks_appears_as_text_and_without_subjects() {
     let hostile = "<img src=x>\u{202e}";
     let mut problem = Problem::warning("lost", hostile, hostile);
     problem.add(|| "secret".to_owned());
-    let (name, title) = (hostile.to_owned(), hostile.to_owned());
+    let name = hostile.to_owned();
+    let title = hostile.to_owned();
     let summary = Summary::default().figure("things", hostile).problem(problem);
     let protocols =
         vec![ProtocolReport { name, title, state: ProtocolState::Serving, connections: 1, summary, kinds: &[] }];

@@ -64,7 +64,8 @@ pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
 
 /// `None` for the kinds that [`absent_members`] and [`certificates`] tell member by member.
 fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
-    let (language, problem) = (input.language, &open.problem);
+    let language = input.language;
+    let problem = &open.problem;
     let is_by_member =
         ["disconnected_members", "unreachable_members", "certificates_expiring"].contains(&problem.kind.as_str());
     if is_by_member && open.protocol.is_none() {
@@ -98,8 +99,10 @@ fn of_limit(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
 
 /// The problems that `admin` finds. `None` for other kinds.
 fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
-    let (problem, comma) = (&open.problem, language.of(why::COMMA));
-    let (members, subjects) = (open.members.join(comma), problem.subjects.join(comma));
+    let problem = &open.problem;
+    let comma = language.of(why::COMMA);
+    let members = open.members.join(comma);
+    let subjects = problem.subjects.join(comma);
     let task = |sentence, advice: Text| Task::new(problem.severity.into(), sentence, language.of(advice));
     Some(match (problem.kind.as_str(), &open.protocol) {
         ("no_quorum", None) => task(words::no_quorum(language, members), words::NO_QUORUM_ADVICE).at("why"),
@@ -158,7 +161,8 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
 
 /// A problem without a label, such as one of a newer version, keeps its English text.
 fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
-    let (language, problem) = (input.language, &open.problem);
+    let language = input.language;
+    let problem = &open.problem;
     let component = open.protocol.as_deref().and_then(|protocol| input.component(protocol));
     let label = component.and_then(|component| component.labels.problem(&problem.kind));
     // A problem's own English text may have more details than its label.
@@ -226,7 +230,8 @@ fn old_backup(input: &Input<'_>, report: &Report) -> Option<Task> {
 }
 
 fn certificates(input: &Input<'_>, report: &Report) -> Vec<Task> {
-    let (language, now) = (input.language, input.snapshot.now);
+    let language = input.language;
+    let now = input.snapshot.now;
     let ends = report.host.iter().flat_map(|host| &host.certificate_ends_unix_milliseconds);
     let task = |(key, &end): (&String, &u64)| {
         let (tone, sentence) = match end.checked_sub(now) {

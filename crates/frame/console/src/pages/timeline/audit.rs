@@ -16,7 +16,8 @@ impl Report for AuditReport {
 }
 
 pub(super) fn gather(found: &mut Found, answers: &[MemberAnswer<AuditReport>], filter: &Filter) {
-    let (language, moment) = (found.language, |time| format!("{} {}", html::date(time), html::clock(time)));
+    let language = found.language;
+    let moment = |time| format!("{} {}", html::date(time), html::clock(time));
     for (number, MemberAnswer { member, report, failure }) in answers.iter().enumerate() {
         let missing = |reason| words::audit_missing(language, member, reason);
         found.gaps.extend(failure.as_ref().map(|failure| match failure {

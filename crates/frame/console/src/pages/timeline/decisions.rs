@@ -74,7 +74,9 @@ impl Access {
 
 /// Reads each chosen log once, so it runs on a blocking thread.
 pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: &Access, filter: &Filter) {
-    let (view, logs, mut tests) = (member.view(), logs(admin), Vec::new());
+    let view = member.view();
+    let logs = logs(admin);
+    let mut tests = Vec::new();
     match access {
         Access::All => explain(found, admin, &view, &logs, filter),
         Access::Logins(logins) => {

@@ -43,7 +43,8 @@ impl Filter {
         let zone = given("in").and_then(Zone::parse).unwrap_or_else(Zone::current);
         let invalid = |text| Refusal::invalid(words::invalid_time(language, html::visible(text)));
         let time = |name| given(name).map(|text| zone.read(text).ok_or_else(|| invalid(text))).transpose();
-        let (from, to) = (time("from")?, time("to")?);
+        let from = time("from")?;
+        let to = time("to")?;
         let text = String::from_utf8_lossy(query.bytes("find").unwrap_or_default());
         let text = text[..text.floor_char_boundary(frontend::why::MAX_SUBJECT_BYTES)].trim().to_owned();
         Ok(Filter {

@@ -97,7 +97,8 @@ pub(crate) fn link(source: &str, subject: impl AsRef<[u8]>) -> Link {
 }
 
 async fn show(context: Context) -> Answer {
-    let (language, admin) = (context.language, context.admin());
+    let language = context.language;
+    let admin = context.admin();
     let filter = Filter::of(language, &context.query)?;
     let mut sources = vec![(MEMBERS, language.of(words::MEMBERS)), (AUDIT, language.of(words::AUDIT))];
     sources.extend(admin.components().map(|component| (component.name, component.title)));
@@ -106,7 +107,8 @@ async fn show(context: Context) -> Answer {
     if let Some(unknown) = filter.source.as_ref().filter(|chosen| sources.iter().all(|(name, _)| name != chosen)) {
         return Err(Refusal::not_found(words::unknown_source(language, html::visible(unknown))));
     }
-    let (mut found, mut hidden) = (Found::new(language, &filter, time_format::now()), Vec::new());
+    let mut found = Found::new(language, &filter, time_format::now());
+    let mut hidden = Vec::new();
     if filter.has(MEMBERS) {
         gather_diaries(&mut found, &context.console.cluster.look_with_diaries().await, &filter);
     }
@@ -154,7 +156,8 @@ fn gather_diaries(found: &mut Found, snapshot: &Snapshot, filter: &Filter) {
     // A clock may have been set back.
     entries.sort_by_key(|(time, _)| *time);
     let is_chosen = |entry: &&DiaryEntry| {
-        let (kind, told) = (language.of(why::kind(entry.kind)), sentences::entry(language, entry));
+        let kind = language.of(why::kind(entry.kind));
+        let told = sentences::entry(language, entry);
         filter.search.matches(&[&entry.member, kind, &told, &entry.text])
     };
     found.events.offer(0, entries.into_iter().rev(), is_chosen, |entry| Event::Diary(Box::new(entry.clone())));
@@ -166,7 +169,9 @@ fn gather_diaries(found: &mut Found, snapshot: &Snapshot, filter: &Filter) {
 }
 
 async fn with_decisions(context: &Context, filter: &Filter, mut found: Found) -> Result<Found, Refusal> {
-    let (language, access, admin) = (context.language, Access::of(context), Arc::clone(context.admin()));
+    let language = context.language;
+    let access = Access::of(context);
+    let admin = Arc::clone(context.admin());
     let Some(member) = admin.handle().filter(|_| !access.is_none()).cloned() else { return Ok(found) };
     if !member.has_caught_up() || member.status().leader.is_none() {
         found.gaps.push(language.of(words::OUTDATED).to_owned());

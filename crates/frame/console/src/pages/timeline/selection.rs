@@ -118,8 +118,10 @@ mod tests {
     fn the_pages_have_each_chosen_event_once_and_in_order_also_within_one_millisecond() {
         for (count, per_millisecond) in [(0, 1), (50, 1), (75, 7), (1000, 1), (1000, 3), (1000, 450), (1000, 1000)] {
             let events = || (0..count).rev().map(|number| (10 + number / per_millisecond, number));
-            let (span, is_chosen) = (10..=700, |number: &u64| !number.is_multiple_of(3));
-            let (mut before, mut shown) = (None, Vec::new());
+            let span = 10..=700;
+            let is_chosen = |number: &u64| !number.is_multiple_of(3);
+            let mut before = None;
+            let mut shown = Vec::new();
             loop {
                 let mut selection = Selection::new(&span, before);
                 for source in [1, 0] {

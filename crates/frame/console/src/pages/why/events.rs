@@ -132,9 +132,10 @@ impl Events {
 /// An entry opens if it has more to tell than its line.
 fn row(language: Language, group: &EventGroup) -> Markup {
     let entry = &group.entry;
-    let (kind, told) = (language.of(words::kind(entry.kind)), sentences::entry(language, entry));
-    let (votes, conditions) =
-        (sentences::votes(language, &entry.facts), sentences::condition_list(language, &entry.facts));
+    let kind = language.of(words::kind(entry.kind));
+    let told = sentences::entry(language, entry);
+    let votes = sentences::votes(language, &entry.facts);
+    let conditions = sentences::condition_list(language, &entry.facts);
     let mut details = Vec::new();
     details.extend((told != entry.text).then(|| (words::DIARY_LINE, html! { span lang="en" { (text(&entry.text)) } })));
     details.extend((!votes.is_empty()).then(|| (words::VOTES, text(&votes))));

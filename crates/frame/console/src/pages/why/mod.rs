@@ -30,7 +30,8 @@ pub(crate) fn routes(routes: &mut Routes) {
 }
 
 async fn show(context: Context) -> Answer {
-    let (cluster, language) = (&context.console.cluster, context.language);
+    let cluster = &context.console.cluster;
+    let language = context.language;
     let changes = cluster.changes();
     let snapshot = cluster.look().await;
     let body = body(language, &snapshot, &context.query);
@@ -46,7 +47,8 @@ fn body(language: Language, snapshot: &Snapshot, query: &Query) -> Markup {
         let link = filter.link(here.clone()).with("hours", span.to_string());
         (link, duration(language, Duration::from_secs(span * 3600)), span == hours)
     });
-    let (diaries, entries) = (snapshot.diaries(), &snapshot.timeline.entries);
+    let diaries = snapshot.diaries();
+    let entries = &snapshot.timeline.entries;
     let events = filter.select(entries);
     let report = [answer(&diaries, entries, snapshot.now), vec![String::new()], events.lines()].concat();
     // A name with a line break must not start a line of its own.

@@ -57,7 +57,8 @@ fn known_to_followers(language: Language, statement: Statement<'_>, snapshot: &S
 
 fn election(language: Language, election: &Election<'_>, now: u64) -> String {
     let DiaryEntry { member, term, unix_milliseconds, .. } = election.entry;
-    let (time, cause) = (moment(*unix_milliseconds, now), cause(language, election.cause));
+    let time = moment(*unix_milliseconds, now);
+    let cause = cause(language, election.cause);
     match election.leader_before {
         Some(before) if before == member => words::elected_again(language, member, time, term, cause),
         Some(before) => words::took_over(language, member, before, time, term, cause),
@@ -114,7 +115,9 @@ pub(crate) fn entry(language: Language, entry: &DiaryEntry) -> String {
 
 /// `None` if the facts do not tell the entry.
 fn from_facts(language: Language, entry: &DiaryEntry) -> Option<String> {
-    let (facts, term, peer) = (&entry.facts, entry.term, entry.facts.peer.as_deref());
+    let facts = &entry.facts;
+    let term = entry.term;
+    let peer = entry.facts.peer.as_deref();
     let because = || cause(language, Cause::of(entry, &[]));
     Some(match entry.kind {
         DiaryKind::Started => words::started(language, term),

@@ -71,7 +71,9 @@ fn the_pages_of_events_hold_each_entry_once() {
         ..entry(number / 7, "m2", 1, DiaryKind::Vote, Facts::default())
     };
     let entries: Vec<DiaryEntry> = (0..180).map(numbered).collect();
-    let (mut shown, mut query, mut pages) = (Vec::new(), Some(String::new()), 0);
+    let mut shown = Vec::new();
+    let mut query = Some(String::new());
+    let mut pages = 0;
     while let Some(next) = query {
         let events = Filter::of(&Query::parse(next.as_bytes())).select(&entries);
         query = events.next.map(|before| format!("before={before}"));

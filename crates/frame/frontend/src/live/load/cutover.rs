@@ -59,7 +59,8 @@ impl<'s, 't> Cutover<'s, 't> {
     pub(super) fn step(mut self, random: u64) {
         while self.load.phase.has_steps() {
             let Ok(next) = self.finish_phase(random) else { return };
-            (self.load.phase, self.load.cursor) = (next, LeaseId::NONE);
+            self.load.phase = next;
+            self.load.cursor = LeaseId::NONE;
         }
     }
 
@@ -182,7 +183,8 @@ impl<'s, 't> Cutover<'s, 't> {
     /// Grants the new leases before their rows come, so that no other protocol takes their IDs.
     fn reserve(&mut self, mut random: u64) -> Result<(), Spent> {
         loop {
-            let (after, end) = (StagedLease::key(self.protocol, self.load.cursor), [self.protocol.0, ROWS]);
+            let after = StagedLease::key(self.protocol, self.load.cursor);
+            let end = [self.protocol.0, ROWS];
             let mut rows = self.transaction.state().range(IMPORTS, Bound::Excluded(&after), Bound::Excluded(&end));
             let Some(in_backup) = rows.next().map(|(key, _)| StagedLease::id_in(key)) else { return Ok(()) };
             self.spend(0)?;
@@ -203,7 +205,8 @@ impl<'s, 't> Cutover<'s, 't> {
     fn place(&mut self) -> Result<(), Spent> {
         while let Some((staged_key, staged)) = self.first(IMPORTS, &[self.protocol.0, ROWS]) {
             self.spend(2 * staged_key.len() + staged.value().len())?;
-            let (table, key) = (TableId(staged_key[ROW_PREFIX_BYTES - 1]), &staged_key[ROW_PREFIX_BYTES..]);
+            let table = TableId(staged_key[ROW_PREFIX_BYTES - 1]);
+            let key = &staged_key[ROW_PREFIX_BYTES..];
             let row = Row::from_encoded(staged.value()).expect(STAGED);
             let lease = self.staged_lease(row.lease()).map_or(LeaseId::NONE, |lease| lease.id);
             self.transaction.place(table, key, row.value(), RowNumbers { lease, ..numbers(&row) }).expect(STAGED);

@@ -67,7 +67,8 @@ pub(in crate::live) fn decide(
             }
             commit(imports, transaction, protocol, target, load.revision)?;
             record_load(context, transaction, target, &load, items);
-            (load.phase, load.staged_bytes) = (Phase::Holding, 0);
+            load.phase = Phase::Holding;
+            load.staged_bytes = 0;
         }
         Request::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
         Request::Step { bytes } => Cutover::new(transaction, protocol, target, &mut load, bytes).step(context.random),
@@ -142,7 +143,8 @@ fn stage(
         return Err(refused("its lease is missing"));
     }
     let staged_key = row_key(protocol, table, key);
-    let (bytes, limit) = (staged_key.len() + row.encoded().len(), transaction.state().max_row_bytes());
+    let bytes = staged_key.len() + row.encoded().len();
+    let limit = transaction.state().max_row_bytes();
     if bytes > limit {
         return Err(refused(&format!("the row has {bytes} bytes, the limit is {limit}")));
     }

@@ -134,7 +134,8 @@ impl<'a> Item<'a> {
 
     /// The items of a request, if all of them can be read and they are not too many.
     pub(super) fn read_all(bytes: &'a [u8]) -> Option<Vec<Item<'a>>> {
-        let (mut input, mut items) = (Input(bytes), Vec::new());
+        let mut input = Input(bytes);
+        let mut items = Vec::new();
         while !input.0.is_empty() && items.len() < ROWS_PER_REQUEST {
             items.push(match input.byte()? {
                 LEASE => Item::Lease(StagedLease::read(&mut input)?),

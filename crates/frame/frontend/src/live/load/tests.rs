@@ -114,7 +114,8 @@ impl Leader {
 
     /// Decides a request within the bounds, and applies it as a follower does.
     fn decide(&self, request: &[u8]) -> Bytes {
-        let (mut state, mut follower) = (self.state(), self.state());
+        let mut state = self.state();
+        let mut follower = self.state();
         let mut transaction = state.begin(5);
         let answer = imports().prepare(&CONTEXT, &mut transaction, request);
         let cost = transaction.work().cost();
@@ -153,7 +154,8 @@ impl Target for Leader {
 
 #[tokio::test]
 async fn each_state_of_a_load_is_the_old_data_or_closed_or_the_new_data() {
-    let (mut old, new) = (filled("old", 2100, 10_000), filled("new", 2500, -1000));
+    let mut old = filled("old", 2100, 10_000);
+    let new = filled("new", 2500, -1000);
     put(&mut old, OTHER, "neighbour", 6);
     let leader = Leader::new(old.clone());
     let loaded = leader.load(&new, true).await.unwrap();
@@ -224,7 +226,8 @@ async fn a_lease_keeps_its_id_unless_the_ensemble_uses_it_for_other_rows() {
 
 #[tokio::test]
 async fn a_load_is_refused_for_data_without_replace_and_before_an_upgrade() {
-    let (backup, mut older) = (filled("new", 3, 10), empty());
+    let backup = filled("new", 3, 10);
+    let mut older = empty();
     older.write_as(Formats::Third);
     for (present, refusal) in [(filled("old", 1, 0), decide::HOLDS_DATA), (older, NEEDS_UPGRADE)] {
         let leader = Leader::new(present.clone());
@@ -244,7 +247,8 @@ async fn the_rows_of_a_killed_command_give_way_to_the_next_load() {
     let killed = Leader::new(empty());
     killed.load(&filled("first", 10, 10), false).await.unwrap();
     let staged = killed.0.into_inner().unwrap().into_iter().rfind(|state| Load::of(state, OWN).phase == Phase::Staging);
-    let (leader, backup) = (Leader::new(staged.unwrap()), filled("second", 3, 100));
+    let leader = Leader::new(staged.unwrap());
+    let backup = filled("second", 3, 100);
     let run = Load::of(&leader.state(), OWN).run;
     leader.load(&backup, false).await.unwrap();
     assert_eq!((rows(&leader.state(), OWN), leader.state().lease_count()), (rows(&backup, OWN), 1));
@@ -273,7 +277,9 @@ fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() 
 
 #[tokio::test]
 async fn a_row_is_loaded_only_if_all_members_can_read_it() {
-    let (mut backup, mut upgraded, older) = (empty(), empty(), Leader::new(empty()));
+    let mut backup = empty();
+    let mut upgraded = empty();
+    let older = Leader::new(empty());
     put(&mut backup, OWN, "modern", 0);
     assert!(older.load(&backup, false).await.unwrap_err().contains("older members cannot read"));
     assert_eq!(rows(&older.state(), OWN), []);

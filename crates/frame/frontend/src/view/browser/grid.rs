@@ -137,7 +137,9 @@ impl<K> GridChoice<K> {
 
     /// The grid of the most urgent shards. Rows that they leave free go to nodes with a severity, then to the first ones.
     pub fn into_grid(self, words: GridWords, nodes: Vec<Row>, describe: impl FnMut(K) -> GridShard) -> Grid {
-        let (mut shards, mut shown, mut replicas) = (Vec::new(), BTreeSet::new(), 0);
+        let mut shards = Vec::new();
+        let mut shown = BTreeSet::new();
+        let mut replicas = 0;
         for shard in self.by_urgency.into_iter().flatten().map(describe) {
             let names = shard.replicas.iter().map(|replica| replica.node.as_bytes());
             let new: Vec<Vec<u8>> = names.filter(|name| !shown.contains(*name)).map(<[u8]>::to_vec).collect();

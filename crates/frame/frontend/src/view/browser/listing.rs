@@ -153,7 +153,8 @@ pub struct Link {
 impl Row {
     /// An item without fields.
     pub fn new(name: impl AsRef<[u8]>) -> Row {
-        let (name, fields) = (name.as_ref().to_vec(), Fields::default());
+        let name = name.as_ref().to_vec();
+        let fields = Fields::default();
         Row {
             name,
             display_name: None,

@@ -167,7 +167,8 @@ impl<'a> Scan<'a> {
         if !name.starts_with(&self.prefix) {
             return ControlFlow::Continue(());
         }
-        let (query, is_found) = (self.query, self.matches(name, value));
+        let query = self.query;
+        let is_found = self.matches(name, value);
         if !is_found && !query.searches_fields {
             return ControlFlow::Continue(());
         }
@@ -212,7 +213,8 @@ impl<'a> Scan<'a> {
             Some(&Value::Signed(time)) => Reverse(Some(i128::from(time))),
             _ => Reverse(None),
         };
-        let (rows, own) = (&mut self.listing.rows, age(&row));
+        let rows = &mut self.listing.rows;
+        let own = age(&row);
         rows.insert(rows.partition_point(|other| age(other) <= own), row);
         while rows.len() > self.query.limit.clamp(1, ROWS_MAX) || (rows.len() > 1 && self.page_bytes > PAGE_BYTES_MAX) {
             self.page_bytes -= rows.pop().as_ref().map_or(0, size_of_row);
@@ -250,7 +252,8 @@ impl<'a> Scan<'a> {
 
     fn matches(&mut self, name: &[u8], value: &[u8]) -> bool {
         let (Some(pattern), Some(search)) = (&mut self.pattern, &self.query.search) else { return true };
-        let (name, value) = (&name[self.query.folder.len()..], if search.in_values { value } else { &[] });
+        let name = &name[self.query.folder.len()..];
+        let value = if search.in_values { value } else { &[] };
         self.bytes_read = self.bytes_read.saturating_add(name.len() + value.len());
         pattern.is_in(name) || pattern.is_in(value)
     }

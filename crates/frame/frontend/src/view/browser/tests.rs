@@ -45,7 +45,8 @@ fn a_folder_costs_one_row_whatever_it_holds() {
 
 #[test]
 fn a_page_of_resources_has_the_items_of_all_folders() {
-    let (state, mut page) = (state_with(["a/b/c", "a/d", "e"].map(Vec::from)), crate::view::Page::new(Vec::new(), 2));
+    let state = state_with(["a/b/c", "a/d", "e"].map(Vec::from));
+    let mut page = crate::view::Page::new(Vec::new(), 2);
     page.fill(|query| list(&state, query));
     let names: Vec<&str> = page.items().iter().map(|item| item.name.as_str()).collect();
     assert_eq!((names, page.next()), (vec!["a/b/c", "a/d"], Some(&b"e"[..])));
@@ -129,7 +130,8 @@ fn tables_and_histories_are_cut() {
     assert_eq!([200, 201].map(table).map(|table| (table.rows.len(), table.is_cut)), [(200, false), (200, true)]);
 
     // A version and the one before it fit a page whatever their size.
-    let (mut history, query) = (History::default(), HistoryQuery { limit: 10, ..HistoryQuery::default() });
+    let mut history = History::default();
+    let query = HistoryQuery { limit: 10, ..HistoryQuery::default() };
     let taken = ["3", "2", "1"].map(|id| history.offer(&query, Version::new(id.into(), None, Some(vec![0; 5 << 20]))));
     assert_eq!((taken, history.next.as_deref()), ([true, true, false], Some("1")));
 }

@@ -174,7 +174,8 @@ pub(super) fn inputs(reader: &Reader<'_>, collection: &str, request: &TaskReques
 }
 
 fn order<'a>(reader: &Reader<'_>, collection: &str, request: &'a TaskRequest) -> BrowseResult<Order<'a>> {
-    let (item, state) = (admit(reader, collection, request)?, &reader.state);
+    let item = admit(reader, collection, request)?;
+    let state = &reader.state;
     let invalid = |message| BrowseError::new(BrowseErrorKind::Invalid, message);
     let new_name = |input| {
         Some(request.text(input).trim()).filter(|name| !name.is_empty()).ok_or_else(|| invalid("the name is empty"))
@@ -219,7 +220,8 @@ pub(super) fn permissions_of(state: &State, role: &str) -> Vec<Permission> {
 
 /// Shows the permissions and the users that a change concerns. The token holds both, so nobody gets a right that the preview lacked.
 pub(super) fn preview(reader: &Reader<'_>, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
-    let (order, state) = (order(reader, collection, request)?, &*reader.state);
+    let order = order(reader, collection, request)?;
+    let state = &*reader.state;
     let plain = |english, chinese| vec![Notice::plain(Sentence::new(english, chinese))];
     let removes_root = matches!(
         order,

@@ -49,7 +49,8 @@ impl Follower {
 
     /// Compares all keys with the copy while both change, and takes what differs.
     async fn compare(&mut self, source: &Source, watch: &mut Watch) -> anyhow::Result<WriteOutcome> {
-        let (mut from, mut found) = (Vec::new(), WriteOutcome::default());
+        let mut from = Vec::new();
+        let mut found = WriteOutcome::default();
         loop {
             self.take_waiting(source, watch).await?;
             let Some(page) = self.take_page(source, watch, (&from, Step::Compare)).await? else { continue };

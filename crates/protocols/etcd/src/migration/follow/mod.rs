@@ -119,7 +119,8 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
         Some(standing) => Position::decode(&standing.position[..]).context("cannot read how far the import is")?,
     };
     let position = Position { endpoints: arguments.access.clone().or_variables(variable).urls(), ..position };
-    let (leases, progress) = (HashMap::new(), Progress::begin());
+    let leases = HashMap::new();
+    let progress = Progress::begin();
     let mut follower =
         Follower { import_writer, position, leases, accounts: None, page_keys: rows::FIRST_PAGE, progress };
     loop {

@@ -37,7 +37,9 @@ impl Progress {
         let behind = self.head.revision.saturating_sub(position.revision);
         let revision = position.revision;
         if position.copied.is_some() {
-            let (read, all, mib) = (self.keys, self.head.keys, self.bytes / MIB);
+            let read = self.keys;
+            let all = self.head.keys;
+            let mib = self.bytes / MIB;
             format!(
                 "copying at revision {revision}: {read} of {all} keys, {mib} MiB; per second {keys} keys, {bytes} MiB"
             )
@@ -59,7 +61,9 @@ mod tests {
         let mut position = Position { revision: 90, copied: Some(Vec::new()), ..Position::default() };
         let mut progress = Progress::begin();
         progress.head = Head { cluster: 1, revision: 100, keys: 5000 };
-        (progress.keys, progress.changes, progress.bytes) = (4000, 20, 8 * MIB);
+        progress.keys = 4000;
+        progress.changes = 20;
+        progress.bytes = 8 * MIB;
         let line = progress.describe(&position, [1000, 5, 2 * MIB]);
         assert_eq!(line, "copying at revision 90: 4000 of 5000 keys, 8 MiB; per second 1000 keys, 2 MiB");
         position.copied = None;

@@ -69,8 +69,10 @@ impl Follower {
         let (keys, more) = source.page(from, revision, self.page_keys).await?;
         self.learn_leases(source, keys.iter()).await?;
         let next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
-        let (mut placed, mut bytes) = (WriteOutcome::default(), 0);
-        let (mut begin, mut batch) = (from.to_vec(), Batch::new(PROTOCOL));
+        let mut placed = WriteOutcome::default();
+        let mut bytes = 0;
+        let mut begin = from.to_vec();
+        let mut batch = Batch::new(PROTOCOL);
         for key in &keys {
             if batch.is_full_for(key.encoded_len()) {
                 bytes += batch.bytes();
@@ -120,7 +122,8 @@ impl Follower {
         };
         // A lease that is gone ends nothing: etcd keeps such keys as well.
         let lease = if self.leases.contains_key(&key.lease) { LeaseId(key.lease) } else { LeaseId::NONE };
-        let (created, modified) = (number(key.create_revision)?, number(key.mod_revision)?);
+        let created = number(key.create_revision)?;
+        let modified = number(key.mod_revision)?;
         let numbers = RowNumbers { created, modified, version: number(key.version)?, lease };
         batch.row(KEYS, &key.key, &key.value, numbers);
         Ok(())
@@ -168,7 +171,8 @@ impl Follower {
         ids.sort_unstable_by_key(|id| lease_order(LeaseId(*id)));
         let unknown = ids.iter().copied().filter(|id| !self.leases.contains_key(id)).collect();
         self.ask_leases(source, unknown).await?;
-        let (mut batch, mut begin) = (Batch::new(PROTOCOL), None);
+        let mut batch = Batch::new(PROTOCOL);
+        let mut begin = None;
         for &id in &ids {
             // One that ended just now is not known.
             let Some(&ttl_milliseconds) = self.leases.get(&id) else { continue };

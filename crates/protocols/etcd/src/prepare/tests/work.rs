@@ -23,7 +23,8 @@ fn large_state() -> Ensemble {
 
 /// The rows that the leader reads and writes before it answers. It deletes large ranges afterwards.
 fn rows<S: Command>(ensemble: &Ensemble, request: &S) -> u64 {
-    let (mut state, request) = (ensemble.leader.clone(), encode(&Caller::anonymous(), request));
+    let mut state = ensemble.leader.clone();
+    let request = encode(&Caller::anonymous(), request);
     let mut transaction = state.begin(0);
     transaction.postpone_above(1000);
     let context = Context { random: 7, origin: NodeId(1), term: 1, expiry: None };

@@ -12,7 +12,8 @@ fn put_of(key: &'static str) -> RequestOp {
 }
 
 fn delete_of(key: &'static str, range_end: &'static str) -> RequestOp {
-    let (key, range_end) = (Bytes::from(key), Bytes::from(range_end));
+    let key = Bytes::from(key);
+    let range_end = Bytes::from(range_end);
     RequestOp { request: Some(Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })) }
 }
 
@@ -83,7 +84,8 @@ fn parts_are_checked_like_requests_of_their_own() {
 #[test]
 fn a_put_may_not_give_what_it_ignores() {
     let put_with = |value: &'static str, lease, ignore_value, ignore_lease| {
-        let (key, value) = (Bytes::from("k"), Bytes::from(value));
+        let key = Bytes::from("k");
+        let value = Bytes::from(value);
         put(&PutRequest { key, value, lease, prev_kv: false, ignore_value, ignore_lease })
     };
     assert_eq!(put_with("v", 1, false, false), Ok(()));

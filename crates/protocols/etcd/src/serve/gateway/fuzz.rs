@@ -24,7 +24,8 @@ fn whatever_comes_as_json_is_read_or_refused_within_bounds() {
         let input = methods[random.index(methods.len())].input();
         if let Ok(message) = json::read(&input, bytes) {
             // The library is the reference for the text.
-            let (mut expected, options) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true));
+            let mut expected = Vec::new();
+            let options = SerializeOptions::new().use_proto_field_name(true);
             let decoded = DynamicMessage::decode(input.clone(), &*message).unwrap();
             decoded.serialize_with_options(&mut serde_json::Serializer::new(&mut expected), &options).unwrap();
             assert_eq!(json::write(&input, &message, [""; 2]).unwrap(), expected);

@@ -76,7 +76,8 @@ impl Splitter {
         self.unread.drain(..read);
         self.looked_at -= read;
         if self.is_overfull() {
-            let (bytes, limit) = (self.unread.len(), self.max_bytes);
+            let bytes = self.unread.len();
+            let limit = self.max_bytes;
             return Err(Status::invalid_argument(format!(
                 "request too large: at least {bytes} bytes, the limit is {limit}"
             )));

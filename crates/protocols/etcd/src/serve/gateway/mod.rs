@@ -142,8 +142,9 @@ impl Gateway {
         body: Body,
         length: Option<usize>,
     ) -> Result<Response, Status> {
-        let (input, output, text) =
-            (method.input(), method.output(), read_body(body, length, self.max_body_bytes).await?);
+        let input = method.input();
+        let output = method.output();
+        let text = read_body(body, length, self.max_body_bytes).await?;
         let message = convert(text.len(), move || json::read(&input, &text)).await?;
         let mut request = Request::new(message);
         *request.metadata_mut() = metadata;
@@ -173,8 +174,11 @@ impl Gateway {
         length: Option<usize>,
     ) -> Result<Response, Status> {
         let (body, has_request) = if length.is_some() { (body, true) } else { await_beginning(body).await };
-        let ((sender, messages), (refuse, refusals)) = (channel(REQUESTS_AHEAD), channel(2));
-        let (client, input, body) = (call::client()?, method.input(), (body, self.max_body_bytes));
+        let (sender, messages) = channel(REQUESTS_AHEAD);
+        let (refuse, refusals) = channel(2);
+        let client = call::client()?;
+        let input = method.input();
+        let body = (body, self.max_body_bytes);
         tokio::spawn(async move {
             if let Err(status) = read_requests(client, input, body, &sender).await {
                 // There is room for both, and a client that is gone needs neither.
@@ -259,7 +263,8 @@ fn name_limit(status: Status, client: &Client) -> Status {
 
 /// With the names of 3.6 (`code`) and those of before.
 fn stream_error(status: &Status) -> serde_json::Value {
-    let (http, code) = (http_status(status.code()), i32::from(status.code()));
+    let http = http_status(status.code());
+    let code = i32::from(status.code());
     serde_json::json!({ "error": {
         "code": code,
         "grpc_code": code,
@@ -270,7 +275,8 @@ fn stream_error(status: &Status) -> serde_json::Value {
 }
 
 fn error_response(status: &Status) -> Response {
-    let (message, code) = (status.message(), i32::from(status.code()));
+    let message = status.message();
+    let code = i32::from(status.code());
     let body = serde_json::json!({ "error": message, "code": code, "message": message }).to_string();
     let mut response = (http_status(status.code()), [(header::CONTENT_TYPE, "application/json")], body).into_response();
     if let Some(limit) = status.metadata().get(LIMIT).and_then(|limit| HeaderValue::from_bytes(limit.as_bytes()).ok()) {

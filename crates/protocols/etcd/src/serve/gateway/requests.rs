@@ -29,14 +29,18 @@ pub(super) fn content_length(headers: &HeaderMap) -> Option<usize> {
 pub(super) async fn read_body(body: Body, length: Option<usize>, max_bytes: usize) -> Result<Vec<u8>, Status> {
     let client = call::client()?;
     let timeout = client.options.receive_timeout;
-    let (mut chunks, mut whole, mut deadline) = (body.into_data_stream(), Vec::new(), Instant::now() + timeout);
-    let (mut chunk, mut is_reserved) = (Bytes::new(), false);
+    let mut chunks = body.into_data_stream();
+    let mut whole = Vec::new();
+    let mut deadline = Instant::now() + timeout;
+    let mut chunk = Bytes::new();
+    let mut is_reserved = false;
     loop {
         if !is_reserved && length.unwrap_or(whole.len() + chunk.len()) > SMALL_BYTES {
             let most = length.unwrap_or(max_bytes).min(max_bytes);
             call::hold_request(client.account.reserve(most * JSON_FACTOR).await);
             // The wait was not the client's fault.
-            (is_reserved, deadline) = (true, Instant::now() + timeout);
+            is_reserved = true;
+            deadline = Instant::now() + timeout;
         }
         if whole.len() + chunk.len() > max_bytes {
             return Err(too_large(&client, max_bytes));
@@ -59,8 +63,11 @@ pub(super) async fn read_requests(
     (body, max_bytes): (Body, usize),
     messages: &Sender<Bytes>,
 ) -> Result<(), Status> {
-    let (mut chunks, mut splitter) = (body.into_data_stream(), Splitter::new(max_bytes));
-    let (mut resident, timeout, mut deadline) = (Resident::new(&client.account), client.options.receive_timeout, None);
+    let mut chunks = body.into_data_stream();
+    let mut splitter = Splitter::new(max_bytes);
+    let mut resident = Resident::new(&client.account);
+    let timeout = client.options.receive_timeout;
+    let mut deadline = None;
     loop {
         let chunk = match deadline {
             Some(deadline) => timeout_at(deadline, chunks.next()).await.map_err(|_| overdue(&client))?,

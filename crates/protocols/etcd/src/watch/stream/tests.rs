@@ -162,7 +162,8 @@ fn event_text(event: &Event) -> String {
 }
 
 fn watch(key: &str, range_end: &str, start_revision: i64) -> WatchCreateRequest {
-    let (key, range_end) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(range_end.as_bytes()));
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let range_end = Bytes::copy_from_slice(range_end.as_bytes());
     WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() }
 }
 

@@ -55,7 +55,8 @@ impl Client {
 #[tokio::test]
 async fn half_sent_requests_hold_one_share_and_a_keep_alive_passes_them() {
     let live = start_small(unhurried()).await;
-    let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
+    let lease = live.grant().await;
+    let mut client = Client::connect(&live).await;
     let request = framed(&put("k", 300_000));
     let mut left = BTreeMap::new();
     for _ in 0..100 {
@@ -111,7 +112,8 @@ async fn many_large_calls_at_once_wait_for_memory_and_all_succeed() {
 async fn answers_that_are_not_read_hold_one_share_and_a_keep_alive_passes_them() {
     let live = start_small(unhurried()).await;
     within(live.kv().put(put("large", 200_000))).await.unwrap();
-    let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
+    let lease = live.grant().await;
+    let mut client = Client::connect(&live).await;
     client.ask_without_reading(100).await;
     client.keep_alive(lease).await;
     assert!((SHARE / 2..SHARE + SHARE / 4).contains(&used(&live).bytes), "{:?}", used(&live));
@@ -149,7 +151,8 @@ async fn half_sent_requests_lose_their_memory_when_others_wait_for_it() {
     let unread_timeout = Duration::from_millis(100);
     let live = start_small(EtcdOptions { unread_timeout, ..unhurried() }).await;
     within(live.kv().put(put("large", 30_000))).await.unwrap();
-    let (begun, mut clients) = (&framed(&put("k", 500_000))[..100], Vec::new());
+    let begun = &framed(&put("k", 500_000))[..100];
+    let mut clients = Vec::new();
     for _ in 0..12 {
         let mut client = Client::connect(&live).await;
         let stream = client.open(PUT).await;
@@ -166,7 +169,8 @@ async fn half_sent_requests_lose_their_memory_when_others_wait_for_it() {
 #[tokio::test]
 async fn streams_beyond_the_memory_are_refused_but_not_a_keep_alive_or_another_connection() {
     let live = start_small(unhurried()).await;
-    let (lease, mut client) = (live.grant().await, Client::connect(&live).await);
+    let lease = live.grant().await;
+    let mut client = Client::connect(&live).await;
     for _ in 0..3000 {
         client.open(PUT).await;
     }
@@ -191,7 +195,8 @@ async fn a_connection_that_leaks_streams_is_refused_and_shown_while_calls_go_on(
         let large = fields.filter(|fields| fields["held_bytes"].as_u64().unwrap() > 1 << 20);
         large.map(|fields| fields["streams"].as_u64().unwrap()).collect::<Vec<_>>()
     };
-    let (mut modest, mut leaking) = (Client::connect(&live).await, Client::connect(&live).await);
+    let mut modest = Client::connect(&live).await;
+    let mut leaking = Client::connect(&live).await;
     for (client, batches) in [(&mut modest, 2), (&mut leaking, 25)] {
         for _ in 0..batches {
             for _ in 0..100 {
@@ -252,7 +257,8 @@ async fn silent_connections_and_half_sent_requests_end_at_their_deadline() {
     for sent in cases {
         let mut socket = TcpStream::connect(live.url.strip_prefix("http://").unwrap()).await.unwrap();
         ends.spawn(async move {
-            let (mut heard, named) = (Vec::new(), b"etcd.receive_timeout");
+            let mut heard = Vec::new();
+            let named = b"etcd.receive_timeout";
             let mut is_open = socket.write_all(&sent).await.is_ok();
             while is_open && !heard.windows(named.len()).any(|text| text == named) {
                 is_open = socket.read_buf(&mut heard).await.is_ok_and(|read| read > 0);
@@ -294,7 +300,8 @@ async fn a_reply_that_is_larger_than_its_estimate_comes_whole_and_is_applied_onc
 async fn connections_of_http_1_beyond_the_memory_are_refused_and_grpc_goes_on() {
     let live =
         TestServer::start_with(unhurried(), node::Limits { client_memory_bytes: 1 << 20, ..long_timeouts() }).await;
-    let (mut sockets, mut statuses) = (Vec::new(), Vec::new());
+    let mut sockets = Vec::new();
+    let mut statuses = Vec::new();
     for _ in 0..33 {
         let mut socket = TcpStream::connect(live.url.strip_prefix("http://").unwrap()).await.unwrap();
         socket.write_all(b"GET /version HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();

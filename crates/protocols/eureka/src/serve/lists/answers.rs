@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn lookups_stay_within_their_limit_and_no_answer_outlives_its_revision() {
-        let (mut answers, list) = (Answers::default(), (Query::Applications, Format::Xml));
+        let mut answers = Answers::default();
+        let list = (Query::Applications, Format::Xml);
         answers.advance(7);
         answers.insert(list.clone(), None, 0);
         let counts = [("A", 2), ("B", 2), ("C", 2), ("D", 0)].map(|(name, room)| {

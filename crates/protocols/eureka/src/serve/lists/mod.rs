@@ -123,10 +123,12 @@ pub(crate) async fn answer(caller: &Caller, mut query: Query, headers: &HeaderMa
     let accept = headers.get(ACCEPT).map(HeaderValue::as_bytes).unwrap_or_default();
     let format =
         if matches!(query, Query::Instance { .. }) { Format::of_weights(accept) } else { Format::of_accept(accept) };
-    let (key, accepts_gzip) = ((query, format), accepts_gzip(headers));
+    let key = (query, format);
+    let accepts_gzip = accepts_gzip(headers);
 
     let mut document = find(shared, &key, is_confirmed).await?;
-    let (bytes, mut reserved) = (document.held_bytes(accepts_gzip), None);
+    let bytes = document.held_bytes(accepts_gzip);
+    let mut reserved = None;
     if bytes > SMALL_BYTES {
         reserved = caller.account.try_reserve(bytes);
         if reserved.is_none() {
@@ -191,15 +193,19 @@ async fn render_in_turn(shared: &Arc<Shared>, key: &Key, revision: u64) -> Resul
     if let Some(found) = cached {
         return Ok(found);
     }
-    let (shared, key) = (Arc::clone(shared), key.clone());
+    let shared = Arc::clone(shared);
+    let key = key.clone();
     let rendered = tokio::task::spawn_blocking(move || render(&shared, &mut renderer, key)).await;
     rendered.map_err(|_| Error::Internal("the request failed: see the member's log".to_owned()))
 }
 
 /// Renders from the newest state, so that the answer also serves the reads that have arrived meanwhile.
 fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
-    let (lists, scope, pending) = (&shared.lists, &shared.scope, lock(&shared.pending));
-    let (view, registrations) = (shared.member.view(), pending.all());
+    let lists = &shared.lists;
+    let scope = &shared.scope;
+    let pending = lock(&shared.pending);
+    let view = shared.member.view();
+    let registrations = pending.all();
     let revision = eureka::revision(&view, scope) + pending.changes;
     drop(pending);
     lock(&lists.answers).advance(revision);

@@ -99,9 +99,11 @@ impl Part {
     }
 
     fn inflate(&self) -> Bytes {
-        let (mut inflater, mut plain) = (Decompress::new(false), Vec::with_capacity(self.plain_bytes()));
+        let mut inflater = Decompress::new(false);
+        let mut plain = Vec::with_capacity(self.plain_bytes());
         while plain.len() < self.plain_bytes() {
-            let (read, written) = (usize::try_from(inflater.total_in()).expect("a part is small"), plain.len());
+            let read = usize::try_from(inflater.total_in()).expect("a part is small");
+            let written = plain.len();
             let step = inflater.decompress_vec(&self.deflated[read..], &mut plain, FlushDecompress::Sync);
             assert!(step.is_ok() && plain.len() > written, "a part holds all of its bytes");
         }
@@ -224,7 +226,8 @@ mod tests {
 
     #[test]
     fn a_long_text_holds_the_plain_bytes_of_about_one_part() {
-        let (mut packer, piece) = (Packer::new(&Arc::default(), Family(0)), [b'a'; PART_BYTES / 4]);
+        let mut packer = Packer::new(&Arc::default(), Family(0));
+        let piece = [b'a'; PART_BYTES / 4];
         let mut text = Text::new(&mut packer);
         for _ in 0..20 {
             text.separate(b",");

@@ -152,14 +152,16 @@ impl Renderer {
             job.write_application(items[place].name, eureka::each_change(job.state, job.scope, &changed[place]), text);
         });
         let hash = wire::hash(&self.index.counts) + if is_complete { "" } else { INCOMPLETE_HASH };
-        let (version, is_empty) = (eureka::revision(job.state, job.scope).cast_signed(), parts.is_empty());
+        let version = eureka::revision(job.state, job.scope).cast_signed();
+        let is_empty = parts.is_empty();
         Document::new(job.list(version, &hash, parts, packer), true, is_empty)
     }
 
     /// The hash covers only the answer.
     fn vip(&mut self, job: &mut Job<'_>, address: &str, is_secure: bool, packer: &mut Packer) -> Document {
         self.index.update(job.state, job.scope);
-        let (candidates, mut counts) = (self.index.candidates(address), Counts::default());
+        let candidates = self.index.candidates(address);
+        let mut counts = Counts::default();
         let items: Vec<Item<'_>> = candidates.iter().copied().map(item).collect();
         let parts = Sections::default().update(&items, wire::separator(job.format), packer, |place, text| {
             let application = &candidates[place].application;

@@ -67,8 +67,10 @@ impl<V: Copy + PartialEq> Sections<V> {
         packer: &mut Packer,
         mut write: impl FnMut(usize, &mut Text<'_>),
     ) -> Vec<Arc<Part>> {
-        let (mut old, between) = (std::mem::take(&mut self.0), packer.pack(separator));
-        let (mut parts, mut start) = (Vec::new(), 0);
+        let mut old = std::mem::take(&mut self.0);
+        let between = packer.pack(separator);
+        let mut parts = Vec::new();
+        let mut start = 0;
         while start < items.len() {
             let run = first_run(&items[start..]);
             let section = old.remove(run[0].name).filter(|section| section.holds(run)).unwrap_or_else(|| {
@@ -110,7 +112,8 @@ mod tests {
     fn update(sections: &mut Sections<u32>, applications: &BTreeMap<String, u32>) -> usize {
         let items: Vec<_> = applications.iter().map(|(name, &version)| Item { name, version, instances: 10 }).collect();
         let text_of = |item: &Item<'_, u32>| (item.version > 0).then(|| format!("{}={}", item.name, item.version));
-        let (mut packer, mut written) = (Packer::new(&Arc::default(), Family(0)), 0);
+        let mut packer = Packer::new(&Arc::default(), Family(0));
+        let mut written = 0;
         let parts = sections.update(&items, b",", &mut packer, |place, text| {
             written += 1;
             if let Some(own) = text_of(&items[place]) {
@@ -125,7 +128,8 @@ mod tests {
     #[test]
     fn a_change_renders_only_the_sections_near_it() {
         let mut applications: BTreeMap<String, u32> = (0..1000).map(|number| (format!("A{number}"), 1)).collect();
-        let (mut sections, largest) = (Sections::default(), FULL_INSTANCES.div_ceil(10));
+        let mut sections = Sections::default();
+        let largest = FULL_INSTANCES.div_ceil(10);
         assert_eq!(update(&mut sections, &applications), 1000);
         assert!((20..75).contains(&sections.0.len()), "{} sections", sections.0.len());
         assert_eq!(update(&mut sections, &applications), 0);

@@ -60,7 +60,8 @@ pub(super) fn compare<'a>(
     now_milliseconds: i64,
     seen: &mut Seen,
 ) -> Result<Findings<'a>, wire::Error> {
-    let (mut findings, mut all) = (Findings::default(), BTreeMap::new());
+    let mut findings = Findings::default();
+    let mut all = BTreeMap::new();
     for application in peer::read_list(list)? {
         let name = application_name(&application.name);
         for text in application.instance {
@@ -165,7 +166,8 @@ mod tests {
 
     #[test]
     fn only_a_difference_without_a_break_lasts() {
-        let (mut differences, start) = (Differences::default(), Instant::now());
+        let mut differences = Differences::default();
+        let start = Instant::now();
         let names = |ids: &[&str]| ids.iter().map(|id| (String::new(), (*id).to_owned())).collect::<Vec<_>>();
         for (seconds, found, lasting) in [(0, &["a", "b"][..], &[][..]), (59, &["a"], &[]), (60, &["a", "b"], &["a"])] {
             let reported = differences.update(names(found), start + Duration::from_secs(seconds));

@@ -47,13 +47,16 @@ pub(super) async fn while_leading(shared: Arc<Shared>, peer: Arc<Peer>) {
 }
 
 async fn follow(shared: &Arc<Shared>, peer: &Arc<Peer>) {
-    let (_term, mut connection) = (Term(peer), Connection::new(&peer.link, &shared.member));
-    let (mut differences, mut heard) = (Differences::default(), Instant::now());
+    let _term = Term(peer);
+    let mut connection = Connection::new(&peer.link, &shared.member);
+    let mut differences = Differences::default();
+    let mut heard = Instant::now();
     loop {
         let answer = connection.call(Method::GET, "apps/", Bytes::new()).await;
         // Without a quorum, the next round does the work.
         if let Ok(view) = shared.member.barrier().await {
-            let (own, other) = (Arc::clone(shared), Arc::clone(peer));
+            let own = Arc::clone(shared);
+            let other = Arc::clone(peer);
             let planned = tokio::task::spawn_blocking(move || plan(&own, &other, &view, answer?)).await;
             match planned.unwrap_or_else(|_| Err("the comparison failed: see the member's log".to_owned())) {
                 Ok(Round { copies, renewals, differing, mut left_out }) => {
@@ -89,7 +92,8 @@ fn plan(shared: &Shared, peer: &Peer, state: &State, answer: Answer) -> Result<R
     for (name, wanted) in findings.missed {
         peer.outbox.add(name, wanted);
     }
-    let (mut copies, mut left_out) = (Vec::new(), findings.unreadable);
+    let mut copies = Vec::new();
+    let mut left_out = findings.unreadable;
     for (name, text) in findings.copies {
         let client = format!("Eureka server {}", peer.link.name());
         match (copies.len() < COPIES_MAX).then(|| registration(shared, text, &name.0, client, Source::PeerList)) {

@@ -76,7 +76,8 @@ pub(crate) fn batch_bytes(settings: &Settings) -> usize {
 
 /// Answers a batch. It gets 503 as a whole if an item may succeed later, since Eureka repeats only such a batch.
 pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> Result<Response, Error> {
-    let (shared, limit) = (&caller.shared, batch_bytes(&caller.shared.settings));
+    let shared = &caller.shared;
+    let limit = batch_bytes(&caller.shared.settings);
     let (body, _reserved) = caller.read_up_to(body, limit).await.map_err(|error| match error {
         Error::TooLarge(_) => Error::TooLarge(format!(
             "the batch has more than {limit} bytes, which is {REQUESTS_PER_BATCH} times eureka.max_request_bytes: raise that"
@@ -106,7 +107,9 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
         error.status()
     };
     for wave in waves(&items) {
-        let (view, mut places, mut actions) = (caller.member.view(), Vec::new(), Vec::new());
+        let view = caller.member.view();
+        let mut places = Vec::new();
+        let mut actions = Vec::new();
         for place in wave {
             match step(caller, &view, &items[place]).unwrap_or_else(|error| Step::Reply(reply(refuse(error)))) {
                 Step::Reply(reply) => response_list[place] = reply,
@@ -128,7 +131,8 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
 
 /// The places of the items, in groups that share their commits. The items of one instance keep their order.
 fn waves(items: &[Item]) -> Vec<Vec<usize>> {
-    let (mut waves, mut counts) = (Vec::<Vec<usize>>::new(), BTreeMap::new());
+    let mut waves = Vec::<Vec<usize>>::new();
+    let mut counts = BTreeMap::new();
     for (place, item) in items.iter().enumerate() {
         let count = counts.entry((application_name(&item.app_name), &item.id)).or_insert(0);
         waves.resize_with(waves.len().max(*count + 1), Vec::new);
@@ -139,7 +143,8 @@ fn waves(items: &[Item]) -> Vec<Vec<usize>> {
 }
 
 fn step(caller: &Caller, state: &State, item: &Item) -> Result<Step, Error> {
-    let (shared, client) = (&caller.shared, format!("Eureka server {}", caller.peer.ip()));
+    let shared = &caller.shared;
+    let client = format!("Eureka server {}", caller.peer.ip());
     let name = (application_name(&item.app_name), item.id.clone());
     let answer = |status| Ok(Step::Reply(reply(status)));
     let doubt = |question| {
@@ -232,7 +237,8 @@ pub(super) async fn settle_doubts(shared: Arc<Shared>, mut doubted: Receiver<Dou
                 continue;
             }
         };
-        let (mut is_listed, mut is_absent) = (false, false);
+        let mut is_listed = false;
+        let mut is_absent = false;
         for (peer, connection) in peers.all.iter().zip(&mut connections) {
             if is_absent || lock(&peer.send_error).is_some() {
                 continue;

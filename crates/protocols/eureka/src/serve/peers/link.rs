@@ -256,7 +256,8 @@ impl<'a> Connection<'a> {
         path: &str,
         body: Bytes,
     ) -> Result<Answer, Cause> {
-        let (link, json) = (self.link, Format::Json.content_type());
+        let link = self.link;
+        let json = Format::Json.content_type();
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/{path}", link.url.path().trim_end_matches('/')))

@@ -106,7 +106,8 @@ impl Peers {
                 lists_expired: Mutex::default(),
             })
         };
-        let (all, (doubts, doubted)) = (settings.open(base)?.into_iter().map(peer), mpsc::channel(inbox::DOUBTS_MAX));
+        let all = settings.open(base)?.into_iter().map(peer);
+        let (doubts, doubted) = mpsc::channel(inbox::DOUBTS_MAX);
         Ok(Peers {
             all: all.collect(),
             doubts,
@@ -138,8 +139,10 @@ impl Shared {
         if !self.peers.is_on() {
             return summary;
         }
-        let (view, mut on_old_servers) = (self.member.view(), APPLICATIONS_ON_OLD_SERVERS.warning());
-        let (mut replicas, mut last) = (0_u64, None);
+        let view = self.member.view();
+        let mut on_old_servers = APPLICATIONS_ON_OLD_SERVERS.warning();
+        let mut replicas = 0_u64;
+        let mut last = None;
         for (application, ..) in eureka::standings(&view, &self.scope).filter(|(.., standing)| standing.is_replica) {
             replicas += 1;
             if last.as_ref() != Some(&application) {
@@ -182,7 +185,8 @@ impl Shared {
     }
 
     fn differing_instances(&self) -> Problem {
-        let (mut problem, mut names) = (INSTANCES_DIFFER.warning(), BTreeSet::new());
+        let mut problem = INSTANCES_DIFFER.warning();
+        let mut names = BTreeSet::new();
         for peer in &self.peers.all {
             names.extend(lock(&peer.compared).iter().flatten().flatten().cloned());
         }

@@ -70,7 +70,8 @@ impl Outbox {
 }
 
 fn item(action: Action, (application, id): &Name) -> Item {
-    let (app_name, id) = (application.clone(), id.clone());
+    let app_name = application.clone();
+    let id = id.clone();
     Item {
         action,
         app_name,
@@ -115,7 +116,8 @@ fn items(state: &State, scope: &Scope, name: &Name, wanted: Wanted) -> Option<Ve
 
 /// Sends the queue of a peer. An idle link gets empty batches, so that its failure shows. It never returns.
 pub(super) async fn send(shared: Arc<Shared>, peer: Arc<Peer>) {
-    let (mut connection, interval) = (Connection::new(&peer.link, &shared.member), shared.settings.peers.interval);
+    let mut connection = Connection::new(&peer.link, &shared.member);
+    let interval = shared.settings.peers.interval;
     loop {
         let mut waiting: Vec<_> = std::mem::take(&mut *lock(&peer.outbox.waiting)).into_iter().collect();
         let error = send_all(&shared, &peer, &mut connection, &mut waiting).await.err();
@@ -195,7 +197,8 @@ mod tests {
 
     #[test]
     fn calls_merge_and_a_full_queue_takes_no_further_instance() {
-        let (outbox, name) = (Outbox::new(1), |id: &str| ("A".to_owned(), id.to_owned()));
+        let outbox = Outbox::new(1);
+        let name = |id: &str| ("A".to_owned(), id.to_owned());
         for wanted in [Wanted::cancellation(2), Wanted::REGISTRATION, Wanted::cancellation(1), Wanted::RENEWAL] {
             outbox.add(name("a"), wanted);
             outbox.add(name("b"), wanted);

@@ -53,7 +53,8 @@ impl Hash {
     }
 
     fn derive(self, name: &str, password: &str, salt: &[u8], iterations: NonZeroU32) -> UserScramCredentialRecord {
-        let (digest, salted) = (self.algorithms().0, self.salted(password, salt, iterations));
+        let digest = self.algorithms().0;
+        let salted = self.salted(password, salt, iterations);
         let client_key = self.sign(&salted, b"Client Key");
         UserScramCredentialRecord {
             name: name.to_owned(),
@@ -117,7 +118,8 @@ impl Challenge {
             return Err("the answer is to another challenge".to_owned());
         }
         let messages = format!("{},{answer}", self.messages);
-        let (digest, proof) = (self.hash.algorithms().0, STANDARD.decode(proof).map_err(|_| invalid)?);
+        let digest = self.hash.algorithms().0;
+        let proof = STANDARD.decode(proof).map_err(|_| invalid)?;
         if proof.len() != digest.output_len() {
             return Err(invalid.to_owned());
         }

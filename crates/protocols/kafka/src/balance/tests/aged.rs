@@ -158,9 +158,11 @@ fn draw(random: &mut Random) -> Disks {
 
 /// No broker of its own rack could take a replica that is lost or must leave, and the status names an obstacle.
 fn check_leftovers(disks: &Disks) {
-    let (cluster, tables) = (&disks.cluster, disks.cluster.tables());
-    let (balance, brokers, mut explainer) =
-        (tables.balance(), tables.brokers(), Explainer::new(tables, &cluster.observed()));
+    let cluster = &disks.cluster;
+    let tables = disks.cluster.tables();
+    let balance = tables.balance();
+    let brokers = tables.brokers();
+    let mut explainer = Explainer::new(tables, &cluster.observed());
     let staying: Vec<_> = brokers.iter().filter(|one| !one.fenced && !balance.is_draining(one.broker_id)).collect();
     for partition in tables.partitions_under(&[]) {
         let topic = tables.topic_name(partition.topic_id).unwrap();
@@ -190,7 +192,8 @@ fn run_aged(seed: u64) {
     target[0] = 7;
     cluster.ask(&reassign("topic0", 0, Some(&target)));
     cluster.slow.push(7);
-    let (lost, drained) = (pick(random, &[1, 2, 3, 4, 5, 6]), pick(random, &[&[][..], &[1], &[2, 5], &[2, 4, 6]]));
+    let lost = pick(random, &[1, 2, 3, 4, 5, 6]);
+    let drained = pick(random, &[&[][..], &[1], &[2, 5], &[2, 4, 6]]);
     if cluster.is_safe_to_lose(lost) {
         cluster.leader.kill(lost);
     }
@@ -242,7 +245,8 @@ fn a_stop_leaves_a_reassignment_to_the_target_of_a_move() {
 #[test]
 fn moves_for_balance_wait_for_a_stopping_broker_without_a_rack() {
     let cluster = Cluster::new(&["a", "b", ""], &[]);
-    let (mut model, mut brokers) = (Model::default(), cluster.tables().brokers());
+    let mut model = Model::default();
+    let mut brokers = cluster.tables().brokers();
     brokers[2].in_controlled_shutdown = true;
     model.put_brokers(cluster.tables().balance(), brokers, cluster.now);
     model.put_nodes(&cluster.sizes);

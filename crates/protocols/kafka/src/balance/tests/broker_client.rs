@@ -22,7 +22,8 @@ use crate::wire::encode;
 fn files() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let certificate = made.cert.pem();
+    let key = made.signing_key.serialize_pem();
     let users = [("user", "\u{feff}alice : secret\r\n"), ("wrong", "alice:guess"), ("two", "alice:a\nbob:b")];
     for (name, text) in [("cert", &*certificate), ("key", &*key)].into_iter().chain(users) {
         std::fs::write(folder.path().join(name), text).unwrap();
@@ -48,7 +49,8 @@ async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, users: Users, la
     loop {
         let mut frame = vec![0; stream.read_u32().await.ok()? as usize];
         stream.read_exact(&mut frame).await.ok()?;
-        let (key, version) = (ApiKey::try_from(i16::from(frame[1])).unwrap(), i16::from(frame[3]));
+        let key = ApiKey::try_from(i16::from(frame[1])).unwrap();
+        let version = i16::from(frame[3]);
         let mut body = Bytes::from(frame);
         RequestHeader::decode(&mut body, key.request_header_version(version)).unwrap();
         let answer = match key {
@@ -92,8 +94,10 @@ async fn ask(
     security_protocol: i16,
     last: Option<(u32, Bytes)>,
 ) -> Result<i64, String> {
-    let (folder, listener) = (files(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (port, path) = (listener.local_addr().unwrap().port(), |name| folder.path().join(name));
+    let folder = files();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let path = |name| folder.path().join(name);
     let acceptor = Acceptor::new(tls::Settings {
         certificate: path("cert"),
         key: path("key"),
@@ -101,7 +105,8 @@ async fn ask(
         clients: ClientCertificates::Required,
         application_protocols: Vec::new(),
     });
-    let (acceptor, users) = (acceptor.unwrap(), Users::read("users", &path("user")).unwrap());
+    let acceptor = acceptor.unwrap();
+    let users = Users::read("users", &path("user")).unwrap();
     let directory = DescribeLogDirsResult::default().with_total_bytes(1000);
     let last = last.unwrap_or_else(|| framed(&DescribeLogDirsResponse::default().with_results(vec![directory])));
     tokio::spawn(async move {
@@ -127,7 +132,8 @@ async fn the_client_speaks_all_security_protocols() {
 
 #[tokio::test]
 async fn each_failure_names_its_cause() {
-    let (plain, denied) = (settings(false, None), DescribeLogDirsResponse::default().with_error_code(31));
+    let plain = settings(false, None);
+    let denied = DescribeLogDirsResponse::default().with_error_code(31);
     let elsewhere = BrokerClientSettings { listener: Some("EXTERNAL".to_owned()), ..plain.clone() };
     for (settings, protocol, last, expected) in [
         (&elsewhere, 0, None, "no listener EXTERNAL (kafka.broker_listener), only INTERNAL"),

@@ -191,7 +191,8 @@ impl Cluster {
     /// A fenced broker sends no data, so the limit does not hold for it. Its repairs wait only for other repairs.
     fn check_limit(&self, started: PartitionAction) {
         let PartitionAction::Move { from, to } = started else { return };
-        let (moves, limit) = (self.tables().moves(), self.tables().balance().settings.moves_per_broker as usize);
+        let moves = self.tables().moves();
+        let limit = self.tables().balance().settings.moves_per_broker as usize;
         let runs = |id: i32| self.tables().broker(id).is_some_and(|one| !one.fenced);
         let moves: Vec<_> = moves.into_iter().filter(|moving| runs(from) || !runs(moving.from)).collect();
         for broker in [from, to].into_iter().filter(|&id| runs(id)) {

@@ -32,8 +32,10 @@ impl Disks {
     /// Brokers from 1 on, with the sizes of their directories in GiB.
     pub(super) fn new(racks: &[&str], directories: &[&[u64]]) -> Disks {
         let directories = directories.iter().map(|sizes| sizes.iter().map(|size| size * GIB).collect());
-        let (bytes, places) = (BTreeMap::new(), BTreeMap::new());
-        let (cluster, directories) = (Cluster::new(racks, &[]), (1..).zip(directories).collect());
+        let bytes = BTreeMap::new();
+        let places = BTreeMap::new();
+        let cluster = Cluster::new(racks, &[]);
+        let directories = (1..).zip(directories).collect();
         Disks { cluster, directories, bytes, mute: Vec::new(), doubled: Vec::new(), places }
     }
 
@@ -67,17 +69,19 @@ impl Disks {
 
     /// As in Kafka, a new replica goes into the directory with the fewest.
     fn follow_replicas(&mut self) {
-        let (tables, mut replicas) = (self.cluster.leader.tables(), BTreeMap::new());
+        let tables = self.cluster.leader.tables();
+        let mut replicas = BTreeMap::new();
         for partition in tables.partitions_under(&[]) {
-            let (topic, target) =
-                (tables.topic_name(partition.topic_id).unwrap(), tables.move_of(&partition).map(|one| one.to));
+            let topic = tables.topic_name(partition.topic_id).unwrap();
+            let target = tables.move_of(&partition).map(|one| one.to);
             let keyed = |&broker: &i32| ((broker, topic.clone(), partition.partition_id), target == Some(broker));
             replicas.extend(partition.replicas.iter().map(keyed));
         }
         self.places.retain(|key, _| replicas.contains_key(key));
         replicas.retain(|key, _| !self.places.contains_key(key));
         for (key, is_moved) in replicas {
-            let (broker, totals) = (key.0, &self.directories[&key.0]);
+            let broker = key.0;
+            let totals = &self.directories[&key.0];
             let directory = (0..totals.len()).min_by_key(|&at| self.content(broker, at).count()).unwrap();
             let used = self.used(broker, directory) + self.bytes[&key.1];
             assert!(!is_moved || used <= totals[directory] * 85 / 100, "{key:?} fills {used} of {}", totals[directory]);

@@ -304,7 +304,8 @@ fn random_events_end_in_balance() {
             cluster.order(BalanceCommand::Undrain(broker));
         }
         cluster.settle();
-        let (replicas, leaders) = (cluster.replicas(), cluster.preferred_leaders());
+        let replicas = cluster.replicas();
+        let leaders = cluster.preferred_leaders();
         let is_even = |broker: usize| (if broker % 3 == 2 { 8..=9 } else { 5..=6 }).contains(&replicas[broker]);
         assert!((0..8).all(is_even), "seed {seed}: {replicas:?}");
         assert!(leaders.iter().all(|count| (2..=3).contains(count)), "seed {seed}: {leaders:?}");

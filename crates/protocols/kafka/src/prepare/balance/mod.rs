@@ -83,7 +83,8 @@ pub(super) fn reconcile(context: &Context, writer: &mut LogWriter<'_, '_>) {
     let mut under_way = Vec::new();
     for moving in Tables(writer.transaction.state()).moves() {
         let partition = Tables(writer.transaction.state()).partition(moving.topic_id, moving.partition);
-        let (from, to) = (moving.from, moving.to);
+        let from = moving.from;
+        let to = moving.to;
         let (action, cause) = match partition {
             Some(partition) if moving.is_under_way(&partition) => {
                 under_way.push(moving);

@@ -71,7 +71,8 @@ impl<'t> Decision<'_, 't> {
     /// Takes each step whose premises hold. They share one batch with their throttles, so brokers see both at once.
     pub(super) fn take_steps(&mut self, context: &Context, steps: &[PartitionStep]) -> Reply {
         let tables = self.cluster.tables;
-        let (balance, mut counts) = (tables.balance(), Counts::default());
+        let balance = tables.balance();
+        let mut counts = Counts::default();
         for moving in tables.moves() {
             if let Some(found) =
                 tables.partition(moving.topic_id, moving.partition).filter(|found| moving.is_under_way(found))
@@ -179,8 +180,8 @@ impl<'t> Decision<'_, 't> {
         change.election = Election::Preferred;
         if let Some(change) = change.build() {
             self.append(Some(change));
-            let (subject, action) =
-                (format!("{topic}-{}", partition.partition_id), format!("is led by broker {broker}"));
+            let subject = format!("{topic}-{}", partition.partition_id);
+            let action = format!("is led by broker {broker}");
             record(context, self.transaction(), &subject, &action, cause, &evidence(partition));
         }
         Ok(())

@@ -59,12 +59,14 @@ fn apply(balance: &mut Balance, command: &BalanceCommand, now_milliseconds: u64)
     let event = match command {
         BalanceCommand::Set(assignments) => set(balance, assignments)?,
         BalanceCommand::Run => {
-            (balance.run_since_unix_milliseconds, balance.is_stopped) = (now_milliseconds.max(1), false);
+            balance.run_since_unix_milliseconds = now_milliseconds.max(1);
+            balance.is_stopped = false;
             balance.has_uneven_bytes = false;
             Event::ordered("began a run")
         }
         BalanceCommand::Stop => {
-            (balance.run_since_unix_milliseconds, balance.is_stopped) = (0, true);
+            balance.run_since_unix_milliseconds = 0;
+            balance.is_stopped = true;
             balance.filling.clear();
             Event::ordered("stopped")
         }
@@ -139,7 +141,8 @@ fn advance(balance: &mut Balance, progress: &Advance) -> Result<Vec<Event>, Stri
     let mut events: Vec<Event> = new.map(began).collect();
     balance.filling = filling;
     if progress.ends_run && balance.is_running() {
-        (balance.run_since_unix_milliseconds, balance.has_uneven_bytes) = (0, progress.has_uneven_bytes);
+        balance.run_since_unix_milliseconds = 0;
+        balance.has_uneven_bytes = progress.has_uneven_bytes;
         let evidence = if progress.has_uneven_bytes { "the bytes of a broker are beyond threshold" } else { "" };
         events.push(Event {
             cause: "its plan has no step left",

@@ -87,7 +87,8 @@ impl Decision<'_, '_> {
         resource: &DescribeConfigsResource,
         controller: &Controller,
     ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
-        let (kind, name) = (resource.resource_type, &*resource.resource_name);
+        let kind = resource.resource_type;
+        let name = &*resource.resource_name;
         self.may_describe(kind, name)?;
         let invalid = |message: String| Err(ApiError::new(ResponseError::InvalidRequest, message));
         match kind {

@@ -36,7 +36,8 @@ pub(crate) fn invalid_setting(setting: &ConfigRecord, level: i16) -> Option<(&'s
         CLIENT_METRICS => "subscriptions of client metrics",
         _ => return None,
     };
-    let (name, value) = (&*setting.name, setting.value.clone()?);
+    let name = &*setting.name;
+    let value = setting.value.clone()?;
     if setting.resource_type == TOPIC && (name == REMOVED || level > KAFKA_3_9 && is_old(name)) {
         return Some((kind, InvalidSetting::Removed));
     }

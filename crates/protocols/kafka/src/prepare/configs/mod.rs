@@ -262,7 +262,8 @@ impl Decision<'_, '_> {
                 );
                 return Err(ApiError::new(ResponseError::PolicyViolation, message));
             }
-            let (resource_type, resource_name) = (resource.kind, resource.name.clone());
+            let resource_type = resource.kind;
+            let resource_name = resource.name.clone();
             records.push(ConfigRecord { resource_type, resource_name, name, value }.into());
         }
         // The configuration was checked when it was read.
@@ -409,13 +410,15 @@ fn check_settings(
     }
     let number =
         |name: &str, default: i64| settings.get(name).map_or(default, |value| value.trim().parse().unwrap_or(default));
-    let (shortest, longest) = (number("min.compaction.lag.ms", 0), number("max.compaction.lag.ms", i64::MAX));
+    let shortest = number("min.compaction.lag.ms", 0);
+    let longest = number("max.compaction.lag.ms", i64::MAX);
     if shortest > longest {
         let message = format!("min.compaction.lag.ms ({shortest}) must not exceed max.compaction.lag.ms ({longest})");
         return Err(invalid(message));
     }
     for kind in ["consumer", "share", "streams"].into_iter().filter(|_| resource.kind == GROUP) {
-        let (heartbeat, session) = (format!("{kind}.heartbeat.interval.ms"), format!("{kind}.session.timeout.ms"));
+        let heartbeat = format!("{kind}.heartbeat.interval.ms");
+        let session = format!("{kind}.session.timeout.ms");
         if number(&session, 45_000) <= number(&heartbeat, 5_000) {
             return Err(invalid(format!("{session} must be greater than {heartbeat}")));
         }

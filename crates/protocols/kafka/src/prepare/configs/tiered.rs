@@ -66,7 +66,9 @@ fn conflicts(topic: &Settings, cluster: &Settings) -> Vec<String> {
     }
     for unit in ["bytes", "ms"] {
         let number = |name: &str| value(&format!("{name}.{unit}")).trim().parse().unwrap_or(UNLIMITED);
-        let (whole, local, lag) = (number("retention"), number("local.retention"), number("remote.copy.lag"));
+        let whole = number("retention");
+        let local = number("local.retention");
+        let lag = number("remote.copy.lag");
         let local = if local == AS_RETENTION { whole } else { local };
         if whole >= 0 && (local == UNLIMITED || local > whole) {
             found.push(format!(

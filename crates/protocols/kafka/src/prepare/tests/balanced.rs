@@ -36,7 +36,8 @@ impl Leader {
     }
 
     fn take(&mut self, steps: Vec<PartitionStep>) -> Vec<Option<String>> {
-        let (version, count) = (self.tables().balance().version, steps.len());
+        let version = self.tables().balance().version;
+        let count = steps.len();
         match self.order(BalanceCommand::Steps(Steps { version, steps })) {
             Reply::Answer(answer) => outcomes(&answer).unwrap(),
             Reply::Refused(reason) => vec![Some(reason); count],

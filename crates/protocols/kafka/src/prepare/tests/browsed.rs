@@ -162,7 +162,8 @@ fn a_page_of_100_000_partitions_reads_few_rows_and_a_filter_reads_each_once() {
     let mut partition = leader.partition(id);
     let mut transaction = leader.state.begin(0);
     for number in 1..=100_000 {
-        (partition.partition_id, partition.leader) = (number, if number == 100_000 { NO_LEADER } else { 1 });
+        partition.partition_id = number;
+        partition.leader = if number == 100_000 { NO_LEADER } else { 1 };
         transaction.put(PARTITIONS, &partition_key(id, number), &row_value(&partition), LeaseId::NONE);
     }
     transaction.finish();

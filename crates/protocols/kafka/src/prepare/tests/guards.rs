@@ -18,7 +18,8 @@ impl Leader {
     ) -> (M::Response, Report) {
         let body = encode(message, version).unwrap();
         options.wants_report = true;
-        let (principal, host) = ("User:eve".into(), host.into());
+        let principal = "User:eve".into();
+        let host = host.into();
         match self.command(&Command::Request { principal, host, key: M::KEY, version, body, read_offset: 0, options }) {
             Reply::Reported(answer, report) => (crate::wire::decode(&answer, version).unwrap(), report),
             reply => panic!("{reply:?}"),

@@ -84,7 +84,8 @@ fn eligible_replicas_need_one_number_for_all_brokers() {
 fn settings_are_checked_as_brokers_take_them() {
     let mut leader = three_brokers();
     leader.create("orders", &[1], &[]);
-    let (invalid, bad_request) = (code(ResponseError::InvalidConfig), code(ResponseError::InvalidRequest));
+    let invalid = code(ResponseError::InvalidConfig);
+    let bad_request = code(ResponseError::InvalidRequest);
     for (kind, resource, setting, operation, value, expected) in [
         (2, "orders", "cleanup.policy", 0, "delete, delete", 0),
         (2, "", "cleanup.policy", 0, "delete", bad_request),

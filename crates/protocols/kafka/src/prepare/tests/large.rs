@@ -234,8 +234,10 @@ fn rights_are_the_same_without_the_index_and_periodic_work_repairs_it() {
 fn heartbeats_alone_are_urgent() {
     let kafka = Kafka::new(Rules::default());
     let request = |key: ApiKey, bytes: usize| {
-        let (principal, host, options, body) =
-            (String::new(), String::new(), RequestOptions::default(), vec![0; bytes].into());
+        let principal = String::new();
+        let host = String::new();
+        let options = RequestOptions::default();
+        let body = vec![0; bytes].into();
         Command::Request { principal, host, key: key as i16, version: 1, body, read_offset: 0, options }
     };
     let commands = [

@@ -34,7 +34,8 @@ fn epochs_and_offsets_rise_with_each_load_of_the_same_backup() {
     let topic = leader.create("topic", &[1, 2], &[]);
     let backup = leader.state.clone();
     let numbers = |leader: &Leader| {
-        let (quorum, partition) = (leader.tables().quorum().unwrap(), leader.partition(topic));
+        let quorum = leader.tables().quorum().unwrap();
+        let partition = leader.partition(topic);
         [quorum.epoch.into(), quorum.end_offset, partition.leader_epoch.into(), partition.partition_epoch.into()]
     };
     for _ in 0..2 {

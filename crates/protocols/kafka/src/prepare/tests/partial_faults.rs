@@ -47,7 +47,9 @@ fn the_summary_names_refused_writes_and_failed_directories() {
 
 #[test]
 fn a_broker_is_behind_only_while_it_stands_still_before_waiting_records() {
-    let (mut leader, mut contacts, start) = (three_brokers(), Contacts::default(), Instant::now());
+    let mut leader = three_brokers();
+    let mut contacts = Contacts::default();
+    let start = Instant::now();
     let mut is_behind = |leader: &Leader, offset, seconds| {
         contacts.heartbeat(leader.tables(), 1, offset, start + Duration::from_secs(seconds));
         contacts.is_behind(leader.tables(), 1)
@@ -62,7 +64,9 @@ fn a_broker_is_behind_only_while_it_stands_still_before_waiting_records() {
 
 #[test]
 fn only_a_recent_fetch_in_the_present_epoch_shows_a_search_for_the_controller() {
-    let (mut leader, mut contacts, now) = (three_brokers(), Contacts::default(), Instant::now());
+    let mut leader = three_brokers();
+    let mut contacts = Contacts::default();
+    let now = Instant::now();
     let epoch = leader.tables().quorum().unwrap().epoch;
     for (broker, epoch) in [(1, epoch), (2, epoch - 1), (9, epoch)] {
         contacts.fetched(leader.tables(), broker, epoch, now);
@@ -78,9 +82,13 @@ fn only_a_recent_fetch_in_the_present_epoch_shows_a_search_for_the_controller() 
 
 #[test]
 fn a_broker_that_pauses_twice_is_no_reason_for_a_hand_over() {
-    let (leader, start) = (three_brokers(), Instant::now());
-    let (tables, at) = (leader.tables(), |seconds| start + Duration::from_secs(seconds));
-    let (mut active, mut other, epoch) = (Contacts::default(), Contacts::default(), tables.quorum().unwrap().epoch);
+    let leader = three_brokers();
+    let start = Instant::now();
+    let tables = leader.tables();
+    let at = |seconds| start + Duration::from_secs(seconds);
+    let mut active = Contacts::default();
+    let mut other = Contacts::default();
+    let epoch = tables.quorum().unwrap().epoch;
     active.fetched(tables, 1, epoch, at(0));
     assert!(!active.is_following(tables, 1, at(2)));
     other.fetched(tables, 1, epoch, at(3));
@@ -92,8 +100,11 @@ fn a_broker_that_pauses_twice_is_no_reason_for_a_hand_over() {
 
 #[test]
 fn fetches_stand_in_for_heartbeats_only_until_these_find_a_new_controller() {
-    let (leader, mut contacts, start) = (three_brokers(), Contacts::default(), Instant::now());
-    let (tables, at) = (leader.tables(), |seconds| start + Duration::from_secs(seconds));
+    let leader = three_brokers();
+    let mut contacts = Contacts::default();
+    let start = Instant::now();
+    let tables = leader.tables();
+    let at = |seconds| start + Duration::from_secs(seconds);
     contacts.take_over(start);
     for broker in 1..=3 {
         contacts.fetched(tables, broker, tables.quorum().unwrap().epoch, at(5));
@@ -118,7 +129,8 @@ fn round(check: &mut ReplicaCheck, leader: &Leader, offsets: [Option<i64>; 3]) -
 
 #[test]
 fn a_follower_that_stands_still_is_found_and_a_busy_or_idle_one_is_not() {
-    let (mut leader, mut check) = (three_brokers(), ReplicaCheck::default());
+    let mut leader = three_brokers();
+    let mut check = ReplicaCheck::default();
     leader.ask(&create_topic("orders", &vec![vec![1, 2, 3]; 1200], &[]));
     for _ in 0..6 {
         assert_eq!(round(&mut check, &leader, [Some(5); 3]), Findings::default());
@@ -132,7 +144,8 @@ fn a_follower_that_stands_still_is_found_and_a_busy_or_idle_one_is_not() {
 
 #[test]
 fn a_broker_is_unresponsive_only_if_it_has_answered_before() {
-    let (mut leader, mut check) = (three_brokers(), ReplicaCheck::default());
+    let mut leader = three_brokers();
+    let mut check = ReplicaCheck::default();
     round(&mut check, &leader, [Some(0), Some(0), None]);
     for number in 1..=40 {
         let unresponsive = round(&mut check, &leader, [Some(0), None, None]).unresponsive;

@@ -17,12 +17,14 @@ impl Leader {
     fn register_old(&mut self, broker: i32) -> i16 {
         let mut request = registration(broker, CLUSTER, broker as u128, -1);
         request.features.retain(|feature| [METADATA_VERSION, "kraft.version"].contains(&&*feature.name));
-        (request.features[0].min_supported_version, request.features[0].max_supported_version) = (1, 21);
+        request.features[0].min_supported_version = 1;
+        request.features[0].max_supported_version = 21;
         self.ask(&request).error_code
     }
 
     fn restart_with(&mut self, rules: Rules) {
-        (self.kafka, self.term) = (Kafka::new(rules), self.term + 1);
+        self.kafka = Kafka::new(rules);
+        self.term += 1;
         self.begin(3001, CLUSTER);
     }
 

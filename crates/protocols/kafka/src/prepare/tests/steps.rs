@@ -17,8 +17,12 @@ struct Pending<M> {
 
 impl<M: Message> Pending<M> {
     fn new(message: &M) -> Pending<M> {
-        let (principal, host, options) = ("User:admin".into(), "::1".into(), RequestOptions::default());
-        let (key, version, body) = (M::KEY, M::VERSIONS.max, encoded(message));
+        let principal = "User:admin".into();
+        let host = "::1".into();
+        let options = RequestOptions::default();
+        let key = M::KEY;
+        let version = M::VERSIONS.max;
+        let body = encoded(message);
         let command = Command::Request { principal, host, key, version, body, read_offset: i64::MAX, options };
         Pending { command: command.encode(), cursor: Bytes::new(), request: std::marker::PhantomData }
     }
@@ -97,7 +101,8 @@ fn leaders_move_first_and_the_broker_is_fenced_last() {
     let mut leader = cluster();
     let led = leader.count(|partition| partition.leader == 1);
     while leader.expire(1) {
-        let (leads, in_sync) = (leader.count(|one| one.leader == 1), leader.count(|one| one.isr.contains(&1)));
+        let leads = leader.count(|one| one.leader == 1);
+        let in_sync = leader.count(|one| one.isr.contains(&1));
         assert!(leads == 0 || in_sync - leads == 300 - led, "a follower left before all leaders had moved");
         assert!(!leader.tables().broker(1).unwrap().fenced || in_sync == 0);
     }

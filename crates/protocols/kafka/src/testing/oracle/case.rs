@@ -311,7 +311,8 @@ impl Generator {
             19 if self.one_in(2) => Step::Unregister { broker },
             20 | 21 => Step::LoseDirectory { broker, directory: self.below(2) },
             22..25 => {
-                let (topic, partition) = (self.below(TOPICS), self.partition());
+                let topic = self.below(TOPICS);
+                let partition = self.partition();
                 Step::Assign { broker, topic, partition, directory: self.pick(&[0, 0, 0, 1, 1, 2, 3]) }
             }
             _ => Step::ProducerIds { broker },
@@ -332,11 +333,13 @@ impl Generator {
 
     /// Requests of clients.
     fn administration(&mut self) -> Step {
-        let (topic, partition) = (self.below(TOPICS), self.partition());
+        let topic = self.below(TOPICS);
+        let partition = self.partition();
         match self.below(48) {
             0..9 => Step::CreateTopic { topic, partitions: self.partitions(), settings: self.settings() },
             9 => {
-                let (partitions, replicas) = (self.pick(&[-1, 0, 1, 7, -2]), self.pick(&[-1, 0, 1, 3, 6, -2]));
+                let partitions = self.pick(&[-1, 0, 1, 7, -2]);
+                let replicas = self.pick(&[-1, 0, 1, 3, 6, -2]);
                 Step::PlanTopic { topic, partitions, replicas, settings: self.settings() }
             }
             10..12 => Step::DeleteTopic { topic, by: self.below(5) },

@@ -96,7 +96,8 @@ fn create_topic(side: &mut impl Side, user: &str, step: &Step) -> OracleResult<S
                     format!("{}={value} ({})", &*setting.name, setting.config_source)
                 })
                 .collect();
-            let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
+            let partitions = topic.num_partitions;
+            let replicas = topic.replication_factor;
             let error = topic.topic_config_error_code;
             format!("{} {error} {partitions} {replicas} {settings:?}", topic.error_code)
         }),

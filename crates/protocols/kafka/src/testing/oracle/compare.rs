@@ -78,7 +78,8 @@ pub(super) fn text(mut record: Record, tables: Tables<'_>) -> Option<String> {
         Record::RemoveAccessControlEntry(removed) => {
             let entries = tables.access_entries();
             let mut entry = entries.into_iter().find(|entry| entry.id == removed.id)?;
-            (entry.id, removed.id) = (Uuid::nil(), Uuid::nil());
+            entry.id = Uuid::nil();
+            removed.id = Uuid::nil();
             about = format!("{entry:?}");
         }
         _ => {}

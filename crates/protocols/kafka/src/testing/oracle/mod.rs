@@ -51,7 +51,8 @@ pub struct Compared {
 /// # Errors
 /// The first difference with the steps before it, or the failure of a side.
 pub fn compare(other: impl Side, seed: u64, steps: usize) -> OracleResult<Compared> {
-    let (mut theirs, mut ours) = (Player::new(other), Player::new(OurController::new()));
+    let mut theirs = Player::new(other);
+    let mut ours = Player::new(OurController::new());
     let mut told = Vec::new();
     for (number, step) in draw(seed, steps).iter().enumerate() {
         let expected = match theirs.play(number, step) {
@@ -82,7 +83,8 @@ mod tests {
     #[test]
     fn equal_controllers_agree_and_a_further_record_is_a_difference() {
         assert_eq!(compare(OurController::new(), 1, 50).unwrap().steps, 50);
-        let (mut other, body) = (OurController::new(), encoded(&registration(9, CLUSTER, 9, -1)));
+        let mut other = OurController::new();
+        let body = encoded(&registration(9, CLUSTER, 9, -1));
         other.send(ANONYMOUS, BrokerRegistrationRequest::KEY, BrokerRegistrationRequest::VERSIONS.max, body).unwrap();
         assert!(compare(other, 1, 50).is_err_and(|difference| difference.starts_with("step 0")));
     }

@@ -37,7 +37,8 @@ pub(super) struct Player<S> {
 
 impl<S: Side> Player<S> {
     pub(super) fn new(side: S) -> Player<S> {
-        let (living, gone) = (BTreeMap::new(), BTreeMap::new());
+        let living = BTreeMap::new();
+        let gone = BTreeMap::new();
         Player { side, tables: State::new(&SPECS), living, gone, has_stale_directories: false }
     }
 

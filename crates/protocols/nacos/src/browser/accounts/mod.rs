@@ -75,7 +75,8 @@ fn permission_row(state: &State, granted: &Permission) -> Row {
 }
 
 pub(super) fn list(shared: &Shared, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
-    let (view, mut scan) = (caller.member.view(), Scan::new(query));
+    let view = caller.member.view();
+    let mut scan = Scan::new(query);
     if let Some(own) = limited_user(caller).filter(|_| collection == USERS) {
         let _ = scan.offer_row(own.as_bytes(), Row::new(own));
         return Ok(scan.finish());
@@ -110,7 +111,8 @@ pub(super) fn read(shared: &Shared, caller: &Caller, collection: &str, name: &[u
         return Ok(Entry { tasks: vec![Offer::from(&tasks::SET_PASSWORD)], ..Entry::default() });
     }
     authorize(shared, caller, Action::Read, Resource::Admin)?;
-    let (view, name) = (caller.member.view(), text(name)?);
+    let view = caller.member.view();
+    let name = text(name)?;
     if collection == USERS { read_user(&view, name) } else { read_role(&view, name) }
 }
 
@@ -131,7 +133,8 @@ fn read_user(state: &State, name: &str) -> BrowseResult<Entry> {
 }
 
 fn read_role(state: &State, name: &str) -> BrowseResult<Entry> {
-    let (users, permissions) = (users_of(state, name), rows::role(state, name).permissions);
+    let users = users_of(state, name);
+    let permissions = rows::role(state, name).permissions;
     if users.is_empty() && permissions.is_empty() {
         return Err(BrowseError::not_found("role"));
     }

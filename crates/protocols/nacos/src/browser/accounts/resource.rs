@@ -22,7 +22,8 @@ pub(super) fn inputs(state: &State) -> Vec<Input> {
     let mut namespaces = Vec::new();
     let mut rows = state.prefix(NAMESPACES, &[]);
     while let Some((id, row)) = rows.next() {
-        let (id, description) = (String::from_utf8_lossy(id), decode::<Description>(row));
+        let id = String::from_utf8_lossy(id);
+        let description = decode::<Description>(row);
         // In a resource, such an ID would stand for other namespaces.
         if !id.contains([':', '*']) {
             namespaces.push((id.to_string(), Sentence::name(&format!("{} ({id})", description.name))));

@@ -123,7 +123,8 @@ pub(in crate::browser) fn inputs(
     request: &TaskRequest,
 ) -> BrowseResult<Vec<Input>> {
     admit(shared, caller, collection, request)?;
-    let (view, item) = (caller.member.view(), text(request.name())?);
+    let view = caller.member.view();
+    let item = text(request.name())?;
     let new_name = |name, title| Input::new(name, title, InputKind::Line).required().logged();
     let users_without = |role: &str| {
         let others =
@@ -157,7 +158,8 @@ pub(in crate::browser) fn inputs(
 }
 
 fn order<'a>(state: &State, request: &'a TaskRequest) -> BrowseResult<Order<'a>> {
-    let (item, argument) = (text(request.name())?, text(&request.argument)?);
+    let item = text(request.name())?;
+    let argument = text(&request.argument)?;
     let unbind = |role, user| {
         let is_bound = rows::user(state, user).is_some_and(|user| user.roles.iter().any(|own| own == role));
         if is_bound { Ok(Order::Unbind { role, user }) } else { Err(BrowseError::not_found("binding")) }
@@ -282,8 +284,9 @@ async fn set_password(
     user: &str,
     password: &str,
 ) -> BrowseResult<TaskResult> {
-    let (is_own, current, keeps_tokens) =
-        (is_own_password(caller, request), request.text(CURRENT_PASSWORD), request.flag(KEEP_TOKENS));
+    let is_own = is_own_password(caller, request);
+    let current = request.text(CURRENT_PASSWORD);
+    let keeps_tokens = request.flag(KEEP_TOKENS);
     if is_own {
         auth::log_in(shared, caller, user, current).await.map_err(|error| match error {
             Error::Denied(_) => wrong_password(),

@@ -70,8 +70,8 @@ fn formal(row: &state::Row) -> Option<String> {
 
 /// One pass over the keys with both prefixes.
 fn compare(state: &State, prefixes: &[Vec<u8>; 2], mut steps: usize) -> Comparison {
-    let (mut sides, mut comparison) =
-        (prefixes.each_ref().map(|prefix| state.prefix(CHECKSUMS, prefix)), Comparison::default());
+    let mut sides = prefixes.each_ref().map(|prefix| state.prefix(CHECKSUMS, prefix));
+    let mut comparison = Comparison::default();
     let mut keys = [Vec::new(), Vec::new()];
     let mut advance = |side: usize, key: &mut Vec<u8>| {
         let (whole, row) = sides[side].next()?;
@@ -119,7 +119,8 @@ pub(super) fn inputs(step: Step<'_>) -> BrowseResult<Vec<Input>> {
 
 /// Like the port's search, it needs the right to read the whole of both sides.
 pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
-    let (own, group) = (step.folder()?.0, step.request.text("group").trim());
+    let own = step.folder()?.0;
+    let group = step.request.text("group").trim();
     let ids = [own.as_str(), step.chosen_namespace()?];
     for id in ids {
         config::check_key(&ConfigKey::new(id, optional(group).unwrap_or("-"), "-"))?;
@@ -127,10 +128,8 @@ pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
     }
     let prefixes = ids.map(|id| ConfigKey::prefix(id, optional(group)));
     let Comparison { equal, different, only, is_cut } = compare(step.state, &prefixes, STEPS_MAX);
-    let ([one, other], [changed, here, there]) = (
-        ids.map(|id| namespaces::display_name(step.state, id).unwrap_or_else(|| id.to_owned())),
-        [different.count, only[0].count, only[1].count],
-    );
+    let [one, other] = ids.map(|id| namespaces::display_name(step.state, id).unwrap_or_else(|| id.to_owned()));
+    let [changed, here, there] = [different.count, only[0].count, only[1].count];
     let mut notices = vec![Notice::plain(Sentence::new(
         format!("{changed} different, {equal} equal, {here} only in {one}, {there} only in {other}."),
         format!("{changed} 个不同，{equal} 个相同，{here} 个仅在 {one} 中，{there} 个仅在 {other} 中。"),
@@ -148,7 +147,8 @@ pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
         Row::new(short_name(key)).link(CONFIGURATIONS, name_of(key)).field("modified_unix_milliseconds", time(key))
     };
     let pair = |rest: &Vec<u8>| {
-        let (one, other) = (key(0, rest), key(1, rest));
+        let one = key(0, rest);
+        let other = key(1, rest);
         row(&one).field("other_modified_unix_milliseconds", time(&other)).compare(name_of(&one), name_of(&other))
     };
     let alone = |side: usize| only[side].first.iter().map(|rest| row(&key(side, rest))).collect::<Vec<_>>();
@@ -178,7 +178,8 @@ mod tests {
     fn each_name_has_one_outcome_in_all_small_namespaces() {
         let prefixes = ["a", "ab"].map(|id| ConfigKey::prefix(id, None));
         for case in 0..4_usize.pow(6) {
-            let (mut state, mut wanted) = (State::new(&SPECS), Comparison::default());
+            let mut state = State::new(&SPECS);
+            let mut wanted = Comparison::default();
             let mut transaction = state.begin(0);
             for (place, rest) in [b"G\0a\0".as_slice(), b"G\0a.b\0", b"H\0a\0"].into_iter().enumerate() {
                 let kinds = [0, 1].map(|side| (case >> (4 * place + 2 * side)) & 3);

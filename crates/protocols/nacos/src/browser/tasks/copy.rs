@@ -85,7 +85,8 @@ impl Copied {
 
     /// Whether a publication would leave the target as it is. Without an application or tags, it keeps the old ones.
     fn equals(&self, target: &Head) -> bool {
-        let (new, old): (&Details, _) = (&self.publication.details, &target.details);
+        let new: &Details = &self.publication.details;
+        let old = &target.details;
         let keeps = |new: &str, old: &str| new.is_empty() || new == old;
         (&self.md5, config::stored_kind(&new.kind), &new.description)
             == (&target.md5, old.kind.as_str(), &old.description)
@@ -171,7 +172,8 @@ fn clones(step: Step<'_>, namespace: &str, token: &mut Vec<u8>) -> BrowseResult<
 
 /// Also returns the entries that are no configuration.
 fn imports(step: Step<'_>, namespace: &str) -> BrowseResult<(Vec<Copied>, Vec<String>)> {
-    let (settings, packed) = (&step.shared.settings, step.request.bytes("file"));
+    let settings = &step.shared.settings;
+    let packed = step.request.bytes("file");
     let _charge = step.caller.member.share().charge(transfer::unpacking_bytes(settings, packed));
     let (publications, unrecognized) =
         transfer::unpack(settings, packed, namespace, AUTHOR).map_err(|(_, problem)| invalid(&problem))?;
@@ -184,7 +186,9 @@ fn imports(step: Step<'_>, namespace: &str) -> BrowseResult<(Vec<Copied>, Vec<St
 
 /// Checks the right to each target, and sets its fate.
 fn decide(step: Step<'_>, copies: &mut [Copied], policy: Policy, token: &mut Vec<u8>) -> BrowseResult<()> {
-    let (reading, writing, mut targets) = (step.rights(Action::Read), step.rights(Action::Write), BTreeSet::new());
+    let reading = step.rights(Action::Read);
+    let writing = step.rights(Action::Write);
+    let mut targets = BTreeSet::new();
     for copy in copies {
         let key = &copy.publication.key;
         if !writing.allows(resource(key)) {
@@ -217,7 +221,8 @@ fn decide(step: Step<'_>, copies: &mut [Copied], policy: Policy, token: &mut Vec
 }
 
 pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Plan)> {
-    let (mut preview, is_clone) = (Preview::default(), step.request.task == CLONE.name);
+    let mut preview = Preview::default();
+    let is_clone = step.request.task == CLONE.name;
     let namespace = if is_clone { step.chosen_namespace()?.to_owned() } else { step.reachable(Action::Write)?.0 };
     let policy = POLICIES.iter().find(|policy| policy.0 == step.request.text("policy"));
     let policy = policy.ok_or_else(|| invalid("invalid policy: use abort, skip or overwrite"))?.1;
@@ -240,8 +245,8 @@ pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Plan)> {
 
 fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace: &str) {
     let with = |fate: Fate| copies.iter().filter(move |copy| copy.fate == fate);
-    let ([conflicts, overwritten, new, skipped, equal], title) =
-        (FATES.map(|(fate, ..)| with(fate).count()), namespaces::title(step.state, namespace));
+    let [conflicts, overwritten, new, skipped, equal] = FATES.map(|(fate, ..)| with(fate).count());
+    let title = namespaces::title(step.state, namespace);
     if conflicts > 0 {
         preview.refusal = Some(Sentence::new(
             format!(
@@ -297,10 +302,8 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
         preview.tables.push(Table::new(name, title, with(fate).map(Copied::row)));
     }
     for Copied { publication: new, .. } in readable().take(DIFFERENCES_MAX) {
-        let (old, title) = (
-            rows::config(step.state, &new.key, &Variant::Formal).unwrap_or_default(),
-            Sentence::name(&short_name(&new.key)),
-        );
+        let old = rows::config(step.state, &new.key, &Variant::Formal).unwrap_or_default();
+        let title = Sentence::name(&short_name(&new.key));
         preview.differences.push(if old.content == new.content {
             Difference { title, old: details::lines(&old.details), new: details::lines(&new.details) }
         } else {
@@ -312,7 +315,8 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
 pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) -> BrowseResult<TaskResult> {
     let Plan { publications, policy, charge: _charge } = confirmed(shared, caller, request, plan).await?;
     let mut keys: Vec<ConfigKey> = publications.iter().map(|publication| publication.key.clone()).collect();
-    let (mut result, title) = (TaskResult::default(), namespaces::title(&caller.member.view(), &keys[0].namespace));
+    let mut result = TaskResult::default();
+    let title = namespaces::title(&caller.member.view(), &keys[0].namespace);
     match config::import(shared, caller, publications, policy).await {
         Ok(imported) => {
             let left: BTreeSet<&ConfigKey> = imported.skipped.iter().chain(&imported.failed).collect();

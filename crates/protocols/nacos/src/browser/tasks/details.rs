@@ -57,7 +57,8 @@ pub(super) fn text_kind(text: &str) -> InputKind {
 }
 
 pub(super) fn creation_inputs(step: Step<'_>) -> BrowseResult<Vec<Input>> {
-    let (mut inputs, mut group) = (Vec::new(), "");
+    let mut inputs = Vec::new();
+    let mut group = "";
     if step.request.folder.is_empty() {
         inputs.push(step.namespace_input(Text::new("Namespace", "命名空间"), Action::Write)?);
     } else {
@@ -115,7 +116,8 @@ pub(super) fn lines(details: &Details) -> Vec<u8> {
 }
 
 pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Publication)> {
-    let (request, is_new) = (step.request, step.request.task == CREATE.name);
+    let request = step.request;
+    let is_new = step.request.task == CREATE.name;
     let (key, old) = if is_new { (new_key(step)?, Config::default()) } else { formal(step)? };
     let content = if is_new { request.text("content").to_owned() } else { old.content };
     let before = lines(&old.details);
@@ -129,10 +131,12 @@ pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Publication)> {
     };
     config::check_publication(&step.shared.settings.config, &publication)?;
     let details = Difference { title: DETAILS.into(), old: before, new: lines(&publication.details) };
-    let (mut preview, key) = (Preview { differences: vec![details], ..Preview::default() }, &publication.key);
+    let mut preview = Preview { differences: vec![details], ..Preview::default() };
+    let key = &publication.key;
     step.note(&mut preview.token, key, &Variant::Formal);
     if is_new {
-        let (name, namespace) = (short_name(key), namespaces::title(step.state, &key.namespace));
+        let name = short_name(key);
+        let namespace = namespaces::title(step.state, &key.namespace);
         preview.notices.push(Notice::plain(Sentence::new(
             format!("Creates {name} in the namespace {namespace}."),
             format!("将在命名空间 {namespace} 中创建 {name}。"),
@@ -159,7 +163,8 @@ fn new_key(step: Step<'_>) -> BrowseResult<ConfigKey> {
 
 pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) -> BrowseResult<TaskResult> {
     let publication = confirmed(shared, caller, request, plan).await?;
-    let (key, wanted) = (publication.key.clone(), publication.details.clone());
+    let key = publication.key.clone();
+    let wanted = publication.details.clone();
     config::publish_if_unchanged(shared, caller, publication).await?;
     let stored = rows::config(&caller.member.view(), &key, &Variant::Formal).unwrap_or_default().details;
     let is_kept = |wanted: &str, stored: &str| wanted.is_empty() && !stored.is_empty();

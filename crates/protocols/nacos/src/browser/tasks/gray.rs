@@ -128,7 +128,8 @@ pub(super) fn inputs(step: Step<'_>) -> BrowseResult<Vec<Input>> {
 
 /// The addresses as the ports compare them. A name or a network would match no client.
 fn addresses(typed: &str) -> BrowseResult<String> {
-    let (mut seen, mut addresses) = (std::collections::BTreeSet::new(), Vec::new());
+    let mut seen = std::collections::BTreeSet::new();
+    let mut addresses = Vec::new();
     for word in typed.split(|sign: char| sign.is_whitespace() || ",，;".contains(sign)).filter(|word| !word.is_empty())
     {
         let address: IpAddr = word.parse().map_err(|_| {
@@ -154,7 +155,8 @@ fn difference(english: &str, chinese: &str, old: Option<&Config>, new: &str) -> 
 
 pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Plan)> {
     let (key, formal, beta) = variants(step)?;
-    let (mut preview, formal) = (Preview::default(), formal.as_ref());
+    let mut preview = Preview::default();
+    let formal = formal.as_ref();
     for variant in [Variant::Formal, Variant::Beta] {
         step.note(&mut preview.token, &key, &variant);
     }
@@ -185,7 +187,8 @@ fn release(
     if formal.into_iter().chain(beta).any(is_encrypted) {
         return Err(invalid("a client has encrypted this configuration: publish its gray release with that client"));
     }
-    let (beta_addresses, content) = (addresses(request.text("addresses"))?, request.text("content").to_owned());
+    let beta_addresses = addresses(request.text("addresses"))?;
+    let content = request.text("content").to_owned();
     let shown = listed(beta_addresses.split(','));
     preview.notices.push(Notice::plain(Sentence::new(
         format!("The clients at {shown} get the gray content."),
@@ -260,7 +263,8 @@ fn describe_stop(preview: &mut Preview, formal: Option<&Config>, beta: &Config) 
 
 pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) -> BrowseResult<TaskResult> {
     let Plan { key, publication, ended } = confirmed(shared, caller, request, plan).await?;
-    let (mut result, publishes) = (leading_to(&key), publication.is_some());
+    let mut result = leading_to(&key);
+    let publishes = publication.is_some();
     if let Some(publication) = publication {
         config::publish_if_unchanged(shared, caller, publication).await?;
     }
@@ -273,8 +277,8 @@ pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) 
                 "The formal content is published, but the gray release may still be running. Check it, and stop it.",
                 "正式内容已发布，但灰度可能仍在进行。请检查并停止灰度。",
             )));
-            (result.changed, result.failure) =
-                (vec![crate::browser::configs::name_of(&key).into()], Some(error.into()));
+            result.changed = vec![crate::browser::configs::name_of(&key).into()];
+            result.failure = Some(error.into());
         }
         Err(error) => return Err(error.into()),
     }

@@ -69,8 +69,10 @@ struct Head {
 
 /// The tasks and the notices of a folder. The offers write no refusal into the audit log: each step checks the rights again.
 pub(super) fn folder(state: &State, caller: &Caller, collection: &str, folder: &[u8]) -> Folder {
-    let (user, is_administrator) = (caller.user.as_deref(), namespace::may_change(caller));
-    let (reading, writing) = (ReadRights::of(state, user), ReadRights::for_writing(state, user));
+    let user = caller.user.as_deref();
+    let is_administrator = namespace::may_change(caller);
+    let reading = ReadRights::of(state, user);
+    let writing = ReadRights::for_writing(state, user);
     let names = |offers: &[(&Task, bool)]| offers.iter().filter(|offer| offer.1).map(|offer| offer.0.name).collect();
     let writes_anywhere = writing.pattern_count() > 0;
     let Some((typed, _)) = split_folder(folder).filter(|_| collection != NAMESPACES) else {
@@ -79,7 +81,9 @@ pub(super) fn folder(state: &State, caller: &Caller, collection: &str, folder: &
         return Folder { tasks, is_read_only: !may_create, notices: Vec::new() };
     };
     let id = namespaces::resolve(state, typed);
-    let (reads, writes, exists) = (reading.reaches(&id), writing.reaches(&id), namespaces::exists(state, &id));
+    let reads = reading.reaches(&id);
+    let writes = writing.reaches(&id);
+    let exists = namespaces::exists(state, &id);
     let tasks = names(&[
         (&details::CREATE, writes),
         (&copy::IMPORT, writes && exists),
@@ -95,8 +99,8 @@ pub(super) fn folder(state: &State, caller: &Caller, collection: &str, folder: &
 /// The tasks of a configuration that the caller may write. `config` is its variant, if that exists.
 pub(super) fn offers(variant: &Variant, config: Option<&Config>, checksums: &Checksums) -> Vec<Offer> {
     let has_beta = checksums.named(&Variant::Beta.name()).is_some() && !matches!(variant, Variant::Tag(_));
-    let (is_formal, is_plain) =
-        (*variant == Variant::Formal && config.is_some(), !config.is_some_and(configs::is_encrypted));
+    let is_formal = *variant == Variant::Formal && config.is_some();
+    let is_plain = !config.is_some_and(configs::is_encrypted);
     let offers = [
         (&details::EDIT, is_formal),
         (&gray::START, is_formal && is_plain && !has_beta),
@@ -160,7 +164,8 @@ async fn aside<T: Send + 'static>(
     request: TaskRequest,
     work: impl FnOnce(Step<'_>) -> BrowseResult<T> + Send + 'static,
 ) -> BrowseResult<T> {
-    let (owner, caller) = (shared.this.upgrade().expect("the caller holds a reference"), caller.clone());
+    let owner = shared.this.upgrade().expect("the caller holds a reference");
+    let caller = caller.clone();
     shared.passes.run(move || work(Step { shared: &owner, caller: &caller, state: &view, request: &request })).await?
 }
 

@@ -94,8 +94,10 @@ pub(super) fn preview(step: Step<'_>) -> BrowseResult<Preview> {
 
 /// Also returns the ID, the name and the description.
 fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
-    let ((id, old), request) = (present(step)?, step.request);
-    let (name, description) = (request.text("name").trim(), request.text("description"));
+    let (id, old) = present(step)?;
+    let request = step.request;
+    let name = request.text("name").trim();
+    let description = request.text("description");
     let lines = |name: &str, description: &str| {
         let named = [("namespaceId", id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         named
@@ -107,7 +109,8 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
     let before: Vec<u8> = if request.task == CREATE.name { Vec::new() } else { lines(&old.name, &old.description) };
     let mut preview = Preview { token: before.clone(), ..Preview::default() };
     if request.task == DELETE.name {
-        let (configs, title) = (config::count(step.state, &id, None), known::full_title(step.state, &id));
+        let configs = config::count(step.state, &id, None);
+        let title = known::full_title(step.state, &id);
         let services = count_keys(step.state, registry::SERVICES, format!("{id}\0").as_bytes());
         preview.token.push(u8::from(configs + services > 0));
         preview.notices.push(if configs + services == 0 {
@@ -139,7 +142,8 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
 
 /// A UUID of version 4.
 fn uuid(high: u64, low: u64) -> String {
-    let (middle, variant) = ((high >> 16) & 0xffff, 0x8000 | ((low >> 48) & 0x3fff));
+    let middle = (high >> 16) & 0xffff;
+    let variant = 0x8000 | ((low >> 48) & 0x3fff);
     format!("{:08x}-{middle:04x}-4{:03x}-{variant:04x}-{:012x}", high >> 32, high & 0xfff, low & 0xffff_ffff_ffff)
 }
 

@@ -46,8 +46,8 @@ pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey
     let mut keys = BTreeSet::new();
     if step.request.names.is_empty() {
         step.authorize_all(action, &namespace, group)?;
-        let (count, limit) =
-            (config::count(step.state, &namespace, optional(group)), step.shared.settings.http.max_zip_entries);
+        let count = config::count(step.state, &namespace, optional(group));
+        let limit = step.shared.settings.http.max_zip_entries;
         if count > limit {
             let message =
                 format!("{count} configurations exceed nacos.max_zip_entries = {limit}: select some, or open a group");
@@ -76,7 +76,8 @@ pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey
 fn table(step: Step<'_>, keys: &[ConfigKey]) -> Table {
     let rights = step.rights(Action::Read);
     let row = |key: &ConfigKey| {
-        let (row, stored) = (Row::new(short_name(key)), step.state.get(CONFIGS, &key.encode()));
+        let row = Row::new(short_name(key));
+        let stored = step.state.get(CONFIGS, &key.encode());
         let Some(head) = stored.filter(|_| rights.allows(resource(key))).map(decode::<Head>) else { return row };
         row.link(CONFIGURATIONS, configs::name_of(key))
             .field("type", head.details.kind.as_str())
@@ -92,7 +93,8 @@ pub(super) fn with_variants<'a>(step: Step<'_>, keys: impl Iterator<Item = &'a C
 }
 
 fn counted(step: Step<'_>, keys: &[ConfigKey]) -> Notice {
-    let (count, title) = (keys.len(), namespaces::title(step.state, &keys[0].namespace));
+    let count = keys.len();
+    let title = namespaces::title(step.state, &keys[0].namespace);
     Notice::plain(Sentence::new(
         format!("Configurations of the namespace {title}: {count}."),
         format!("命名空间 {title} 中的 {count} 个配置。"),
@@ -147,7 +149,8 @@ pub(super) fn deletion_plan(step: Step<'_>) -> BrowseResult<(Preview, Vec<(Confi
 
 /// One request for each configuration: the leader compares only one MD5 in a request. The first failure ends the task.
 pub(super) async fn delete(shared: &Shared, caller: &Caller, request: TaskRequest) -> BrowseResult<TaskResult> {
-    let (planned, mut result) = (confirmed(shared, caller, request, deletion_plan).await?, TaskResult::default());
+    let planned = confirmed(shared, caller, request, deletion_plan).await?;
+    let mut result = TaskResult::default();
     for (done, (key, md5)) in planned.iter().enumerate() {
         let outcome = config::remove_if_unchanged(shared, caller, key, &Variant::Formal, md5).await;
         if outcome.as_ref().err().is_none_or(may_have_changed) {

@@ -75,7 +75,8 @@ pub(crate) fn config(
     source: answers::Config,
     settings: &ConfigSettings,
 ) -> Result<Config, Error> {
-    let (md5, beta_addresses) = (md5_of(&source.content), source.beta_addresses());
+    let md5 = md5_of(&source.content);
+    let beta_addresses = source.beta_addresses();
     let valid = |time: Option<u64>| time.filter(|time| *time < TIME_END_MILLISECONDS).unwrap_or_default();
     let created_milliseconds = valid(source.create_time.parse().ok());
     let modified_milliseconds = valid(source.time_milliseconds());
@@ -123,7 +124,8 @@ pub(crate) fn config(
 
 /// `None` for a version that [`config`] refuses.
 pub(crate) fn version(key: &ConfigKey, source: answers::Config, settings: &ConfigSettings) -> Option<Version> {
-    let (time_milliseconds, operation) = (source.time_milliseconds()?, source.op_type.as_deref()?.trim().to_owned());
+    let time_milliseconds = source.time_milliseconds()?;
+    let operation = source.op_type.as_deref()?.trim().to_owned();
     let variant = source.gray_name.as_deref().and_then(Variant::named).unwrap_or_default();
     let config = config(key, &variant, source, settings).ok()?;
     let config = Config { created_milliseconds: time_milliseconds, modified_milliseconds: time_milliseconds, ..config };

@@ -42,7 +42,9 @@ pub(crate) fn service(
     findings: &mut Findings,
 ) -> Result<Vec<Action>, Error> {
     let answers::Service { ephemeral, protect_threshold, metadata, selector, cluster_map } = source;
-    let (shown, is_empty, limit) = (name.to_string(), instances.is_empty(), settings.naming.metadata_bytes);
+    let shown = name.to_string();
+    let is_empty = instances.is_empty();
+    let limit = settings.naming.metadata_bytes;
     check_service(name)?;
     names::check_metadata(&metadata, limit)?;
     let disabled = instances.iter().filter(|instance| instance.ephemeral && !instance.enabled).count();
@@ -59,7 +61,8 @@ pub(crate) fn service(
         }
         let is_copied = !source.ephemeral && !source.metadata.contains_key(crate::bridge::ORIGIN);
         if let Some(instance) = findings.take(&subject, instance(source, settings)).filter(|_| is_copied) {
-            let (service, client) = (name.clone(), CLIENT.to_owned());
+            let service = name.clone();
+            let client = CLIENT.to_owned();
             registrations.push(Action::from(Register { service, instance, timeouts: None, client }));
         }
     }
@@ -73,7 +76,9 @@ pub(crate) fn service(
         }
         return Ok(Vec::new());
     }
-    let (service, client, selector) = (name.clone(), CLIENT.to_owned(), String::new());
+    let service = name.clone();
+    let client = CLIENT.to_owned();
+    let selector = String::new();
     let mut actions = vec![CreateService { service, persistent, protect_threshold, metadata, selector, client }.into()];
     for (cluster_name, source) in cluster_map {
         names::cluster_name(&cluster_name)?;
@@ -87,7 +92,8 @@ pub(crate) fn service(
 }
 
 fn cluster(service: &str, source: answers::Cluster, findings: &mut Findings) -> registry::Cluster {
-    let (port, checks_instance_port) = (source.check_port(), source.checks_instance_port());
+    let port = source.check_port();
+    let checks_instance_port = source.checks_instance_port();
     let checker = source.health_checker;
     let check = match checker.kind.to_uppercase().as_str() {
         "" | "TCP" => CheckKind::Tcp,

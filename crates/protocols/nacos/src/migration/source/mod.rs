@@ -69,9 +69,12 @@ impl Source {
         is_exact: bool,
     ) -> Result<BTreeSet<T>, Failure> {
         for _ in 0..LIST_ATTEMPTS {
-            let (mut items, mut total, mut count) = (BTreeSet::new(), None, 0);
+            let mut items = BTreeSet::new();
+            let mut total = None;
+            let mut count = 0;
             for number in 1_u64.. {
-                let (number, before) = (number.to_string(), items.len());
+                let number = number.to_string();
+                let before = items.len();
                 let page: Page<T> = self.read(path, &[query, &[("pageNo", number.as_str())]].concat()).await?;
                 let is_whole = count == 0 && page.items.len() == page.total;
                 count += page.items.len();

@@ -70,7 +70,8 @@ impl Source {
 
     /// A service with all its instances, also the disabled ones.
     pub(crate) async fn service(&self, name: &ServiceName) -> Result<(Service, Vec<Instance>), Failure> {
-        let (namespace, grouped) = (("namespaceId", name.namespace.as_str()), grouped_name(name));
+        let namespace = ("namespaceId", name.namespace.as_str());
+        let grouped = grouped_name(name);
         let apart = [namespace, ("groupName", name.group.as_str()), ("serviceName", name.name.as_str())];
         let joined = [namespace, ("groupName", name.group.as_str()), ("serviceName", grouped.as_str())];
         let mut instances: Vec<Instance> = Vec::new();
@@ -92,7 +93,8 @@ impl Source {
             let page = [("clusterName", cluster.name.as_str()), ("pageNo", "1"), ("pageSize", INSTANCE_PAGE)];
             let page: Page<Instance> = self.read("/v1/ns/catalog/instances", &[joined, page].concat()).await?;
             if page.items.len() != page.total {
-                let (listed, total) = (page.items.len(), page.total);
+                let listed = page.items.len();
+                let total = page.total;
                 return Err(Failure::Refused(format!("the server lists {listed} of {total} instances")));
             }
             instances.extend(page.items);
@@ -168,7 +170,9 @@ impl Source {
         is_ephemeral: bool,
     ) -> Result<(), Failure> {
         let registry::Instance { address, weight, metadata, .. } = instance;
-        let (grouped, port, shown_weight) = (grouped_name(service), address.port.to_string(), weight.to_string());
+        let grouped = grouped_name(service);
+        let port = address.port.to_string();
+        let shown_weight = weight.to_string();
         let (method, path, name, value) = match verb {
             Verb::Register => (Method::POST, "/v1/ns/instance", "metadata", json!(metadata)),
             Verb::Deregister => (Method::DELETE, "/v1/ns/instance", "metadata", json!({})),

@@ -85,7 +85,8 @@ fn answer(shared: &Shared, question: &Question) -> Load {
         let to = to.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         move_clients(shared, usize::try_from(*clients).unwrap_or(usize::MAX), to, |_| true);
     }
-    let (status, machine) = (shared.member.status(), Machine::read());
+    let status = shared.member.status();
+    let machine = Machine::read();
     Load {
         run: shared.run,
         address: super::http::own_address(&status).to_owned(),
@@ -131,7 +132,8 @@ fn are_all_ready(shared: &Shared, loads: &[Load]) -> bool {
 
 /// Names no address, because a client behind a load balancer may not reach it.
 async fn even_out(shared: &Shared) {
-    let (interval, mut balancer) = (shared.settings.connection.balance_interval, Balancer::default());
+    let interval = shared.settings.connection.balance_interval;
+    let mut balancer = Balancer::default();
     if interval.is_zero() || shared.settings.naming.session_timeout < SESSION_TIMEOUT_MIN {
         return;
     }

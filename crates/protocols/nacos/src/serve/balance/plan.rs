@@ -29,8 +29,10 @@ pub(super) struct Balancer {
 impl Balancer {
     /// The number of clients to move now. `runs` and `counts` describe all members, this one first.
     pub(super) fn round(&mut self, runs: Vec<u64>, counts: &[usize]) -> usize {
-        let (own, total) = (counts[0], counts.iter().sum::<usize>());
-        let (average, most) = (total.div_ceil(counts.len()), counts.iter().copied().fold(0, usize::max));
+        let own = counts[0];
+        let total = counts.iter().sum::<usize>();
+        let average = total.div_ceil(counts.len());
+        let most = counts.iter().copied().fold(0, usize::max);
         let ceiling = average + average / 20 + SLACK;
         if runs != self.runs || most <= ceiling {
             *self = Balancer { runs, ..Balancer::default() };
@@ -51,7 +53,8 @@ impl Balancer {
 /// The moves after which no member exceeds the average by more than `factor`: the places of two members, and a number of clients.
 pub(super) fn moves(counts: &[usize], factor: f64) -> Vec<(usize, usize, usize)> {
     let average = counts.iter().sum::<usize>().div_ceil(counts.len().max(1));
-    let (mut counts, mut moves) = (counts.to_vec(), Vec::new());
+    let mut counts = counts.to_vec();
+    let mut moves = Vec::new();
     for from in 0..counts.len() {
         if counts[from] as f64 <= average as f64 * (1.0 + factor) {
             continue;
@@ -72,7 +75,8 @@ mod tests {
 
     /// Returns the counts at the end and the number of moves. `next` gets a client's member and the number of the move.
     fn settle<const N: usize>(mut counts: [usize; N], next: fn(usize, usize) -> usize) -> ([usize; N], usize) {
-        let (mut balancers, mut moved) = ([(); N].map(|()| Balancer::default()), 0);
+        let mut balancers = [(); N].map(|()| Balancer::default());
+        let mut moved = 0;
         for round in 0..400 {
             for (place, balancer) in balancers.iter_mut().enumerate() {
                 let mut seen = counts;
@@ -92,7 +96,8 @@ mod tests {
     #[test]
     fn clients_spread_slowly_by_their_lists_or_by_a_load_balancer() {
         for next in [|member, _| member + 1, |_, number| number] {
-            let (three, five) = (settle([3000, 0, 0], next).0, settle([0, 0, 3000, 0, 0], next).0);
+            let three = settle([3000, 0, 0], next).0;
+            let five = settle([0, 0, 3000, 0, 0], next).0;
             assert!(three.iter().all(|count| *count < 1100), "{three:?}");
             assert!(five.iter().all(|count| *count < 660), "{five:?}");
         }

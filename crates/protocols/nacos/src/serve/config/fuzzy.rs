@@ -100,7 +100,8 @@ impl Pattern {
     /// The configuration of a group key, if its name is valid and matches.
     fn key_of(&self, group_key: &str) -> Option<ConfigKey> {
         let mut parts = group_key.splitn(3, '+');
-        let (data_id, group) = (parts.next()?, parts.next()?);
+        let data_id = parts.next()?;
+        let group = parts.next()?;
         let key = ConfigKey::new(parts.next().unwrap_or_default(), group, data_id);
         (check_key(&key).is_ok() && self.matches(&key)).then_some(key)
     }

@@ -100,7 +100,8 @@ pub(crate) async fn long_poll(
     listens: Vec<Listen>,
     hold: Duration,
 ) -> Result<Vec<Listen>, Error> {
-    let (deadline, id) = (tokio::time::sleep(hold), shared.configs.lock_listeners().new_poll());
+    let deadline = tokio::time::sleep(hold);
+    let id = shared.configs.lock_listeners().new_poll();
     let _poll = Poll { shared, id };
     let woken = Arc::new(Notify::new());
     let owner = owner(caller, id, Channel::Poll(Arc::clone(&woken)));
@@ -150,7 +151,8 @@ async fn add(
         }
         refusal.get_or_insert(error);
     };
-    let (mut admitted, mut is_known) = (Vec::with_capacity(listens.len()), true);
+    let mut admitted = Vec::with_capacity(listens.len());
+    let mut is_known = true;
     for listen in listens {
         match check(shared, caller, &listen) {
             // A stranger gets no text into the log or into `conclave status`.
@@ -168,7 +170,8 @@ async fn add(
     }
     // If the member had the client's contents earlier, each difference is a newer change.
     let is_confirmed = is_known || catch_up(shared).await;
-    let (mut added, mut differs) = (Vec::with_capacity(admitted.len()), false);
+    let mut added = Vec::with_capacity(admitted.len());
+    let mut differs = false;
     let mut over_limit = None;
     for listen in admitted {
         match add_one(shared, caller, owner, &listen, is_confirmed) {
@@ -306,7 +309,8 @@ async fn notify(shared: &Shared, key: &ConfigKey, is_confirmed: bool) {
         listeners.compare(&shared.member.view(), key, is_confirmed)
     };
     shared.configs.pushes.fetch_add(due.len() as u64, Ordering::Relaxed);
-    let (subject, mut pushes) = (key.subject(), BTreeMap::<String, Push>::new());
+    let subject = key.subject();
+    let mut pushes = BTreeMap::<String, Push>::new();
     for (owner, tenant) in due {
         match &owner.channel {
             Channel::Poll(woken) => woken.notify_one(),

@@ -183,7 +183,8 @@ impl Listeners {
     /// `is_confirmed` says that a leader has just confirmed the state.
     pub(super) fn compare(&mut self, state: &State, key: &ConfigKey, is_confirmed: bool) -> Vec<(Arc<Owner>, String)> {
         let Some(entries) = self.by_key.get_mut(key) else { return Vec::new() };
-        let (checksums, mut due) = (checksums(state, key), Vec::new());
+        let checksums = checksums(state, key);
+        let mut due = Vec::new();
         for entry in entries.values_mut() {
             let is_equal = entry.owner.audience.md5(&checksums) == entry.md5;
             entry.standing = match entry.standing {
@@ -210,7 +211,8 @@ impl Configs {
 
     /// The listeners of one configuration. It visits no others.
     pub(crate) fn listeners_of_key(&self, state: &State, key: &ConfigKey) -> Vec<Listener> {
-        let (checksums, listeners) = (checksums(state, key), self.lock_listeners());
+        let checksums = checksums(state, key);
+        let listeners = self.lock_listeners();
         let entries = listeners.by_key.get(key).into_iter().flat_map(BTreeMap::values);
         entries.map(|entry| Listener::new(key, &checksums, entry)).collect()
     }
@@ -222,7 +224,8 @@ impl Configs {
         filter: impl Fn(&ConfigKey) -> bool,
         address: Option<&str>,
     ) -> Vec<Listener> {
-        let (listeners, mut found) = (self.lock_listeners(), Vec::new());
+        let listeners = self.lock_listeners();
+        let mut found = Vec::new();
         for (key, entries) in listeners.by_key.iter().filter(|(key, _)| filter(key)) {
             let checksums = checksums(state, key);
             let selected = entries.values().filter(|entry| address.is_none_or(|at| at == entry.owner.audience.address));

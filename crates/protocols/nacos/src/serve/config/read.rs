@@ -107,7 +107,8 @@ pub(super) fn keys_of(state: &State, ids: &[u64]) -> Vec<ConfigKey> {
 pub(crate) fn load(state: &State, caller: &Caller, keys: Vec<ConfigKey>) -> Result<Vec<(ConfigKey, Config)>, Error> {
     let rows: Vec<_> =
         keys.into_iter().filter_map(|key| state.get(CONFIGS, &key.encode()).map(|row| (key, row))).collect();
-    let (bytes, limit) = (rows.iter().map(|(_, row)| row.value().len()).sum::<usize>(), caller.member.share().limit());
+    let bytes = rows.iter().map(|(_, row)| row.value().len()).sum::<usize>();
+    let limit = caller.member.share().limit();
     if bytes > limit {
         return Err(Error::TooLarge(format!(
             "the configurations have {bytes} bytes, the limit is {limit}: ask for fewer, or raise limits.client_memory_bytes"

@@ -100,11 +100,13 @@ pub(crate) async fn search(
             "the conditions of the search have {bytes} bytes: the limit is {CONDITION_BYTES}"
         )));
     }
-    let (group, name) = (covering(group), covering(data_id));
+    let group = covering(group);
+    let name = covering(data_id);
     authorize(shared, caller, Action::Read, Resource::Config { namespace, group, name })?;
     let prefix = ConfigKey::prefix(namespace, (!group.is_empty()).then_some(group));
     let view = newest_view(shared).await;
-    let (mut total, mut keys) = (0, Vec::new());
+    let mut total = 0;
+    let mut keys = Vec::new();
     scan(&view, &prefix, |key, row| {
         if search.matches(&key, row) {
             if paging.contains(total) {
@@ -128,7 +130,8 @@ pub(super) async fn scan(state: &State, prefix: &[u8], mut visit: impl FnMut(Con
 
 /// Returns the key at which the next step begins.
 fn scan_step(state: &State, prefix: &[u8], from: &[u8], visit: &mut impl FnMut(ConfigKey, &Row)) -> Option<Vec<u8>> {
-    let (mut rows, mut bytes) = (state.range(CONFIGS, Bound::Included(from), Bound::Unbounded), 0);
+    let mut rows = state.range(CONFIGS, Bound::Included(from), Bound::Unbounded);
+    let mut bytes = 0;
     loop {
         let (key, row) = rows.next().filter(|(key, _)| key.starts_with(prefix))?;
         if bytes >= STEP_BYTES {

@@ -92,7 +92,8 @@ pub(crate) async fn import(
     policy: Policy,
 ) -> Result<Imported, Error> {
     let view = newest_view(shared).await;
-    let (mut keys, mut writes) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut writes = Vec::new();
     for publication in publications {
         let key = publication.key.clone();
         let formal = Publication { tag: String::new(), beta_addresses: String::new(), ..publication };
@@ -111,7 +112,9 @@ pub(crate) async fn import(
         }
     }
     drop(view);
-    let (mut imported, mut keys, mut batches) = (Imported::default(), keys.into_iter(), VecDeque::from(batches));
+    let mut imported = Imported::default();
+    let mut keys = keys.into_iter();
+    let mut batches = VecDeque::from(batches);
     while let Some(mut batch) = batches.pop_front() {
         let count = batch.len() as u64;
         let outcome = match write_all(shared, caller, batch.clone(), policy).await {
@@ -148,7 +151,8 @@ pub(crate) async fn import(
 
 /// The writes in their order, in lists of at most `limit` bytes. A larger write has a list of its own.
 fn batches(writes: Vec<Write>, limit: usize) -> Vec<Vec<Write>> {
-    let (mut batches, mut room) = (Vec::<Vec<Write>>::new(), 0);
+    let mut batches = Vec::<Vec<Write>>::new();
+    let mut room = 0;
     for write in writes {
         let bytes = write.encoded_len() + WRITE_FRAME_BYTES;
         match batches.last_mut() {

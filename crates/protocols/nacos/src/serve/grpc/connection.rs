@@ -260,7 +260,8 @@ impl Stream<'_> {
     }
 
     async fn send_pushes(&self) -> &'static str {
-        let (shared, session) = (&self.transport.shared, self.session);
+        let shared = &self.transport.shared;
+        let session = self.session;
         let settings = &shared.settings.connection;
         loop {
             let failures = session.queue().expire(settings.push_timeout, Instant::now());
@@ -308,7 +309,8 @@ impl Stream<'_> {
             return Ok(());
         };
         let pieces = Pieces::new(payload.around_hosts(loan.bytes).ok_or(FAILED)?, loan, &self.transport.account);
-        let ((writing, written), session) = (oneshot::channel(), Arc::clone(self.session));
+        let (writing, written) = oneshot::channel();
+        let session = Arc::clone(self.session);
         room.send(Item::List(Box::new(ListPush { pieces, session, _writing: writing })));
         // So a connection sends one list at a time, and a slow one gets no repetition of a list that it still reads.
         let _ = timeout(patience, written).await.map_err(|_| UNACKNOWLEDGED)?;
@@ -318,7 +320,8 @@ impl Stream<'_> {
 
     /// A push with its memory. It is made again after a wait, so that a waiting connection holds no old one.
     async fn charged_push(&self, make: &Maker) -> Option<(Push, Option<Reserved>)> {
-        let (account, push) = (&self.transport.account, make()?);
+        let account = &self.transport.account;
+        let push = make()?;
         let bytes = push.bytes();
         if bytes <= SMALL_BYTES {
             return Some((push, None));

@@ -143,7 +143,8 @@ async fn answer(
 }
 
 async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option<Reserved>) -> Result<Answer, Error> {
-    let (shared, started) = (&transport.shared, Instant::now());
+    let shared = &transport.shared;
+    let started = Instant::now();
     let Payload { metadata, body } = request;
     if metadata.type_name == SERVER_CHECK {
         let checked = Box::pin(check_server(transport)).await;
@@ -240,7 +241,8 @@ fn charge_values(transport: &Transport, json: &[u8]) -> Result<Option<Reserved>,
     if json.len() <= SMALL_BYTES {
         return Ok(None);
     }
-    let (values, limit) = (wire::count_values(json), transport.member.share().limit() / VALUE_BYTES);
+    let values = wire::count_values(json);
+    let limit = transport.member.share().limit() / VALUE_BYTES;
     if values > limit {
         return Err(Error::TooLarge(format!(
             "request too large: it has {values} JSON values, and limits.client_memory_bytes allows {limit}"

@@ -64,7 +64,9 @@ async fn operate(call: &Call<'_>, request: LockRequest) -> Result<Option<u64>, E
     if !["", "NACOS_LOCK"].contains(&lock_type.as_str()) {
         return Err(Error::Invalid("invalid lockType: use NACOS_LOCK".to_owned()));
     }
-    let (shared, caller, owner) = (call.shared, &call.caller, &call.session.name);
+    let shared = call.shared;
+    let caller = &call.caller;
+    let owner = &call.session.name;
     match request.lock_operation_enum.as_str() {
         "ACQUIRE" => {
             let duration = expired_time.and_then(|time| u64::try_from(time).ok()).map(Duration::from_millis);

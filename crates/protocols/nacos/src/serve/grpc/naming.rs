@@ -64,7 +64,9 @@ fn unknown_type(given: &str, known: &[&str]) -> Error {
 /// The type of the request decides the kind of the instance, whatever its field `ephemeral` says.
 async fn ephemeral_instance(call: &Call<'_>) -> Result<Payload, Error> {
     let (service, request) = parse(call)?;
-    let (shared, caller, given) = (call.shared, &call.caller, request.instance.map(instance));
+    let shared = call.shared;
+    let caller = &call.caller;
+    let given = request.instance.map(instance);
     match request.operation.as_str() {
         REGISTER => {
             let instance = given.ok_or(Error::Missing("instance"))??;
@@ -109,7 +111,9 @@ fn query(call: &Call<'_>) -> Result<Payload, Error> {
 /// Answers a subscription or its end. A large list is shared with the pushes, unless it would have to wait.
 pub(super) async fn subscribe(call: &Call<'_>) -> Result<Answer, Error> {
     let (service, request) = parse(call)?;
-    let (shared, caller, clusters) = (call.shared, &call.caller, &request.clusters);
+    let shared = call.shared;
+    let caller = &call.caller;
+    let clusters = &request.clusters;
     let listed = if request.subscribe {
         naming::subscribe(shared, caller, call.session, &service, clusters).await
     } else {

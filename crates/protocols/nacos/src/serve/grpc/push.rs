@@ -205,7 +205,8 @@ mod tests {
 
     #[test]
     fn pushes_with_one_key_collapse_and_a_change_during_an_attempt_is_sent_after_it() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let now = Instant::now();
         add(&mut queue, "a", 1);
         add(&mut queue, "a", 2);
         assert_eq!(send(&mut queue, now), r#"{"requestId":"1","headers":{},"module":"config","v":2}"#);
@@ -219,7 +220,8 @@ mod tests {
 
     #[test]
     fn a_client_owes_no_answer_while_its_push_waits_in_the_member() {
-        let (mut queue, start) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let start = Instant::now();
         add(&mut queue, "large", 1);
         let (key, make) = queue.take().unwrap();
         add(&mut queue, "detection", 1);
@@ -232,7 +234,8 @@ mod tests {
 
     #[test]
     fn a_push_is_repeated_until_its_newest_attempt_is_acknowledged() {
-        let (mut queue, start) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let start = Instant::now();
         add(&mut queue, "a", 1);
         add(&mut queue, "b", 1);
         send(&mut queue, start);
@@ -249,7 +252,8 @@ mod tests {
 
     #[test]
     fn a_slow_client_gets_no_repetition_while_it_works_through_its_backlog() {
-        let (mut queue, start) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let start = Instant::now();
         for key in 0..20 {
             add(&mut queue, &key.to_string(), 1);
             send(&mut queue, start);
@@ -264,7 +268,8 @@ mod tests {
 
     #[test]
     fn the_timeout_of_a_long_push_begins_at_its_last_byte() {
-        let (mut queue, start) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let start = Instant::now();
         add(&mut queue, "a", 1);
         send(&mut queue, start);
         queue.note_written(start + 2 * TIMEOUT);
@@ -273,7 +278,8 @@ mod tests {
 
     #[test]
     fn acknowledgements_of_later_pushes_do_not_delay_the_repetition_of_a_lost_one() {
-        let (mut queue, start) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let start = Instant::now();
         for key in ["lost", "later"] {
             add(&mut queue, key, 1);
             send(&mut queue, start);

@@ -51,7 +51,8 @@ impl Reader {
                 "compressed messages are not supported: turn off compression in the client",
             ));
         }
-        let (bytes, (key, limit)) = (prefix.get_u32() as usize, self.limit);
+        let bytes = prefix.get_u32() as usize;
+        let (key, limit) = self.limit;
         if bytes > limit {
             return Err(Status::resource_exhausted(format!("message too large: {bytes} bytes exceed {key} = {limit}")));
         }

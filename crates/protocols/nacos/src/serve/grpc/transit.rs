@@ -37,7 +37,9 @@ impl Transit {
     /// `budget_bytes` is the size of `memory`.
     pub(crate) fn new(memory: &Arc<Memory>, budget_bytes: usize) -> Transit {
         Transit([budget_bytes / 32, budget_bytes / 8].map(|limit| {
-            let (memory, turn, freed) = (Arc::clone(memory), Arc::default(), Notify::new());
+            let memory = Arc::clone(memory);
+            let turn = Arc::default();
+            let freed = Notify::new();
             Arc::new(Lane { memory, limit, lists: Mutex::default(), turn, freed })
         }))
     }
@@ -131,7 +133,8 @@ impl Lane {
     }
 
     fn add(self: &Arc<Self>, lists: &mut Lists, hosts: &Hosts) -> Arc<Loan> {
-        let (digest, now) = (hosts.digest(), Instant::now());
+        let digest = hosts.digest();
+        let now = Instant::now();
         let list = lists.by_digest.entry(digest).or_insert_with(|| {
             lists.bytes += hosts.bytes();
             let charge = self.memory.share(PROTOCOL).charge(hosts.bytes());
@@ -141,7 +144,8 @@ impl Lane {
             .loan
             .upgrade()
             .unwrap_or_else(|| Arc::new(Loan { lane: Arc::clone(self), digest, bytes: hosts.bytes() }));
-        (list.loan, list.last_read) = (Arc::downgrade(&loan), now);
+        list.loan = Arc::downgrade(&loan);
+        list.last_read = now;
         loan
     }
 
@@ -164,7 +168,8 @@ impl Loan {
         let list = lists.by_digest.get_mut(&self.digest)?;
         list.read_bytes += bytes;
         if list.read_bytes >= self.bytes {
-            (list.last_read, list.read_bytes) = (now, 0);
+            list.last_read = now;
+            list.read_bytes = 0;
         }
         Some(list.hosts.clone())
     }
@@ -253,9 +258,11 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_slowly_read_list_gives_way_and_the_first_waiter_gets_the_room() {
-        let (transit, third) = (Transit::new(&Memory::new(BUDGET_BYTES), BUDGET_BYTES), large("c"));
+        let transit = Transit::new(&Memory::new(BUDGET_BYTES), BUDGET_BYTES);
+        let third = large("c");
         let [read, slow] = ["a", "b"].map(|letter| lend(&transit, &large(letter)).unwrap());
-        let (lane, start) = (transit.lane(third.bytes()), Instant::now() + Duration::from_secs(3600));
+        let lane = transit.lane(third.bytes());
+        let start = Instant::now() + Duration::from_secs(3600);
         slow.read(slow.bytes, start).unwrap();
         for (loan, bytes) in [(&slow, PIECE_BYTES), (&read, LARGE_BYTES), (&read, PIECE_BYTES)] {
             loan.read(bytes, start + UNREAD_TIME / 2).unwrap();

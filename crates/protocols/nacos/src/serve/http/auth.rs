@@ -58,9 +58,11 @@ pub(super) async fn route(call: &Call) -> Reply {
 }
 
 async fn log_in(call: &Call) -> Reply {
-    let (username, password) = (call.parameters.text("username"), call.parameters.text("password"));
+    let username = call.parameters.text("username");
+    let password = call.parameters.text("password");
     let login = crate::auth::log_in(&call.shared, &call.caller, username, password).await?;
-    let (token_ttl, global_admin) = (login.ttl_seconds, login.is_administrator);
+    let token_ttl = login.ttl_seconds;
+    let global_admin = login.is_administrator;
     let mut answer = response::json(&LoginAnswer { access_token: &login.token, token_ttl, global_admin, username });
     let bearer = HeaderValue::try_from(format!("Bearer {}", login.token)).expect("a token is Base64");
     answer.headers_mut().insert(header::AUTHORIZATION, bearer);
@@ -68,24 +70,29 @@ async fn log_in(call: &Call) -> Reply {
 }
 
 async fn users(call: &Call, method: &str, operation: &str) -> Reply {
-    let (shared, caller, parameters) = (&*call.shared, &call.caller, &call.parameters);
+    let shared = &*call.shared;
+    let caller = &call.caller;
+    let parameters = &call.parameters;
     match (method, operation) {
         ("POST", "login") => log_in(call).await,
         ("POST", "admin") => match accounts::create_administrator(shared, caller, parameters.text("password")).await? {
             Some(password) => Ok(call.data(&UserAnswer { username: ADMINISTRATOR, password: &password })),
             // Nacos sends this refusal with the status 200.
             None => {
-                let (code, text) = (StatusCode::CONFLICT.as_u16().into(), "have admin user cannot use it");
+                let code = StatusCode::CONFLICT.as_u16().into();
+                let text = "have admin user cannot use it";
                 Ok(response::envelope(code, (call.version != Version::V1).then_some(text), text))
             }
         },
         ("POST", "") => {
-            let (name, password) = (parameters.required("username")?, parameters.required("password")?);
+            let name = parameters.required("username")?;
+            let password = parameters.required("password")?;
             accounts::create_user(shared, caller, name, password).await?;
             Ok(done(call, "create user ok!"))
         }
         ("PUT", "") => {
-            let (name, password) = (parameters.required("username")?, parameters.required("newPassword")?);
+            let name = parameters.required("username")?;
+            let password = parameters.required("newPassword")?;
             accounts::set_password(shared, caller, name, password, parameters.flag("keepTokens")? == Some(true))
                 .await?;
             Ok(done(call, "update user ok!"))
@@ -108,7 +115,9 @@ async fn users(call: &Call, method: &str, operation: &str) -> Reply {
 }
 
 async fn roles(call: &Call, method: &str, operation: &str) -> Reply {
-    let (shared, caller, parameters) = (&*call.shared, &call.caller, &call.parameters);
+    let shared = &*call.shared;
+    let caller = &call.caller;
+    let parameters = &call.parameters;
     match (method, operation) {
         ("POST", "") => {
             accounts::bind(shared, caller, parameters.required("role")?, parameters.required("username")?).await?;
@@ -133,7 +142,9 @@ async fn roles(call: &Call, method: &str, operation: &str) -> Reply {
 }
 
 async fn permissions(call: &Call, method: &str, operation: &str) -> Reply {
-    let (shared, caller, parameters) = (&*call.shared, &call.caller, &call.parameters);
+    let shared = &*call.shared;
+    let caller = &call.caller;
+    let parameters = &call.parameters;
     match (method, operation) {
         ("POST", "") => {
             accounts::grant(shared, caller, parameters.required("role")?, permission(call)?).await?;
@@ -145,7 +156,8 @@ async fn permissions(call: &Call, method: &str, operation: &str) -> Reply {
         }
         // Whether the role has this permission already.
         ("GET", "") if call.version == Version::V3 || parameters.get("resource").is_some() => {
-            let (role, wanted) = (Filter { text: parameters.required("role")?, is_blurred: false }, permission(call)?);
+            let role = Filter { text: parameters.required("role")?, is_blurred: false };
+            let wanted = permission(call)?;
             let granted = accounts::permissions(shared, caller, role).await?;
             let is_granted = granted.iter().any(|(_, Permission { resource, action })| {
                 *resource == wanted.resource && action.contains(&wanted.action)
@@ -163,7 +175,8 @@ async fn permissions(call: &Call, method: &str, operation: &str) -> Reply {
 }
 
 fn permission(call: &Call) -> Result<Permission, Refusal> {
-    let (resource, action) = (call.parameters.required("resource")?, call.parameters.required("action")?);
+    let resource = call.parameters.required("resource")?;
+    let action = call.parameters.required("action")?;
     Ok(Permission { resource: resource.to_owned(), action: action.to_owned() })
 }
 

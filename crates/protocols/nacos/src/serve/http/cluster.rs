@@ -125,8 +125,8 @@ fn own_node(call: &Call) -> Reply {
 
 fn nodes(call: &Call) -> Reply {
     let status = call.shared.member.status();
-    let (prefix, state) =
-        (call.parameters.or("address", call.parameters.text("keyword")), call.parameters.get("state"));
+    let prefix = call.parameters.or("address", call.parameters.text("keyword"));
+    let state = call.parameters.get("state");
     let found = serving(&status).filter(|(member, address)| {
         address.starts_with(prefix) && state.is_none_or(|state| state.eq_ignore_ascii_case(node_state(member)))
     });
@@ -156,7 +156,8 @@ async fn load(call: &Call) -> Response {
         });
         json!({"address": load.address, "metric": metric})
     });
-    let (members, counts) = (serving(&call.shared.member.status()).count().max(1), || loads.iter().map(Load::clients));
+    let members = serving(&call.shared.member.status()).count().max(1);
+    let counts = || loads.iter().map(Load::clients);
     let total: usize = counts().sum();
     let figures = json!({
         "detail": detail.collect::<Value>(),
@@ -231,7 +232,8 @@ fn move_client(call: &Call) -> Reply {
 
 /// Keeps the oldest `count` connections, and asks the other clients to move.
 fn move_clients(call: &Call) -> Reply {
-    let (kept, target) = (call.parameters.required_number::<usize>("count")?, redirect(call)?);
+    let kept = call.parameters.required_number::<usize>("count")?;
+    let target = redirect(call)?;
     for session in call.shared.sessions.all().iter().skip(kept) {
         session.reset(target);
     }

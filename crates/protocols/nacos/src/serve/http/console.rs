@@ -55,7 +55,8 @@ fn healthy(call: &Call) -> response::Response {
 
 /// The message is that of Nacos, because scripts compare it.
 fn greeting(call: &Call) -> response::Response {
-    let (services, port) = (registry::counts(&call.shared.member.view()).services, call.shared.advice.main);
+    let services = registry::counts(&call.shared.member.view()).services;
+    let port = call.shared.advice.main;
     let message = format!("Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{port}");
     response::json(&BTreeMap::from([("msg", message)]))
 }
@@ -71,7 +72,8 @@ pub(super) async fn check_readiness(call: &Call) -> Result<(), Refusal> {
 }
 
 fn state(call: &Call) -> BTreeMap<&'static str, Option<String>> {
-    let (shared, limits) = (&*call.shared, &call.shared.settings.config);
+    let shared = &*call.shared;
+    let limits = &call.shared.settings.config;
     let has_login = auth::is_enabled(shared);
     // The port under which the client reaches the member. A proxy may have another one than the listener.
     let port = call.header("host").and_then(|host| host.rsplit_once(':')).and_then(|(_, port)| port.parse().ok());

@@ -86,9 +86,11 @@ fn absent(id: &str) -> Error {
 }
 
 async fn create(call: &Call) -> Reply {
-    let (parameters, is_v1) = (&call.parameters, call.version == Version::V1);
+    let parameters = &call.parameters;
+    let is_v1 = call.version == Version::V1;
     let id = parameters.text(if is_v1 { "customNamespaceId" } else { "namespaceId" }).trim();
-    let (name, description) = (parameters.required("namespaceName")?, parameters.text("namespaceDesc"));
+    let name = parameters.required("namespaceName")?;
+    let description = parameters.text("namespaceDesc");
     let is_created = namespaces::create(&call.shared, &call.caller, id, name, description).await.map_err(illegal)?;
     if !is_created && !is_v1 {
         return Err(illegal(Error::Invalid(format!("the namespaceId is existed, namespaceId: {id}"))));
@@ -97,10 +99,12 @@ async fn create(call: &Call) -> Reply {
 }
 
 async fn update(call: &Call) -> Reply {
-    let (parameters, is_v1) = (&call.parameters, call.version == Version::V1);
+    let parameters = &call.parameters;
+    let is_v1 = call.version == Version::V1;
     let (id, name) = if is_v1 { ("namespace", "namespaceShowName") } else { ("namespaceId", "namespaceName") };
-    let (id, name, description) =
-        (parameters.required(id)?, parameters.required(name)?, parameters.text("namespaceDesc"));
+    let id = parameters.required(id)?;
+    let name = parameters.required(name)?;
+    let description = parameters.text("namespaceDesc");
     let is_updated = namespaces::update(&call.shared, &call.caller, id, name, description).await.map_err(illegal)?;
     if !is_updated && !is_v1 {
         return Err(absent(id).into());

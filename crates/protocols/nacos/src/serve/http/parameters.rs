@@ -175,7 +175,8 @@ impl Paging {
 
     /// The page of a whole list.
     pub(crate) fn cut<T>(self, all: impl IntoIterator<Item = T>) -> Page<T> {
-        let (mut total, mut items) = (0, Vec::new());
+        let mut total = 0;
+        let mut items = Vec::new();
         for item in all {
             if total >= self.offset() && items.len() < self.size {
                 items.push(item);

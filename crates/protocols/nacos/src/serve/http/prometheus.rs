@@ -60,8 +60,10 @@ pub(super) async fn route(call: &Call) -> Reply {
 
 /// The JSON of all instances that the caller may read, also of unhealthy and disabled ones. `name` counts in each group.
 fn targets(caller: &Caller, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<u8>, Error> {
-    let (view, limit) = (caller.member.view(), caller.member.share().limit());
-    let (rights, mut list) = (ReadRights::of(&view, caller.user.as_deref()), b"[".to_vec());
+    let view = caller.member.view();
+    let limit = caller.member.share().limit();
+    let rights = ReadRights::of(&view, caller.user.as_deref());
+    let mut list = b"[".to_vec();
     for (service, _) in registry::services(&view, namespace, None) {
         let resource = Resource::Naming { namespace: &service.namespace, group: &service.group, name: &service.name };
         if name.is_some_and(|name| name != service.name) || !rights.allows(resource) {

@@ -30,11 +30,14 @@ pub(super) async fn run(shared: &Arc<Shared>) {
     if !settings.has_checks {
         return;
     }
-    let (mut streaks, mut empty_at) = (Streaks::new(), None);
+    let mut streaks = Streaks::new();
+    let mut empty_at = None;
     loop {
         tokio::time::sleep(settings.check_interval).await;
-        let (view, status) = (shared.member.view(), shared.member.status());
-        let (revision, members) = (view.revision(), checking_members(&status));
+        let view = shared.member.view();
+        let status = shared.member.status();
+        let revision = view.revision();
+        let members = checking_members(&status);
         let is_idle = registry::counts(&view).instances == 0 || empty_at == Some((revision, members.clone()));
         // Without a leader no result can be stored, and this member may be the one that is cut off.
         if is_idle || status.leader.is_none() {
@@ -63,12 +66,14 @@ fn checker<'a>(members: &'a [String], address: &Address) -> Option<&'a str> {
 }
 
 fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
-    let (mut targets, default) = (Vec::new(), Arc::new(Cluster::default()));
+    let mut targets = Vec::new();
+    let default = Arc::new(Cluster::default());
     for (service, row) in registry::services(view, None, None).filter(|(_, row)| row.persistent) {
         let clusters: BTreeMap<_, _> = row.clusters.into_iter().map(|(name, one)| (name, Arc::new(one))).collect();
         // An instance of Eureka has its own lease and status, also in a persistent service.
         for listed in registry::instances(view, &service).into_iter().filter(|listed| !listed.is_ephemeral()) {
-            let (address, is_healthy) = (listed.instance.address, listed.instance.healthy);
+            let address = listed.instance.address;
+            let is_healthy = listed.instance.healthy;
             let cluster = clusters.get(&address.cluster).unwrap_or(&default);
             if cluster.check() != CheckKind::None && checker(members, &address) == Some(own_name) {
                 targets.push(Target { service: service.clone(), address, cluster: Arc::clone(cluster), is_healthy });
@@ -80,10 +85,13 @@ fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
 
 /// Checks each target once, and returns the streaks that go on.
 async fn round(shared: &Arc<Shared>, targets: Vec<Target>, mut earlier: Streaks) -> Streaks {
-    let (mut waiting, mut running, mut streaks) = (targets.into_iter(), JoinSet::new(), Streaks::new());
+    let mut waiting = targets.into_iter();
+    let mut running = JoinSet::new();
+    let mut streaks = Streaks::new();
     loop {
         for target in waiting.by_ref().take(shared.settings.naming.concurrent_checks - running.len()) {
-            let (shared, key) = (Arc::clone(shared), (target.service.clone(), target.address.clone()));
+            let shared = Arc::clone(shared);
+            let key = (target.service.clone(), target.address.clone());
             let streak = earlier.remove(&key).filter(|(was_healthy, _)| *was_healthy == target.is_healthy);
             running.spawn(async move {
                 let streak = check(&shared, &target, streak.map_or(0, |(_, count)| count)).await;
@@ -102,7 +110,8 @@ async fn round(shared: &Arc<Shared>, targets: Vec<Target>, mut earlier: Streaks)
 
 /// Probes a target that has contradicted its stored health `streak` times, and returns the new count.
 async fn check(shared: &Shared, target: &Target, streak: usize) -> usize {
-    let (settings, naming) = (&shared.settings.naming, &shared.naming);
+    let settings = &shared.settings.naming;
+    let naming = &shared.naming;
     let is_http = target.cluster.check() == CheckKind::Http;
     let (kind, counter) = if is_http { ("HTTP", &naming.http_checks) } else { ("TCP", &naming.tcp_checks) };
     counter.fetch_add(1, Ordering::Relaxed);
@@ -121,7 +130,8 @@ async fn check(shared: &Shared, target: &Target, streak: usize) -> usize {
     }
     let outcome = if healthy { "passed" } else { "failed" };
     let cause = format!("{streak} {kind} checks in a row {outcome} on member {}", shared.member.status().name);
-    let (service, address) = (target.service.clone(), target.address.clone());
+    let service = target.service.clone();
+    let address = target.address.clone();
     let change = SetHealth { service, address, healthy, cause, evidence };
     // After a failure the streak goes on, so the next round submits the change again.
     let stored = registry::submit(&shared.member, StreamId::NONE, settings.limits(), change).await;
@@ -134,7 +144,8 @@ mod tests {
 
     #[test]
     fn members_share_the_instances_and_take_over_only_those_of_a_failed_member() {
-        let (three, two) = (["a", "b", "c"].map(String::from), ["b", "a"].map(String::from));
+        let three = ["a", "b", "c"].map(String::from);
+        let two = ["b", "a"].map(String::from);
         let mut counts = BTreeMap::new();
         for port in 0..300 {
             let address = Address::new("10.0.0.1", port, "DEFAULT");

@@ -110,7 +110,8 @@ struct Difference {
 impl Difference {
     /// Adds services while the client knows fewer than `limit`. A service that exists is never reported as deleted.
     fn new(mut known: BTreeSet<String>, matching: impl Iterator<Item = String>, limit: usize) -> Difference {
-        let (mut difference, mut count) = (Difference::default(), 0);
+        let mut difference = Difference::default();
+        let mut count = 0;
         for key in matching {
             count += 1;
             if known.remove(&key) {
@@ -180,8 +181,10 @@ pub(crate) async fn watch_pattern(
     session: &Arc<Session>,
     request: FuzzyWatchRequest,
 ) -> Result<Watched, Error> {
-    let (text, settings) = (request.group_key_pattern, &shared.settings.naming);
-    let (pattern, limit) = (Arc::new(Pattern::parse(&text)?), settings.pattern_matches);
+    let text = request.group_key_pattern;
+    let settings = &shared.settings.naming;
+    let pattern = Arc::new(Pattern::parse(&text)?);
+    let limit = settings.pattern_matches;
     auth::authorize(shared, caller, Action::Read, pattern.resource())?;
     let view = newest_view(caller).await;
     let first = Difference::find(view, Arc::clone(&pattern), request.received_group_keys, limit).await;

@@ -153,7 +153,8 @@ pub(crate) async fn update_metadata(
     let limit = shared.settings.naming.metadata_bytes;
     names::check_metadata(&metadata, limit)?;
     let addresses = or_all(caller, service, addresses).await;
-    let (view, change_limit) = (caller.member.view(), caller.member.limits().change_bytes);
+    let view = caller.member.view();
+    let change_limit = caller.member.limits().change_bytes;
     let bytes = addresses.len() * metadata.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
     if bytes > change_limit {
         caller.member.note_limit("limits.change_bytes");
@@ -205,7 +206,8 @@ pub(crate) async fn set_health(
             address.cluster
         )));
     }
-    let (cause, evidence) = ("an operator set the health".to_owned(), describe(caller));
+    let cause = "an operator set the health".to_owned();
+    let evidence = describe(caller);
     let change = SetHealth { service: service.clone(), address, healthy: is_healthy, cause, evidence };
     submit(shared, caller, service, change).await.map(drop)
 }
@@ -236,7 +238,8 @@ async fn or_all(caller: &Caller, service: &ServiceName, addresses: Vec<Address>)
 }
 
 fn empty_override(caller: &Caller, service: &ServiceName, addresses: Vec<Address>) -> SetOverride {
-    let (service, client) = (service.clone(), describe(caller));
+    let service = service.clone();
+    let client = describe(caller);
     SetOverride { service, addresses, listed_only: true, client, ..SetOverride::default() }
 }
 
@@ -247,7 +250,8 @@ fn checked_update(
     address: Address,
     update: InstanceUpdate,
 ) -> Result<SetOverride, Error> {
-    let (clear_metadata, metadata) = (update.metadata.is_some(), update.metadata.unwrap_or_default());
+    let clear_metadata = update.metadata.is_some();
+    let metadata = update.metadata.unwrap_or_default();
     names::check_metadata(&metadata, shared.settings.naming.metadata_bytes)?;
     Ok(SetOverride {
         enabled: update.enabled,

@@ -128,7 +128,8 @@ pub(super) fn first_list(shared: &Shared, service: &ServiceName, clusters: &str)
 }
 
 fn list(shared: &Shared, service: &ServiceName, clusters: &str, healthy_only: bool) -> ServiceInfo {
-    let (last_ref_time, view) = (shared.naming.clock.now(), shared.member.view());
+    let last_ref_time = shared.naming.clock.now();
+    let view = shared.member.view();
     if registry::publication_count(&view, service) < CACHED_PUBLICATIONS {
         return encode(&view, service, clusters, healthy_only, last_ref_time);
     }
@@ -137,7 +138,8 @@ fn list(shared: &Shared, service: &ServiceName, clusters: &str, healthy_only: bo
 
 /// The list for a push. The cache holds one above [`COPIED_BYTES`] for the subscribers, also if it has few instances.
 pub(super) fn pushed_list(shared: &Shared, service: &ServiceName, clusters: &str) -> ServiceInfo {
-    let (last_ref_time, view) = (shared.naming.clock.now(), shared.member.view());
+    let last_ref_time = shared.naming.clock.now();
+    let view = shared.member.view();
     cached(shared, &view, service, clusters, false, last_ref_time)
 }
 
@@ -149,7 +151,8 @@ fn cached(
     healthy_only: bool,
     last_ref_time: u64,
 ) -> ServiceInfo {
-    let (filter, version) = ((service.clone(), clusters.to_owned(), healthy_only), registry::version(view, service));
+    let filter = (service.clone(), clusters.to_owned(), healthy_only);
+    let version = registry::version(view, service);
     if let Some(entry) = shared.naming.lists.get(&filter).filter(|entry| entry.version == version) {
         return ServiceInfo { last_ref_time, ..entry.list };
     }
@@ -194,7 +197,8 @@ mod tests {
 
     #[test]
     fn the_cache_stays_within_its_limit() {
-        let (cache, service) = (Cache::default(), ServiceName::new("n", "g", "a"));
+        let cache = Cache::default();
+        let service = ServiceName::new("n", "g", "a");
         let list = ServiceInfo {
             name: service.name.clone(),
             group_name: service.group.clone(),

@@ -121,7 +121,8 @@ async fn submit(
     action: impl Into<Action>,
 ) -> Result<Done, Error> {
     let action: Action = action.into();
-    let (limits, audit) = (shared.settings.naming.limits(), crate::audit::of(caller, frontend::audit::Kind::Write));
+    let limits = shared.settings.naming.limits();
+    let audit = crate::audit::of(caller, frontend::audit::Kind::Write);
     let decided = registry::submit_audited(&caller.member, caller.stream, limits, action, audit).await;
     decided.map_err(|error| match error {
         registry::Error::Refused(refusal) => refused(service, refusal),

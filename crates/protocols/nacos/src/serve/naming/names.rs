@@ -62,7 +62,8 @@ pub(super) fn group_or_default(group: &str) -> &str {
 /// The name is empty, or a part is too long or has a character that would make it ambiguous. Nacos up to 2.2 checks no character.
 pub(crate) fn service_name(namespace: &str, group: &str, name: &str) -> Result<ServiceName, Error> {
     let (group, name) = name.split_once(SEPARATOR).unwrap_or((group, name));
-    let (namespace, group) = (namespace_or_default(namespace), group_or_default(group));
+    let namespace = namespace_or_default(namespace);
+    let group = group_or_default(group);
     if name.is_empty() {
         return Err(Error::Missing("serviceName"));
     }
@@ -122,8 +123,8 @@ pub(crate) fn check_instance(instance: &mut Instance, metadata_bytes: usize) -> 
     check_length("instanceId", &instance.id, ID_LENGTH)?;
     check_metadata(&instance.metadata, metadata_bytes)?;
     let intervals = Intervals::of(&instance.metadata);
-    let (beat, timeout) =
-        (intervals.beat_milliseconds, intervals.unhealthy_milliseconds.min(intervals.removal_milliseconds));
+    let beat = intervals.beat_milliseconds;
+    let timeout = intervals.unhealthy_milliseconds.min(intervals.removal_milliseconds);
     if timeout < beat {
         return Err(Error::Invalid(format!(
             "the timeout of {timeout} ms is shorter than the heartbeat interval of {beat} ms: \

@@ -138,8 +138,10 @@ pub(crate) async fn unpublish(
 
 /// Submits a publication in the connection's session.
 async fn replace(shared: &Shared, caller: &Caller, session: &Arc<Session>, publish: Publish) -> Result<(), Error> {
-    let (settings, publishers) = (&shared.settings.naming, &shared.naming.publishers);
-    let (service, count) = (publish.service.clone(), publish.instances.len());
+    let settings = &shared.settings.naming;
+    let publishers = &shared.naming.publishers;
+    let service = publish.service.clone();
+    let count = publish.instances.len();
     let publisher = publishers.get_or_add(session)?;
     let _publishing = publisher.publishing.read().await;
     if session.is_closed() {
@@ -186,7 +188,8 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
             .values()
             .map(|publisher| (publisher.is_granted.load(Ordering::Acquire), Arc::clone(publisher)))
             .collect();
-        let (view, has_leader) = (shared.member.view(), shared.member.status().leader.is_some());
+        let view = shared.member.view();
+        let has_leader = shared.member.status().leader.is_some();
         for (is_granted, publisher) in publishers {
             if registry::has_session(&view, publisher.id) {
                 shared.member.touch(publisher.id.lease());
@@ -208,13 +211,16 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
 
 /// Tells the leader which clients have fallen silent, and which answer again.
 pub(super) async fn report_silence(shared: &Shared) {
-    let (member, settings) = (&shared.member, &shared.settings.naming);
+    let member = &shared.member;
+    let settings = &shared.settings.naming;
     let ttl_milliseconds = u64::try_from(settings.session_timeout.as_millis()).unwrap_or(u64::MAX);
     loop {
         tokio::time::sleep(shared.settings.connection.keepalive_interval / ROUNDS).await;
         let publishers: Vec<Arc<Publisher>> = lock(&shared.naming.publishers.connections).values().cloned().collect();
-        let (view, hold_milliseconds) = (member.view(), registry::hold_milliseconds(member, settings.limits()));
-        let (can_commit, mut reports) = (member.status().can_commit, Vec::new());
+        let view = member.view();
+        let hold_milliseconds = registry::hold_milliseconds(member, settings.limits());
+        let can_commit = member.status().can_commit;
+        let mut reports = Vec::new();
         for publisher in publishers {
             let finding = match hold_milliseconds {
                 0 => Finding::Present,
@@ -223,7 +229,8 @@ pub(super) async fn report_silence(shared: &Shared) {
             if finding == Finding::Quiet {
                 publisher.session.detect();
             }
-            let (id, is_silent) = (publisher.id, finding == Finding::Silent);
+            let id = publisher.id;
+            let is_silent = finding == Finding::Silent;
             let is_news = is_silent == registry::is_prompt(&view, Clients::Sessions, id.lease(), hold_milliseconds);
             if is_news && can_commit && registry::has_session(&view, id) {
                 let report = SetPresence { session: id.0, ttl_milliseconds, is_silent };
@@ -257,7 +264,8 @@ pub(super) fn superseded(shared: &Arc<Shared>, session: SessionId, service: Serv
 
 /// Asks the client first: after a failure of the network, it has moved although its old connection looks open.
 async fn confirm(shared: Arc<Shared>, publisher: Arc<Publisher>) {
-    let (session, limits) = (&publisher.session, shared.settings.naming.limits());
+    let session = &publisher.session;
+    let limits = shared.settings.naming.limits();
     loop {
         let services = {
             let mut waiting = lock(&publisher.superseded);
@@ -291,7 +299,9 @@ pub(super) fn closed(shared: &Arc<Shared>, session: &Session) {
 async fn end_lease(shared: Arc<Shared>, publisher: Arc<Publisher>) {
     let _no_publication = publisher.publishing.write().await;
     crate::bridge::let_client_move(&shared, publisher.id).await;
-    let (session, settings, started) = (&publisher.session, &shared.settings.naming, Instant::now());
+    let session = &publisher.session;
+    let settings = &shared.settings.naming;
+    let started = Instant::now();
     let cause = format!("connection {} closed: {}", session.name, session.close_cause().unwrap_or("the client left"));
     let is_silent = matches!(session.close_cause(), Some(SILENT | UNACKNOWLEDGED));
     while started.elapsed() < settings.session_timeout && !is_stopping(&shared.shutdown) {

@@ -56,7 +56,8 @@ impl Told {
     ///
     /// Returns whether that round may have passed already.
     pub(super) fn note_answer(&mut self, time: u64) -> bool {
-        (self.content, self.answer) = (None, self.answer.max(time));
+        self.content = None;
+        self.answer = self.answer.max(time);
         self.round > time
     }
 
@@ -85,8 +86,10 @@ struct Draft {
 
 impl Draft {
     fn new(mut service_info: ServiceInfo) -> Draft {
-        let (time, hosts) = (service_info.last_ref_time, &mut service_info.hosts);
-        let (content, bytes) = ((hosts.digest(), service_info.reach_protection_threshold), hosts.bytes());
+        let time = service_info.last_ref_time;
+        let hosts = &mut service_info.hosts;
+        let content = (hosts.digest(), service_info.reach_protection_threshold);
+        let bytes = hosts.bytes();
         let hosts = (bytes > lists::COPIED_BYTES).then(|| hosts.take().downgrade());
         let push = Push::new("NotifySubscriberRequest", "naming", &InstanceList { service_info, message: None });
         Draft { time, content, bytes, push, hosts }
@@ -98,7 +101,8 @@ impl Draft {
         let lane = transit.lane(self.bytes);
         let hosts = hosts.upgrade().or_else(|| lane.find(self.content.0)).or_else(|| {
             let list = lane.admits(turn).then(newest)?;
-            let (hosts, new) = (list.hosts.clone(), Draft::new(list));
+            let hosts = list.hosts.clone();
+            let new = Draft::new(list);
             // An equal list keeps its time, so that it does not hide the push of a later round.
             if new.content == self.content {
                 self.hosts = new.hosts;
@@ -132,7 +136,8 @@ fn pause(delay: Duration, bytes: usize) -> Duration {
 
 /// Pushes changes until the future is dropped.
 pub(super) async fn run(shared: &Arc<Shared>) {
-    let (mailbox, subscriptions) = (shared.member.mailbox().without_large_values(), &shared.naming.subscriptions);
+    let mailbox = shared.member.mailbox().without_large_values();
+    let subscriptions = &shared.naming.subscriptions;
     registry::watch_all(&mailbox);
     let mut repetitions = tokio::time::interval(CLOCK_SKEW);
     repetitions.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -215,7 +220,8 @@ fn drop_forbidden(shared: &Shared, service: &ServiceName, subscriptions: &mut Ve
 
 /// Returns the size of the largest list.
 async fn push_service(shared: &Shared, service: &ServiceName, subscriptions: &[Arc<Subscription>]) -> usize {
-    let (mut editions, mut bytes) = (BTreeMap::new(), 0);
+    let mut editions = BTreeMap::new();
+    let mut bytes = 0;
     for subscription in subscriptions {
         let clusters = subscription.clusters.as_str();
         if !editions.contains_key(clusters) {
@@ -243,7 +249,8 @@ async fn push_service(shared: &Shared, service: &ServiceName, subscriptions: &[A
 /// Queues the pending list of a subscription on its connection. The push ends with the subscription.
 fn queue(shared: &Shared, subscription: &Arc<Subscription>) {
     let Some(edition) = lock(&subscription.pending).clone() else { return };
-    let (shared, wanted) = (Weak::clone(&shared.this), Arc::downgrade(subscription));
+    let shared = Weak::clone(&shared.this);
+    let wanted = Arc::downgrade(subscription);
     let key = format!("service {} {}", edition.service, subscription.clusters);
     subscription.session.push(key, move || attempt(&*shared.upgrade()?, &wanted.upgrade()?));
 }
@@ -290,13 +297,16 @@ fn pending_push(
     turn: Option<&Turn>,
 ) -> Result<Option<Push>, Arc<Lane>> {
     let Some(edition) = lock(&subscription.pending).clone() else { return Ok(None) };
-    let (service, clusters, mut draft) = (&edition.service, &subscription.clusters, lock(&edition.draft));
+    let service = &edition.service;
+    let clusters = &subscription.clusters;
+    let mut draft = lock(&edition.draft);
     let push = draft.push(&shared.transit, turn, || lists::pushed_list(shared, service, clusters));
     let push = push.ok_or_else(|| Arc::clone(shared.transit.lane(draft.bytes)))?;
     if (draft.time, draft.content) != (edition.time, edition.content) {
         shared.naming.subscriptions.note_answer(subscription.session.id, service, clusters, draft.time);
     }
-    let (acknowledged, time) = (Arc::downgrade(subscription), edition.time);
+    let acknowledged = Arc::downgrade(subscription);
+    let time = edition.time;
     Ok(Some(push.on_ack(move || {
         if let Some(subscription) = acknowledged.upgrade() {
             lock(&subscription.pending).take_if(|newest| newest.time == time);
@@ -310,7 +320,8 @@ mod tests {
 
     #[test]
     fn an_unchanged_list_is_pushed_only_if_the_client_may_have_another() {
-        let (mut told, content) = (Told::default(), (7, false));
+        let mut told = Told::default();
+        let content = (7, false);
         assert_eq!([10, 20].map(|time| told.offer(time, content)), [true, false]);
         assert!(!told.note_answer(35));
         assert_eq!([30, 40, 50].map(|time| told.offer(time, content)), [true, true, false], "the client drops 30");

@@ -38,7 +38,8 @@ pub(crate) async fn create_service(
     authorize(shared, caller, Action::Write, service)?;
     options.check(shared.settings.naming.metadata_bytes)?;
     let ServiceOptions { protect_threshold, metadata, selector } = options;
-    let (persistent, client) = (!is_ephemeral, describe(caller));
+    let persistent = !is_ephemeral;
+    let client = describe(caller);
     let create = CreateService { service: service.clone(), persistent, protect_threshold, metadata, selector, client };
     submit(shared, caller, service, create).await.map(drop)
 }
@@ -74,7 +75,8 @@ pub(crate) async fn update_cluster(
     cluster: Cluster,
 ) -> Result<(), Error> {
     authorize(shared, caller, Action::Write, service)?;
-    let (name, limit) = (names::cluster_name(name)?.to_owned(), shared.settings.naming.metadata_bytes);
+    let name = names::cluster_name(name)?.to_owned();
+    let limit = shared.settings.naming.metadata_bytes;
     names::check_metadata(&cluster.metadata, limit)?;
     names::check_size("healthChecker", cluster.path.len() + cluster.headers.len(), limit)?;
     probe::validate(&cluster).map_err(Error::Invalid)?;
@@ -95,7 +97,8 @@ pub(crate) fn services(
     namespace: &str,
     group: Option<&str>,
 ) -> Result<Vec<(ServiceName, Service)>, Error> {
-    let (namespace, group) = (names::namespace_or_default(namespace), group.map(names::group_or_default));
+    let namespace = names::namespace_or_default(namespace);
+    let group = group.map(names::group_or_default);
     let resource = Resource::Naming { namespace, group: group.unwrap_or_default(), name: "" };
     auth::authorize(shared, caller, Action::Read, resource)?;
     let view = caller.member.view();
@@ -111,9 +114,12 @@ pub(crate) async fn service_page(
     skipped: usize,
     size: usize,
 ) -> Result<(usize, Vec<String>), Error> {
-    let (namespace, group) = (names::namespace_or_default(namespace), names::group_or_default(group));
+    let namespace = names::namespace_or_default(namespace);
+    let group = names::group_or_default(group);
     auth::authorize(shared, caller, Action::Read, Resource::Naming { namespace, group, name: "" })?;
-    let (view, namespace, group) = (caller.member.view(), namespace.to_owned(), group.to_owned());
+    let view = caller.member.view();
+    let namespace = namespace.to_owned();
+    let group = group.to_owned();
     let page = scan(move || {
         let (count, services) = registry::service_page(&view, &namespace, &group, skipped, size);
         (count, services.into_iter().map(|service| service.name).collect())

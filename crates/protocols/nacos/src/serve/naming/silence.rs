@@ -45,7 +45,8 @@ mod tests {
 
     #[test]
     fn a_client_is_asked_before_it_counts_as_silent() {
-        let (mut silence, start) = (Silence::default(), Instant::now());
+        let mut silence = Silence::default();
+        let start = Instant::now();
         assert_eq!([start; 7].map(|at| silence.round(at)), [Present, Present, Present, Quiet, Present, Silent, Silent]);
         assert_eq!(silence.round(start + std::time::Duration::from_secs(1)), Present);
     }

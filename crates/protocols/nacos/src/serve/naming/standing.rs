@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn a_client_connects_again_unless_it_repeats_each_failed_request() {
-        let (mut standing, [a, b]) = (Standing::default(), ["a", "b"].map(|name| ServiceName::new("n", "g", name)));
+        let mut standing = Standing::default();
+        let [a, b] = ["a", "b"].map(|name| ServiceName::new("n", "g", name));
         standing.begin(&a, 10);
         assert_eq!(
             [true, true, true, false, false].map(|is_publishing| standing.renew(true, is_publishing)),

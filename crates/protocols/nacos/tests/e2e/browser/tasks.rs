@@ -261,7 +261,8 @@ async fn a_clone_reads_its_source_writes_its_target_and_shows_no_unreadable_cont
 async fn no_name_or_input_makes_a_task_panic_and_none_runs_without_its_token() {
     let (member, console) = with_prod(&[]).await;
     console.set(APP, "kept").await;
-    let (long, revision) = ("长".repeat(2000), member.handle().view().revision());
+    let long = "长".repeat(2000);
+    let revision = member.handle().view().revision();
     let hostile = ["", "/", "//", "\0/", "public/\0/", "public/G/H/", "public/", "prod/", " /", "<b>/G/a", APP, &long];
     let tasks =
         console.browser.collections().iter().filter(|collection| [CONFIGS, "namespaces"].contains(&collection.name));

@@ -60,7 +60,8 @@ fn a_new_waiter_costs_the_same_in_any_queue_and_a_turn_grows_with_its_length() {
         let mut bench = fair_lock(Bench::new(), waiters);
         let (work, bytes, changes) = costs(&mut bench, ENQUEUE);
         assert!(work < 150 && bytes < 600 && changes == 2, "{waiters}: {work} {bytes} {changes}");
-        let ((work, bytes, changes), waiters) = (costs(&mut bench, SERVE), waiters as u64);
+        let (work, bytes, changes) = costs(&mut bench, SERVE);
+        let waiters = waiters as u64;
         assert!(work < 28 * waiters && bytes < 220 * waiters && changes == 2, "{waiters}: {work} {bytes} {changes}");
     }
 }
@@ -85,7 +86,9 @@ fn a_fair_lock_with_the_most_waiters_serves_them_and_drops_them() {
 
 #[test]
 fn a_read_lock_with_the_most_readers_is_renewed_and_released() {
-    let (mut bench, lock, readers) = (Bench::new(), "n".repeat(50), MOST / 8);
+    let mut bench = Bench::new();
+    let lock = "n".repeat(50);
+    let readers = MOST / 8;
     // An eighth of each limit keeps the test short.
     let limits = &mut bench.redis.limits;
     for limit in [&mut limits.max_work, &mut limits.max_script_steps, &mut limits.max_script_memory_bytes] {

@@ -47,7 +47,8 @@ fn an_older_leader_knows_exactly_the_requests_of_database_0() {
 fn a_request_for_a_database_that_is_not_enabled_changes_nothing() {
     let mut bench = Bench::new();
     bench.state.enable_tables(|_| false);
-    let (before, script) = (bench.state.hash(), "redis.pcall('select', 1) redis.call('set', 'a', 1)");
+    let before = bench.state.hash();
+    let script = "redis.pcall('select', 1) redis.call('set', 'a', 1)";
     for request in [
         command::single(database(1), words("SET a 1")),
         command::exec(FIRST, ["SET b 1", "SELECT 1", "SET a 1"].map(words).into(), Vec::new()),

@@ -20,7 +20,8 @@ impl Bench {
 #[test]
 fn a_request_beyond_a_size_leaves_nothing() {
     let mut bench = Bench::new();
-    let (key, value) = ("k".repeat(4 << 10), "v".repeat(256 << 10));
+    let key = "k".repeat(4 << 10);
+    let value = "v".repeat(256 << 10);
     bench.run(&[&format!("SET {key} v"), &format!("SET large {value}"), "HSET hash a b"]);
     for (line, limit) in [
         (format!("MSET fits v {key}k v"), "max_key_bytes"),
@@ -44,7 +45,8 @@ fn a_request_beyond_a_size_leaves_nothing() {
 fn a_holder_renews_and_releases_after_the_limits_were_lowered() {
     let mut bench = Bench::new();
     bench.run(&["HSET job first 1 second 1"]);
-    (bench.redis.limits.max_key_bytes, bench.redis.limits.max_value_bytes) = (1, 1);
+    bench.redis.limits.max_key_bytes = 1;
+    bench.redis.limits.max_value_bytes = 1;
     bench.run(&["PEXPIRE job 1000", "HINCRBY job first 1", "HDEL job second"]);
     bench.refuses(&command::single(FIRST, words("HSET job third 1")), "max_value_bytes");
 }

@@ -100,11 +100,14 @@ impl Bench {
     }
 
     fn check_invariants(&self) {
-        let (state, mut leases, mut elements) = (&self.state, 0, 0);
+        let state = &self.state;
+        let mut leases = 0;
+        let mut elements = 0;
         for table in [KEYS, OTHER_KEYS] {
             let mut rows = state.prefix(table, &[]);
             while let Some((key, row)) = rows.next() {
-                let (entry, (database, key)) = (Entry::of(row), Database::of_row(table, key).unwrap());
+                let entry = Entry::of(row);
+                let (database, key) = Database::of_row(table, key).unwrap();
                 assert!(
                     entry.data.elements() > 0 && state.get(database.scan_order(), &database.scan_key(key)).is_some()
                 );
@@ -140,7 +143,8 @@ fn garbage_is_refused_and_changes_nothing() {
 #[test]
 fn equal_messages_are_two_events_and_leave_no_row() {
     let mut bench = Bench::new();
-    let (bytes, first) = (bench.state.bytes(), bench.state.revision() + 1);
+    let bytes = bench.state.bytes();
+    let first = bench.state.revision() + 1;
     bench.request(&command::exec(FIRST, vec![words("PUBLISH free 0"); 2], Vec::new()));
     bench.run(&["PUBLISH free 0"]);
     let changes = bench.follower.changes_of(MESSAGES, first).unwrap();

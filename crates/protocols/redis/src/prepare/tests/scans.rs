@@ -21,7 +21,8 @@ fn a_scan_lists_each_lasting_key_once_while_others_come_and_go() {
     for number in 0..200 {
         bench.run(&[&format!("MSET lasting:{number} v passing:{number} v")]);
     }
-    let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+    let mut cursor = "0".to_owned();
+    let mut seen = BTreeSet::new();
     for round in 0..200 {
         let (next, keys) = page(&bench, &cursor, 7);
         assert!(next.parse::<i64>().is_ok() && keys.len() <= 7);

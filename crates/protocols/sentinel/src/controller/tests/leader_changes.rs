@@ -41,7 +41,8 @@ fn at_each_step(begin: fn(&mut World), meanwhile: fn(&mut World), check: fn(&Wor
             world.run(gap);
             world.elect();
             if let Fate::Killed { late_by } = fate {
-                let (steps, end) = (world.steps + late_by, world.now + seconds(3));
+                let steps = world.steps + late_by;
+                let end = world.now + seconds(3);
                 world.until(seconds(4), |world| world.steps >= steps || world.now >= end);
             }
             let case = format!("step {step}, {fate:?}, gap {gap:?}, late {late:?}");

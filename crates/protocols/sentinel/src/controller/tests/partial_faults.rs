@@ -10,7 +10,8 @@ use crate::view::problems_of;
 fn a_master_that_other_members_reach_keeps_its_role() {
     for access in [Access::Cut, Access::Rejected] {
         let mut world = World::new(1);
-        (world.servers[0].access, world.servers[0].is_open_to_followers) = (access, true);
+        world.servers[0].access = access;
+        world.servers[0].is_open_to_followers = true;
         world.servers[1].cannot_link = true;
         world.run(seconds(20));
         assert!(world.obstacle().contains("no majority confirms"), "{}", world.obstacle());
@@ -79,7 +80,8 @@ fn a_master_that_only_its_replicas_reach_is_replaced_once_no_client_writes() {
 fn expiries_do_not_keep_a_master_that_only_its_replicas_reach() {
     let mut world = World::new(1);
     world.configure(|options| options.failover_timeout = seconds(30));
-    (world.servers[0].access, world.is_writing) = (Access::Cut, false);
+    world.servers[0].access = Access::Cut;
+    world.is_writing = false;
     for _ in 0..20 {
         // A deletion moves the offset, and lowers the number of keys.
         for server in &mut world.servers {

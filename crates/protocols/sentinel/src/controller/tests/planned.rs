@@ -41,7 +41,8 @@ fn the_row_refuses_a_failover_that_cannot_begin() {
     let mut row = at(Phase::Pausing, |_| {}).row;
     assert_eq!(row.request_failover(), Err(FailoverRefusal::InProgress));
     row.failover = None;
-    (row.replicas[0].priority, row.replicas[1].is_down) = (Some(0), true);
+    row.replicas[0].priority = Some(0);
+    row.replicas[1].is_down = true;
     assert_eq!(row.request_failover(), Err(FailoverRefusal::NoGoodReplica));
     row.set_mode(Mode::Following);
     assert_eq!(row.request_failover(), Err(FailoverRefusal::Following));
@@ -69,7 +70,8 @@ fn replicas_that_never_catch_up_abort_the_failover_and_end_the_pause() {
 #[test]
 fn writes_after_a_lapsed_pause_keep_a_lagging_target_from_its_promotion() {
     let mut world = at(Phase::Demoting, |_| {});
-    (world.servers[0].paused_until, world.servers[1].is_lagging) = (world.now, true);
+    world.servers[0].paused_until = world.now;
+    world.servers[1].is_lagging = true;
     world.settle();
     assert_eq!((world.master(), world.lost()), (0, 0));
     assert!(world.recorded("did not reach the master's final offset"));
@@ -160,7 +162,8 @@ fn a_demoted_master_that_answers_again_before_the_switch_keeps_its_writes() {
 #[test]
 fn an_empty_restart_right_after_an_abort_wipes_no_replica() {
     let mut world = at(Phase::Demoting, |_| {});
-    (world.servers[0].paused_until, world.servers[1].is_lagging) = (world.now, true);
+    world.servers[0].paused_until = world.now;
+    world.servers[1].is_lagging = true;
     world.until(seconds(3), |world| world.phase() == Some(Phase::Reverting) && world.servers[0].upstream.is_none());
     world.leaders.clear();
     world.servers[1].is_lagging = false;

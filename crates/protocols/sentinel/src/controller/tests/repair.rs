@@ -51,7 +51,8 @@ fn parallel_syncs_limits_the_full_copies_after_a_failover() {
         // No poll sees the lag.
         world.run(milliseconds(300));
         // The others are ahead of the target, so each needs a full copy.
-        (world.servers[1].priority, world.servers[1].is_lagging) = (1, true);
+        world.servers[1].priority = 1;
+        world.servers[1].is_lagging = true;
         world.run(milliseconds(100));
         world.kill(0);
         let mut most = 0;

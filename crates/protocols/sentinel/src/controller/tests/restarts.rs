@@ -17,10 +17,12 @@ fn durable(replicas: usize) -> World {
 /// A set whose master has stopped, 6 seconds ahead of its only replica.
 fn stopped_ahead(is_linked: bool) -> World {
     let mut world = durable(1);
-    (world.servers[1].is_lagging, world.servers[1].cannot_link) = (is_linked, !is_linked);
+    world.servers[1].is_lagging = is_linked;
+    world.servers[1].cannot_link = !is_linked;
     world.run(seconds(6));
     world.kill(0);
-    (world.servers[1].is_lagging, world.servers[1].cannot_link) = (false, false);
+    world.servers[1].is_lagging = false;
+    world.servers[1].cannot_link = false;
     world
 }
 
@@ -94,12 +96,14 @@ fn a_master_that_returns_with_less_than_it_had_is_replaced_unless_its_offset_is_
         for percent in [0, 90, 110] {
             let mut world = stopped_ahead(false);
             world.run(seconds(1));
-            let (history, kept) = (world.servers[0].history.clone(), world.servers[1].data.len() * percent / 100);
+            let history = world.servers[0].history.clone();
+            let kept = world.servers[1].data.len() * percent / 100;
             world.restart_from_disk(0);
             world.is_writing = false;
             world.servers[0].data.truncate(kept);
             if !has_append_only_file {
-                (world.servers[0].previous, world.servers[0].has_append_only_file) = ((history, kept), false);
+                world.servers[0].previous = (history, kept);
+                world.servers[0].has_append_only_file = false;
             }
             // A shorter append-only file may still have writes that the replica lacks.
             if has_append_only_file && percent > 0 {
@@ -142,7 +146,9 @@ fn a_replica_in_step_beats_one_with_a_better_priority_and_an_old_file() {
     let mut world = durable(2);
     let history = world.servers[1].history.clone();
     world.restart_from_disk(1);
-    (world.servers[1].history, world.servers[1].priority, world.servers[1].cannot_link) = (history, 10, true);
+    world.servers[1].history = history;
+    world.servers[1].priority = 10;
+    world.servers[1].cannot_link = true;
     world.run(seconds(2));
     world.kill(0);
     world.until(milliseconds(300), |world| world.master() == 2);
@@ -298,7 +304,8 @@ fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_held() {
     for is_listed in [true, false] {
         let mut world = durable(1);
         world.servers.push(Model::new("backup", Some(address(0))));
-        (world.servers[2].access, world.servers[2].cannot_link) = (Access::Cut, !is_listed);
+        world.servers[2].access = Access::Cut;
+        world.servers[2].cannot_link = !is_listed;
         world.run(seconds(5));
         world.kill(0);
         world.leaders.clear();

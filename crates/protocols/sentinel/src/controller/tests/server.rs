@@ -100,7 +100,8 @@ pub(super) struct Model {
 impl Model {
     /// A process without data. `name` is unique.
     pub(super) fn new(name: &str, upstream: Option<Address>) -> Model {
-        let (run_id, history) = (format!("run {name}"), format!("history {name}"));
+        let run_id = format!("run {name}");
+        let history = format!("history {name}");
         let saved_upstream = upstream.clone();
         let model = Model { sync_delay: seconds(1), priority: 100, backlog_start: Some(0), ..Model::default() };
         Model { run_id, history, upstream, saved_upstream, ..model }
@@ -156,7 +157,9 @@ impl Model {
         if self.upstream.take().is_some() {
             let history = format!("{} + {} at {}", self.history, self.run_id, self.data.len());
             self.previous = (replace(&mut self.history, history), self.data.len());
-            (self.is_linked, self.link_lost_at, self.copy_began) = (false, None, None);
+            self.is_linked = false;
+            self.link_lost_at = None;
+            self.copy_began = None;
         }
     }
 
@@ -269,7 +272,8 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         }
         let shared = replica.data.iter().zip(&master.data).take_while(|(own, other)| own == other).count();
         replica.erased.extend_from_slice(&replica.data[shared..]);
-        (replica.data, replica.previous) = (master.data.clone(), Default::default());
+        replica.data = master.data.clone();
+        replica.previous = Default::default();
         replica.history.clone_from(&master.history);
         replica.uncounted = master.uncounted;
         replica.backlog_start = Some(master.data.len());
@@ -279,7 +283,8 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         replica.previous = (replica.history.clone(), replica.data.len());
     }
     replica.history.clone_from(&master.history);
-    (replica.is_linked, replica.copy_began) = (true, None);
+    replica.is_linked = true;
+    replica.copy_began = None;
     if !replica.is_lagging {
         let missing = master.data.get(replica.data.len()..).unwrap_or_default();
         replica.is_changed |= !missing.is_empty();

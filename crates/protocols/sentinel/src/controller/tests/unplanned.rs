@@ -30,7 +30,8 @@ fn a_set_that_stays_broken_is_polled_like_a_healthy_one() {
     let mut world = World::new(2);
     (0..3).for_each(|index| world.kill(index));
     world.run(seconds(70));
-    (world.polls, world.steps) = (0, 0);
+    world.polls = 0;
+    world.steps = 0;
     world.run(seconds(20));
     assert!(world.polls <= 60 && world.steps == 0, "{} polls, {} steps", world.polls, world.steps);
     assert!(world.row.servers().all(|server| server.is_down));
@@ -64,7 +65,8 @@ fn an_idle_master_stays_while_a_replica_can_link_to_it_again() {
         let mut world = World::new(2);
         world.is_writing = false;
         // The first replica is cut off too, and has not noticed it.
-        (world.servers[0].access, world.commands) = (access, Vec::new());
+        world.servers[0].access = access;
+        world.commands = Vec::new();
         world.until(seconds(7), |world| !world.commands.is_empty());
         world.servers[1].cannot_link = true;
         let version = world.row.version;
@@ -179,7 +181,8 @@ fn the_lowest_priority_wins_then_the_highest_offset_then_the_lowest_run_id() {
         // No poll sees the lag.
         world.run(milliseconds(300));
         for (index, server) in world.servers.iter_mut().enumerate().skip(1) {
-            (server.priority, server.is_lagging) = (priorities[index - 1], lagging == Some(index));
+            server.priority = priorities[index - 1];
+            server.is_lagging = lagging == Some(index);
         }
         world.run(milliseconds(100));
         world.kill(0);

@@ -399,7 +399,9 @@ impl World {
         let server = &mut self.servers[index];
         server.upstream.clone_from(&old.saved_upstream);
         server.saved_upstream = old.saved_upstream;
-        (server.data, server.forbidden, server.has_append_only_file) = (old.data, old.forbidden, true);
+        server.data = old.data;
+        server.forbidden = old.forbidden;
+        server.has_append_only_file = true;
         server.has_loaded_nothing = false;
     }
 

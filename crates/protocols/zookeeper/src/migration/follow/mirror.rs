@@ -102,8 +102,11 @@ impl Mirror {
 
     /// The rows from a cursor on, as many as make an order.
     pub(super) fn part(&self, cursor: &Cursor) -> anyhow::Result<Part> {
-        let (table, from) = (SPECS[cursor.table].id, &cursor.from[..]);
-        let (mut batch, mut rows, mut to) = (Batch::new(PROTOCOL), 0, None);
+        let table = SPECS[cursor.table].id;
+        let from = &cursor.from[..];
+        let mut batch = Batch::new(PROTOCOL);
+        let mut rows = 0;
+        let mut to = None;
         for row in self.rows(table, from) {
             let row = row?;
             if batch.is_full_for(row.key.len() + row.value.len()) {
@@ -129,7 +132,8 @@ impl Mirror {
 
     /// The rows of a table from this key on, in the order of their keys.
     fn rows<'a>(&'a self, table: TableId, from: &[u8]) -> Rows<'a> {
-        let (tree, from_path) = (self.replay.tree(), String::from_utf8_lossy(from).into_owned());
+        let tree = self.replay.tree();
+        let from_path = String::from_utf8_lossy(from).into_owned();
         match table {
             NODES => {
                 let keys = self.keys.range::<[u8], _>((Included(from), Unbounded));
@@ -183,7 +187,8 @@ impl Mirror {
     fn index(&mut self, changed: &BTreeMap<String, usize>) -> BTreeSet<String> {
         let mut subjects = BTreeSet::new();
         for (path, bytes_before) in changed {
-            let (key, now) = (key_in(NODES, path), self.usage(path));
+            let key = key_in(NODES, path);
+            let now = self.usage(path);
             let was_there = if now.count > 0 { !self.keys.insert(key) } else { self.keys.remove(&key) };
             let before = if was_there { usage_of(*bytes_before) } else { Usage::default() };
             let more = Usage { count: now.count - before.count, bytes: now.bytes - before.bytes };

@@ -116,7 +116,8 @@ impl Follower {
             }
             standing => standing.map_or(1, |standing| standing.revision),
         };
-        let (last_position, progress) = (WHOLE.to_vec(), Progress::begin());
+        let last_position = WHOLE.to_vec();
+        let progress = Progress::begin();
         Ok(Follower { import_writer, revision, mirror: None, pass: None, folder, last_position, progress })
     }
 
@@ -168,13 +169,15 @@ impl Follower {
 
     /// Goes on with this tree instead of the one before.
     fn take_tree(&mut self, tree: Replay, epoch_zxid: u64) -> anyhow::Result<()> {
-        let (zxid, revision) = (tree.zxid().max(epoch_zxid), self.revision);
+        let zxid = tree.zxid().max(epoch_zxid);
+        let revision = self.revision;
         ensure!(
             zxid.max(1) >= revision,
             "the server is at zxid {zxid:#x}, and its ensemble was copied up to {revision:#x} already. \
              Use the same ensemble, and for --finish the data folder of the server that stopped last"
         );
-        (self.mirror, self.pass) = (Some(Mirror::new(tree)), Some(Pass::default()));
+        self.mirror = Some(Mirror::new(tree));
+        self.pass = Some(Pass::default());
         self.progress.rows = 0;
         Ok(())
     }
@@ -241,7 +244,8 @@ impl Follower {
     /// With `--finish`, passes go on until one finds no difference.
     async fn end_pass(&mut self, pass: &Pass, is_stopped: bool) -> anyhow::Result<()> {
         self.place(&Batch::new(PROTOCOL), true).await?;
-        let (zxid, WriteOutcome { changed, first }) = (self.revision, &pass.found);
+        let zxid = self.revision;
+        let WriteOutcome { changed, first } = &pass.found;
         if self.folder.is_none() {
             self.import_writer.print(&format!("following at zxid {zxid:#x}; rows that differed: {changed}"));
         } else if *changed > 0 {

@@ -26,16 +26,19 @@ impl Progress {
     /// A line, if it is time for one. The members have just taken the last transaction of `replay`.
     pub(super) fn line(&mut self, replay: &Replay, is_passing: bool) -> Option<String> {
         let [rows, transactions, bytes] = self.meter.rates([self.rows, self.transactions, self.bytes])?;
-        let (zxid, mib) = (replay.zxid(), bytes / MIB);
+        let zxid = replay.zxid();
+        let mib = bytes / MIB;
         if is_passing {
-            let (done, nodes) = (self.rows, replay.tree().nodes.len());
+            let done = self.rows;
+            let nodes = replay.tree().nodes.len();
             return Some(format!(
                 "copying at zxid {zxid:#x}: {done} rows of {nodes} nodes; per second {rows} rows, {mib} MiB"
             ));
         }
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let age = i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(replay.time()).max(0);
-        let (lag, all) = (if transactions > 0 { age } else { 0 }, self.transactions);
+        let lag = if transactions > 0 { age } else { 0 };
+        let all = self.transactions;
         Some(format!(
             "following at zxid {zxid:#x}, {lag} ms behind: {all} transactions; per second {transactions} transactions, {mib} MiB"
         ))

@@ -78,8 +78,9 @@ impl Servers {
             "/zookeeper/quota/a/a",
             "/zookeeper/quota/a/a/zookeeper_limits",
         ];
-        let (path, session, choice) =
-            (PATHS[self.random.index(PATHS.len())], [-9, 7, 8][self.random.index(3)], self.random.index(8));
+        let path = PATHS[self.random.index(PATHS.len())];
+        let session = [-9, 7, 8][self.random.index(3)];
+        let choice = self.random.index(8);
         // Two large nodes fill an order.
         let data = vec![7; [0, 3, 140_000][self.random.index(3)]];
         let access = [Access::world([permission::ALL, permission::READ][self.random.index(2)])];
@@ -130,7 +131,9 @@ impl Servers {
 
     /// The state that the import from files makes of the tree.
     fn imported(&self) -> State {
-        let (tree, zxid, verification) = (self.tree(), self.replay.zxid(), Verification::Missing);
+        let tree = self.tree();
+        let zxid = self.replay.zxid();
+        let verification = Verification::Missing;
         imported(ServerData {
             tree,
             zxid,
@@ -147,7 +150,8 @@ impl Servers {
 fn assert_same_rows(found: &State, expected: &State, case: &str) {
     for spec in &SPECS {
         let [found, expected] = [found, expected].map(|state| {
-            let (mut rows, mut all) = (state.prefix(spec.id, b""), Vec::new());
+            let mut rows = state.prefix(spec.id, b"");
+            let mut all = Vec::new();
             while let Some((key, row)) = rows.next() {
                 all.push((key.escape_ascii().to_string(), row.encoded().to_vec()));
             }
@@ -191,7 +195,8 @@ pub(super) async fn finished_at(last_position: Vec<u8>) -> live::ImportStatus {
 async fn rows_that_are_called_whole_are_those_of_the_servers() {
     let mut whole = 0;
     for seed in 0..20 {
-        let (leader, mut servers) = (Leader::new(), Servers::new(seed));
+        let leader = Leader::new();
+        let mut servers = Servers::new(seed);
         let mut follower = started(&leader, &servers).await;
         for round in 0..40 {
             let is_killed = servers.random.index(15) == 0;
@@ -215,7 +220,8 @@ async fn rows_that_are_called_whole_are_those_of_the_servers() {
 
 #[tokio::test]
 async fn a_new_follower_writes_no_row_that_the_members_have() {
-    let (leader, mut servers) = (Leader::new(), Servers::new(1));
+    let leader = Leader::new();
+    let mut servers = Servers::new(1);
     (0..200).for_each(|_| drop(servers.next()));
     copied(&leader, &servers).await;
     let mut follower = started(&leader, &servers).await;
@@ -227,7 +233,8 @@ async fn a_new_follower_writes_no_row_that_the_members_have() {
 
 #[tokio::test]
 async fn sessions_of_several_orders_get_their_leases_and_ended_ones_do_not() {
-    let (leader, mut servers) = (Leader::new(), Servers::new(0));
+    let leader = Leader::new();
+    let mut servers = Servers::new(0);
     for session in (-4000..=4000).filter(|session| *session != 0) {
         servers.commit(session, -10, &4000_i32.to_be_bytes());
     }
@@ -250,7 +257,8 @@ async fn sessions_of_several_orders_get_their_leases_and_ended_ones_do_not() {
 
 #[tokio::test]
 async fn a_server_behind_the_copy_is_refused() {
-    let (leader, mut servers) = (Leader::new(), Servers::new(0));
+    let leader = Leader::new();
+    let mut servers = Servers::new(0);
     (0..5).for_each(|_| drop(servers.next()));
     let early = servers.joined();
     servers.next();

@@ -107,7 +107,8 @@ fn a_transaction_decodes_a_long_access_list_once_and_sees_its_replacement() {
     let checks = multi(&(0..200).map(|_| check()).collect::<Vec<_>>());
     let allocated = allocation_counter::measure(|| drop(fixture.ask(binding, OpCode::Multi, &checks).unwrap()));
     assert!(allocated.count_total < 10_000, "{allocated:?}");
-    let (delete, anew) = (path_and_number("/n", -1), create_with("/n", None, &closed, 0));
+    let delete = path_and_number("/n", -1);
+    let anew = create_with("/n", None, &closed, 0);
     let replaced = multi(&[check(), (OpCode::Delete, delete), (OpCode::Create, anew), check()]);
     let codes = super::fixture::failures(&fixture.ask(binding, OpCode::Multi, &replaced).unwrap());
     assert_eq!(codes, [0, 0, 0, code(Code::NoAuth)]);

@@ -40,7 +40,8 @@ impl Fixture {
     /// The same, with these rules.
     pub(super) fn with_rules(rules: Rules) -> (Fixture, SessionBinding) {
         let protocol = ZooKeeper::new(rules);
-        let (state, follower) = (State::new(&SPECS), State::new(&SPECS));
+        let state = State::new(&SPECS);
+        let follower = State::new(&SPECS);
         let mut fixture = Fixture {
             protocol,
             state,

@@ -123,7 +123,8 @@ fn changes_of_data_and_why_they_are_refused() {
     }
     let before = fixture.stat("/n").unwrap();
     let after = fixture.set(session, "/n", b"hello", 0).unwrap();
-    let (modified_zxid, modified_time) = (fixture.zxid, fixture.time.cast_signed());
+    let modified_zxid = fixture.zxid;
+    let modified_time = fixture.time.cast_signed();
     assert_eq!(after, Stat { version: 1, modified_zxid, modified_time, data_length: 5, ..before });
 }
 

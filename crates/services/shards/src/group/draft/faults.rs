@@ -26,7 +26,8 @@ impl<'a> Draft<'a> {
     /// The worker's report, if that says that its present process cannot follow the stored assignment.
     pub(super) fn present_failure(&self, worker: &str) -> Option<&'a Report> {
         let holder = self.facts.entry.holder(worker)?;
-        let (report, assigned) = (holder.reported().filter(|it| it.failed.is_some())?, holder.assigned()?);
+        let report = holder.reported().filter(|it| it.failed.is_some())?;
+        let assigned = holder.assigned()?;
         let is_answer = (report.role, report.epoch) == (assigned.role, assigned.epoch)
             && mod_revision(holder.report.as_ref()) > mod_revision(holder.assignment.as_ref());
         (is_answer && self.is_report_fresh(worker)).then_some(report)
@@ -76,7 +77,8 @@ impl<'a> Draft<'a> {
                 None => continue,
             };
             let attempts = failures.get(worker).map_or(0, |failure| failure.attempts).saturating_add(1);
-            let (unix_milliseconds, revision) = (self.facts.now_milliseconds, self.facts.revision);
+            let unix_milliseconds = self.facts.now_milliseconds;
+            let revision = self.facts.revision;
             let failure = Failure { attempts, role, reason, timed_out, down: true, unix_milliseconds, revision };
             failures.insert(worker.clone(), failure);
         }
@@ -207,7 +209,8 @@ impl<'a> Draft<'a> {
     /// Without a primary it keeps its place and its old ID. The old data may return, and an empty set would let the
     /// shard start empty.
     pub(super) fn follow_data_ids(&mut self) {
-        let (workers, is_stateful) = (self.facts.workers, self.facts.is_stateful);
+        let workers = self.facts.workers;
+        let is_stateful = self.facts.is_stateful;
         let Shard { primary, replicas, in_sync, data_ids, .. } = &mut self.shard;
         data_ids.retain(|worker, _| has(replicas, worker));
         for (worker, id) in replicas.iter().filter(|_| is_stateful).filter_map(|it| Some((it, workers.data_id(it)?))) {

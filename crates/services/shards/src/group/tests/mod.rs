@@ -25,7 +25,8 @@ struct World {
 impl World {
     /// A group whose workers are in the zone of their first letter. Nothing has run yet.
     fn new(spec: &str, workers: &[&str]) -> World {
-        let (store, now) = (Store::default(), 1_800_000_000_000);
+        let store = Store::default();
+        let now = 1_800_000_000_000;
         let leader = Leader::new(&store, Limits::default(), now);
         let mut world = World { store, leader, limits: Limits::default(), now };
         workers.iter().for_each(|worker| world.join(worker));

@@ -199,7 +199,8 @@ fn fewer_replicas_cause_no_endless_hand_overs() {
 #[test]
 fn reports_without_an_assignment_are_deleted() {
     let mut world = World::one_shard(&["a1"]);
-    let (before, keys) = (world.shard(), world.store.rows.len());
+    let before = world.shard();
+    let keys = world.store.rows.len();
     for number in 0..20 {
         world.store.put(Key::Report { worker: &format!("x{number}"), shard: SHARD }, "{}");
         world.store.put(Key::Report { worker: "a1", shard: &format!("stray-{number}") }, "{}");
@@ -303,7 +304,8 @@ fn a_reader_needs_no_assignments_and_reports() {
     world.store.put(Key::Report { worker: "x", shard: "stray-1" }, "{}");
     let is_small = |key: &[u8]| !matches!(Key::parse(key), Some((_, Key::Assignment { .. } | Key::Report { .. })));
     let keys = world.store.keys().filter(|key| is_small(key.key));
-    let (partial, whole) = (Group::load(GROUP, keys, world.store.revision, world.now), world.reader());
+    let partial = Group::load(GROUP, keys, world.store.revision, world.now);
+    let whole = world.reader();
     assert_eq!(partial.shards().collect::<Vec<_>>(), whole.shards().collect::<Vec<_>>());
     assert_eq!((partial.workers(), partial.explain(SHARD, 0)), (whole.workers(), whole.explain(SHARD, 0)));
     let names: Vec<String> = whole.shards().map(|shard| shard.name).collect();

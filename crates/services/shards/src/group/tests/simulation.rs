@@ -98,7 +98,9 @@ impl Simulation {
     }
 
     fn change_spec(&mut self) {
-        let (shards, replicas, delay) = (2 + self.random.index(2), 1 + self.random.index(3), self.random.index(3));
+        let shards = 2 + self.random.index(2);
+        let replicas = 1 + self.random.index(3);
+        let delay = self.random.index(3);
         let spec = serde_json::json!({
             "shards": {"s": shards}, "stateful": self.is_stateful, "replicas": replicas,
             "delay": format!("{delay}s"), "accept_data_loss": ["s-2"], "timeout": "1s", "copy_timeout": "2s",
@@ -163,8 +165,10 @@ impl Simulation {
 
     fn event(&mut self, number: usize) {
         self.world.now += 10;
-        let (worker, shard) = (WORKERS[self.random.index(5)], SHARDS[self.random.index(3)]);
-        let (leader, process) = (self.random.index(2), self.random.index(self.processes.len()));
+        let worker = WORKERS[self.random.index(5)];
+        let shard = SHARDS[self.random.index(3)];
+        let leader = self.random.index(2);
+        let process = self.random.index(self.processes.len());
         let has_key = self.world.store.row(Key::Worker(worker)).is_some();
         match self.random.index(412) {
             0..5 => self.world.leave(worker),
@@ -235,7 +239,8 @@ impl Simulation {
         if self.processes[index + 1..].iter().any(|later| later.worker == worker) {
             return;
         }
-        let (Assignment { role, epoch, .. }, disk) = (&assignment, (worker.to_owned(), shard));
+        let Assignment { role, epoch, .. } = &assignment;
+        let disk = (worker.to_owned(), shard);
         self.processes[index].serving.retain(|&other, served| other != shard || served.0 == *epoch);
         self.disks.entry(disk.clone()).or_default().epoch = *epoch;
         let has_new_rules = self.data_ids.contains_key(worker);
@@ -387,7 +392,9 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         let (first, end) = range.split_once("..").expect("CONCLAVE_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
-    let (mut epochs, mut writes, mut faults) = (0, 0, BTreeSet::new());
+    let mut epochs = 0;
+    let mut writes = 0;
+    let mut faults = BTreeSet::new();
     // With seed 112, a worker turns silent while a plan makes it the primary of a shard that it does not hold yet.
     for seed in seeds.clone().chain((seeds == (0..SEEDS)).then_some(112)) {
         let run = std::panic::catch_unwind(|| {
@@ -405,7 +412,8 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         });
         let replay = format!("CONCLAVE_SEEDS={seed}..{} cargo test -p conclave-shards --lib simulation", seed + 1);
         let (work, seen) = run.unwrap_or_else(|_| panic!("seed {seed} fails; replay it with {replay}"));
-        (epochs, writes) = (epochs + work.0, writes + work.1);
+        epochs += work.0;
+        writes += work.1;
         faults.extend(seen);
     }
     assert!(seeds != (0..SEEDS) || faults.len() == 4, "too few kinds of faults: {faults:?}");

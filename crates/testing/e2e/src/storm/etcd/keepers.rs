@@ -30,7 +30,9 @@ impl Keepers {
         let (ready, mut all_ready) = mpsc::channel(1);
         let mut tasks = Vec::new();
         for number in 0..size.connections {
-            let (link, stop, ready) = (Link::new(members, number), stop.subscribe(), ready.clone());
+            let link = Link::new(members, number);
+            let stop = stop.subscribe();
+            let ready = ready.clone();
             tasks.push(tokio::spawn(async move {
                 let mut keeper = Keeper::new(link, size, number).await?;
                 drop(ready);

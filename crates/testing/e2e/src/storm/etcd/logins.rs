@@ -166,7 +166,8 @@ async fn log_in(crowd: ClientGroup, members: &[String]) -> anyhow::Result<Outcom
     let refused = std::sync::Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();
     for client in 0..crowd.logins {
-        let (member, name) = (members[client % members.len()].clone(), name(client % crowd.users));
+        let member = members[client % members.len()].clone();
+        let name = name(client % crowd.users);
         let refused = refused.clone();
         clients.spawn(async move {
             let begin = Instant::now();

@@ -223,7 +223,8 @@ fn below(prefix: &str) -> (Vec<u8>, Vec<u8>) {
 async fn all_below(members: &Members, prefix: &str, revision: i64) -> anyhow::Result<(Vec<KeyValue>, i64)> {
     let mut client = KvClient::new(Link::new(members, 0).connected().await?).max_decoding_message_size(usize::MAX);
     let (mut key, end) = below(prefix);
-    let (mut found, mut revision) = (Vec::new(), revision);
+    let mut found = Vec::new();
+    let mut revision = revision;
     loop {
         let range_end = end.clone();
         let request = pb::RangeRequest { key, range_end, revision, limit: PAGE, keys_only: true, ..Default::default() };

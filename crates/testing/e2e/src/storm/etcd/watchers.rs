@@ -75,7 +75,9 @@ struct Watcher {
 impl Watcher {
     fn take(&mut self, event: &Event) -> anyhow::Result<()> {
         let kv = event.kv.as_ref().context("an event without a key")?;
-        let (prefix, revision, next) = (&self.prefix, kv.mod_revision, self.next);
+        let prefix = &self.prefix;
+        let revision = kv.mod_revision;
+        let next = self.next;
         ensure!(revision >= next, "a watcher of {prefix} was told revision {revision} after {}", next - 1);
         ensure!(kv.key.starts_with(prefix.as_bytes()), "a watcher of {prefix} was told of {:?}", kv.key);
         ensure!(kv.value.starts_with(&kv.key), "{:?} arrived with another value", kv.key);

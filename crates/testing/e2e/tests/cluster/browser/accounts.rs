@@ -61,7 +61,8 @@ fn publish(jobs: &Jobs, user: &str, password: &str) -> u16 {
 }
 
 fn manage_nacos(jobs: &Jobs) {
-    let (user, role) = (format!("item?{NACOS_USERS}&name=orders"), format!("item?{NACOS_ROLES}&name=writers"));
+    let user = format!("item?{NACOS_USERS}&name=orders");
+    let role = format!("item?{NACOS_ROLES}&name=writers");
     jobs.nacos("POST", &format!("/v1/console/namespaces?customNamespaceId={PRODUCTION}&namespaceName=production"));
     jobs.log_in("nacos", "nacos");
     create_user(jobs, NACOS_USERS, "orders");
@@ -124,7 +125,8 @@ fn nacos_without_the_right(jobs: &Jobs) {
 }
 
 fn manage_etcd(jobs: &Jobs) {
-    let (user, role) = (format!("item?{ETCD_USERS}&name=app"), format!("item?{ETCD_ROLES}&name=apps"));
+    let user = format!("item?{ETCD_USERS}&name=app");
+    let role = format!("item?{ETCD_ROLES}&name=apps");
     let may_put = |password: &str, key| {
         etcdctl(&jobs.member().etcd, &["--user", &format!("app:{password}"), "put", key, "x"], "").is_ok()
     };

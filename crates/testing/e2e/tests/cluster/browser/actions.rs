@@ -115,9 +115,10 @@ fn find(jobs: &Jobs, socket: &TcpStream) -> String {
 
 /// Returns another connection, and its query.
 fn end_a_connection(jobs: &Jobs) -> (TcpStream, String) {
-    let (mut ended, mut other) = (connect(jobs), connect(jobs));
-    let (address, queries) =
-        (ended.local_addr().unwrap().to_string(), [&ended, &other].map(|socket| find(jobs, socket)));
+    let mut ended = connect(jobs);
+    let mut other = connect(jobs);
+    let address = ended.local_addr().unwrap().to_string();
+    let queries = [&ended, &other].map(|socket| find(jobs, socket));
     jobs.open(&format!("connection{}", queries[0]));
     let preview = jobs.text("main");
     assert!([&address, "Session", "Ephemeral nodes"].iter().all(|part| preview.contains(part)), "{preview}");

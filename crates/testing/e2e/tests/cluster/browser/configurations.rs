@@ -207,7 +207,8 @@ fn refuse_a_viewer(jobs: &Jobs, prod: &str) {
     assert!(jobs.text("#rows").contains("prod") && !jobs.text("#rows").contains(TEST));
     jobs.open(&list(prod));
     assert!(jobs.has("[data-task=export]") && !jobs.has("#create"));
-    let (folder, pick) = (format!("{LIST}&folder={prod}/"), format!("{prod}/{ORDERS}"));
+    let folder = format!("{LIST}&folder={prod}/");
+    let pick = format!("{prod}/{ORDERS}");
     for task in ["create", "import", "clone", "delete_selection"] {
         jobs.assert_refused(&folder, task, &[("pick", &pick), ("namespace", prod), ("policy", "overwrite")]);
     }

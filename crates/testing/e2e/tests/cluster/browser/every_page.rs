@@ -71,7 +71,8 @@ fn findings(browser: &Browser, page: &Page) -> Vec<String> {
 #[test]
 fn every_page_is_small_readable_and_usable_by_keyboard_and_logs_nothing() {
     let visit = Visit::start(&sample::SETTINGS);
-    let (browser, ensemble) = (&visit.browser, &visit.ensemble);
+    let browser = &visit.browser;
+    let ensemble = &visit.ensemble;
     ensemble.make_leader("m2").unwrap();
     let _sample = Sample::write(ensemble, ensemble.member("m2")).unwrap();
     sample::catch_up(ensemble.member("m1"), ensemble.member("m2")).unwrap();

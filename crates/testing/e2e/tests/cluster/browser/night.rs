@@ -13,7 +13,8 @@ const CONFIGURATIONS: &str = "protocol=nacos&collection=configurations";
 
 /// The status line of a request to the admin address, without credentials.
 fn admin_status(jobs: &Jobs, path: &str) -> String {
-    let (mut stream, mut answer) = (TcpStream::connect(&jobs.member().admin).unwrap(), Vec::new());
+    let mut stream = TcpStream::connect(&jobs.member().admin).unwrap();
+    let mut answer = Vec::new();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     stream.read_to_end(&mut answer).unwrap();
     String::from_utf8_lossy(&answer).lines().next().unwrap_or_default().to_owned()

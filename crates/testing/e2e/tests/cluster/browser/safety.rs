@@ -28,9 +28,12 @@ fn assert_text(visit: &Visit, text: &str) {
 
 #[test]
 fn markup_quotes_and_broken_utf8_in_keys_and_values_stay_text() {
-    let (visit, runtime) = (Visit::start(&["limits.slow_request=0ms"]), tokio::runtime::Runtime::new().unwrap());
-    let (browser, member) = (&visit.browser, visit.ensemble.member("m1"));
-    let (key, shown) = ([MARKUP.as_bytes(), BYTES.0].concat(), format!("{MARKUP}{}", BYTES.1));
+    let visit = Visit::start(&["limits.slow_request=0ms"]);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let browser = &visit.browser;
+    let member = visit.ensemble.member("m1");
+    let key = [MARKUP.as_bytes(), BYTES.0].concat();
+    let shown = format!("{MARKUP}{}", BYTES.1);
     let value = [b"</textarea></pre>\r\n".as_slice(), &key].concat();
     let mut etcd = runtime.block_on(etcd_client::Client::connect([&member.etcd], None)).unwrap();
     runtime.block_on(etcd.put(key.clone(), value.clone(), None)).unwrap();

@@ -28,7 +28,8 @@ async fn a_publication_shows_which_clients_of_all_members_have_it() {
         client.call("ConfigBatchListenRequest", &request).await.unwrap();
         clients.push(client);
     }
-    let (operator, item) = (operator(&ensemble, "m2"), format!("item?{ITEM}"));
+    let operator = operator(&ensemble, "m2");
+    let item = format!("item?{ITEM}");
     let token = between(&operator.wait_for(&item, "Clients: 2. Outdated: 0."), "\"token\" value=\"", "\"");
     let change =
         |page: &str| operator.post(&format!("{page}?{ITEM}&expected={MD5}"), &format!("token={token}&value=b"));

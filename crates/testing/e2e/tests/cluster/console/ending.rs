@@ -20,7 +20,9 @@ fn a_connection_ends_on_the_member_that_holds_it_and_its_id_names_no_other() {
             answers(&mut socket).then_some(socket)
         })
     };
-    let (mut ended, mut other, visitor) = (connect("m2"), connect("m3"), operator(&ensemble, "m1"));
+    let mut ended = connect("m2");
+    let mut other = connect("m3");
+    let visitor = operator(&ensemble, "m1");
     let address = ended.local_addr().unwrap().to_string();
     let list = visitor.wait_for("clients?protocol=sentinel", &address);
     let query = between(list.split_once(&address).unwrap().1, "href=\"connection?", "\"");

@@ -39,8 +39,8 @@ impl Visitor {
     }
 
     fn confirm(&self, preview: &str, name: &str) -> (u16, String) {
-        let (query, token) =
-            (between(preview, "member-confirmed?", "\""), between(preview, "\"token\" value=\"", "\""));
+        let query = between(preview, "member-confirmed?", "\"");
+        let token = between(preview, "\"token\" value=\"", "\"");
         self.post(&format!("member-confirmed?{query}"), &format!("token={token}&confirmation={name}"))
     }
 
@@ -60,7 +60,8 @@ impl Visitor {
 #[test]
 fn a_member_is_added_starts_with_the_file_of_the_page_and_is_removed() {
     let ensemble = Ensemble::start(1).unwrap();
-    let (operator, [peer, admin]) = (operator(&ensemble, "m1"), free_addresses());
+    let operator = operator(&ensemble, "m1");
+    let [peer, admin] = free_addresses();
     let add = format!("order=add&member=m2&port-peer={peer}&port-admin={admin}");
     assert_eq!(Visitor::of(&ensemble, "m1").get(&format!("member-preview?{add}")).0, 403);
     operator.wait_for("member-preview?order=remove&member=m1", "m1 is the only voter");
@@ -119,7 +120,8 @@ fn the_command_and_the_download_of_the_page_backups_hold_the_last_write() {
     etcd(&ensemble, "put key value");
     let revision = 2;
 
-    let (visitor, folder) = (Visitor::of(&ensemble, "m1"), tempfile::tempdir().unwrap());
+    let visitor = Visitor::of(&ensemble, "m1");
+    let folder = tempfile::tempdir().unwrap();
     let page = visitor.wait_for("backups?member=m1&at=", &format!("--at {revision} "));
     let line = between(&page, "conclave restore ", " --config MEMBER.toml");
     let data = folder.path().join("data");
@@ -129,7 +131,8 @@ fn the_command_and_the_download_of_the_page_backups_hold_the_last_write() {
     assert!(visitor.sees("backups?member=m1&at=1000000", "does not hold this moment"));
     assert_eq!(visitor.post("backup-download", "").0, 403);
 
-    let (operator, file) = (operator(&ensemble, "m1"), folder.path().join("download"));
+    let operator = operator(&ensemble, "m1");
+    let file = folder.path().join("download");
     let form = format!("token={}", between(&operator.get("backups").1, "\"token\" value=\"", "\""));
     assert_eq!(
         operator.curl(&format!("{}backup-download", operator.base), &["-d", &form, "-o", text(&file)], "").0,

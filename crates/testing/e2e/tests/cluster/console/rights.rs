@@ -109,7 +109,8 @@ fn each_login_opens_its_own_protocol_and_an_operator_needs_it_too() {
         ("redis", "app"),
     ];
     for (protocol, name) in users {
-        let (user, password) = (visitor(), format!("{protocol}-password"));
+        let user = visitor();
+        let password = format!("{protocol}-password");
         assert!(user.sees("login", &format!("<option value=\"{protocol}\"")), "{protocol}");
         assert_eq!([user.log_in(protocol, name, "wrong"), user.log_in(protocol, "other", &password)], [403; 2]);
         assert!(user.opened_protocols().is_empty(), "{protocol}");
@@ -139,7 +140,8 @@ fn ports_that_require_client_certificates_show_nothing_to_a_reader() {
     }
     settings.extend(["zookeeper", "rocketmq", "nacos", "eureka"].map(|name| format!("{name}.tls_mode=required")));
     let ensemble = Ensemble::start_with(1, &settings.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
-    let (operator, reader) = (Visitor::of(&ensemble, "m1"), Visitor::of(&ensemble, "m1"));
+    let operator = Visitor::of(&ensemble, "m1");
+    let reader = Visitor::of(&ensemble, "m1");
     assert_eq!(operator.open(ensemble.fact("console").unwrap()), 303);
     assert_eq!(operator.opened_protocols(), PROTOCOLS);
     assert_eq!(reader.log_in("zookeeper", "any", "body"), 303, "an invented password only adds an identity");

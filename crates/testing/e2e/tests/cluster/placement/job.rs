@@ -24,7 +24,8 @@ pub(super) async fn share_a_job(program: impl Fn() -> Command) {
     let log = ensemble.data().join("work");
     OpenOptions::new().create_new(true).append(true).open(&log).unwrap();
     let worker = |name: &str| {
-        let (program, mut sh) = (program(), Command::new("sh"));
+        let program = program();
+        let mut sh = Command::new("sh");
         sh.args(["-c", "exec \"$@\" >> \"$0\""]).arg(&log).arg(program.get_program()).args(program.get_args());
         sh.args([&endpoints.join(","), Group::NAME, name, "zone"]);
         sh
@@ -74,7 +75,9 @@ fn check_one_primary_at_a_time(log: &str) {
     let mut last = BTreeMap::new();
     for line in log.lines() {
         let words: Vec<&str> = line.split(' ').collect();
-        let (worker, shard, epoch) = (words[0], words[3], words[6].parse::<u64>().unwrap());
+        let worker = words[0];
+        let shard = words[3];
+        let epoch = words[6].parse::<u64>().unwrap();
         if let Some(before) = last.insert(shard, (epoch, worker)) {
             assert!(before.0 < epoch || before == (epoch, worker), "{line:?} follows {before:?}:\n{log}");
         }

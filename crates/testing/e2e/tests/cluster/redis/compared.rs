@@ -134,7 +134,8 @@ fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
 #[test]
 fn random_scripts_get_the_replies_of_a_real_redis() {
     const SCRIPTS: usize = 3000;
-    let (mut pair, mut with_values) = (Pair::start(), 0);
+    let mut pair = Pair::start();
+    let mut with_values = 0;
     for _ in 0..SCRIPTS {
         let body = pair.draw("script", 0);
         let reply = pair.ask(&body, &["EVAL", &FRAME.replace("BODY", &body), "0"]);

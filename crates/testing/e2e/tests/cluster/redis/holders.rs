@@ -55,9 +55,11 @@ impl Competition {
     }
 
     fn take_turns(&self, index: usize, address: &str, grants: &mut Vec<Grant>) -> anyhow::Result<()> {
-        let (mut client, ttl) = (Client::connect(address)?, TTL.as_millis().to_string());
+        let mut client = Client::connect(address)?;
+        let ttl = TTL.as_millis().to_string();
         while !self.is_over.load(Ordering::Relaxed) {
-            let (owner, until) = (format!("{index}-{}", grants.len()), Instant::now() + TTL);
+            let owner = format!("{index}-{}", grants.len());
+            let until = Instant::now() + TTL;
             if let Reply::Integer(token) = client.ok(&["EVAL", ACQUIRE, "0", &owner, &ttl])? {
                 let from = Instant::now();
                 std::thread::sleep(TURN);

@@ -82,7 +82,8 @@ fn a_certificate_needs_a_known_authority_and_by_default_the_name() {
     let authorities = other.path().join("trusted.crt");
     certificates(trusted.path(), &[]).unwrap();
     certificates(other.path(), &[]).unwrap();
-    let (files, addresses) = (trusted.path().display(), Addresses::different());
+    let files = trusted.path().display();
+    let addresses = Addresses::different();
     let lines = [
         format!("tls-port {}\ntls-auth-clients no", addresses.announced_port()),
         format!("tls-cert-file {files}/server.crt\ntls-key-file {files}/server.key"),

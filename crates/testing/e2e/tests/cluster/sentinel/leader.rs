@@ -28,7 +28,8 @@ struct Trial {
 impl Trial {
     fn start() -> Trial {
         let (ensemble, sentinel) = start_members(3, &[]);
-        let (addresses, trap) = ([(); 3].map(|()| Addresses::different()), Trap::default());
+        let addresses = [(); 3].map(|()| Addresses::different());
+        let trap = Trap::default();
         let gates = addresses.each_ref().map(|addresses| Some(Gate::open(addresses, &trap).unwrap()));
         let set = ReplicaSet::start_at(&debian_server(), NAME, &addresses, |_| Vec::new()).unwrap();
         set.monitor(&sentinel).unwrap();
@@ -107,7 +108,8 @@ fn planned(hold: Hold) {
 
 fn unplanned(hold: Hold) {
     let commands = at_every_step(hold, |trial| {
-        let (old, key) = (trial.master, format!("before-{}", trial.failovers));
+        let old = trial.master;
+        let key = format!("before-{}", trial.failovers);
         write_everywhere(&trial.set, old, &key);
         trial.gates[old] = None;
         trial.set.servers[old].kill();

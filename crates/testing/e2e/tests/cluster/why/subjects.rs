@@ -38,7 +38,8 @@ pub(crate) fn last_decision(ensemble: &Ensemble, subject: &str, action: &str) ->
         let has_action = |record: &&Value| format!(" {} ", record["action"].as_str().unwrap()).contains(&words);
         last.filter(has_action).cloned().ok_or_else(|| format!("{printed:?}"))
     });
-    let (cause, evidence) = (record["cause"].as_str().unwrap(), record["evidence"].as_str().unwrap());
+    let cause = record["cause"].as_str().unwrap();
+    let evidence = record["evidence"].as_str().unwrap();
     assert!(!cause.is_empty() && !evidence.is_empty(), "{record}");
     wait_for_words(subject, || why(ensemble, &[subject]).output, &[cause, evidence]);
     record
@@ -88,7 +89,8 @@ fn lose_rocketmq_master(controller: &str) -> TcpStream {
     const REGISTER: u32 = 1003;
     const HEARTBEAT: u32 = 904;
     const ELECT_MASTER: u32 = 1002;
-    let ([address], mut stream) = (free_addresses(), TcpStream::connect(controller).unwrap());
+    let [address] = free_addresses();
+    let mut stream = TcpStream::connect(controller).unwrap();
     let mut fields = json!({
         "clusterName": "C1", "brokerName": SET, "brokerId": "1", "appliedBrokerId": "1", "brokerAddr": address,
         "brokerAddress": address, "registerCheckCode": format!("{address};1"), "epoch": "0", "maxOffset": "0",

@@ -51,8 +51,8 @@ pub(super) fn write(address: &str, count: u64) -> anyhow::Result<()> {
         }
         for group in 1..groups {
             let selection: Value = ids.iter().map(|id| json!({"cfgId": id, "group": format!("G{group}")})).collect();
-            let (path, json) =
-                (format!("/v1/cs/configs?clone=true&tenant={namespace}"), ("Content-Type", "application/json"));
+            let path = format!("/v1/cs/configs?clone=true&tenant={namespace}");
+            let json = ("Content-Type", "application/json");
             let body = client.send("POST", &path, &[json], &selection.to_string())?.body;
             ensure!(body.contains(&format!("\"succCount\":{GROUP_SIZE}")), "the clone has failed: {body}");
         }
@@ -64,7 +64,8 @@ pub(super) fn write(address: &str, count: u64) -> anyhow::Result<()> {
 pub(super) fn pages(address: &str) -> anyhow::Result<Vec<Page>> {
     let export = format!("http://{address}/nacos/v1/cs/configs?exportV2=true&tenant={TEST}&group=G0");
     let zip = URL_SAFE_NO_PAD.encode(super::agent().get(export).call()?.body_mut().read_to_vec()?);
-    let (large, small) = (format!("{LIST}&folder={PRODUCTION}/"), format!("{LIST}&folder={TEST}/"));
+    let large = format!("{LIST}&folder={PRODUCTION}/");
+    let small = format!("{LIST}&folder={TEST}/");
     let [gray, plain] = [0, 1].map(|number| format!("{LIST}&name={PRODUCTION}/G0/service-{number}.yaml"));
     let picks: String = (0..200).map(|number| format!("&pick={PRODUCTION}/G0/service-{number}.yaml")).collect();
     let namespaces = "protocol=nacos&collection=namespaces";

@@ -53,7 +53,8 @@ fn key(number: usize) -> String {
 }
 
 fn pages() -> Vec<Page> {
-    let (item, kafka) = (format!("{KEYS}&name={}", key(0)), "protocol=kafka&collection");
+    let item = format!("{KEYS}&name={}", key(0));
+    let kafka = "protocol=kafka&collection";
     let plain =
         ["overview", "why", "data", "clients", "slow", "members", "backups"].map(|page| (page, page.to_owned()));
     let data = [
@@ -98,7 +99,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
 
 /// Returns the slow pages.
 fn with_configurations(count: u64) -> anyhow::Result<Vec<&'static str>> {
-    let (ensemble, begin) = (Ensemble::start_as_shipped(3, &[])?, Instant::now());
+    let ensemble = Ensemble::start_as_shipped(3, &[])?;
+    let begin = Instant::now();
     let viewed = ensemble.member("m1");
     configurations::write(&viewed.nacos, count)?;
     say(&format!("{count} configurations in one namespace on three members, loaded in {:.0?}\n", begin.elapsed()))?;
@@ -109,8 +111,10 @@ fn with_configurations(count: u64) -> anyhow::Result<Vec<&'static str>> {
 
 /// Returns the slow pages, and the longest time until a new leader shows.
 fn with_keys(keys: u64, partitions: u64, kills: u64) -> anyhow::Result<(Vec<&'static str>, Duration)> {
-    let (mut ensemble, runtime) = (Ensemble::start_as_shipped(3, &sample::SETTINGS)?, Runtime::new()?);
-    let (viewed, begin) = (ensemble.member("m1").clone(), Instant::now());
+    let mut ensemble = Ensemble::start_as_shipped(3, &sample::SETTINGS)?;
+    let runtime = Runtime::new()?;
+    let viewed = ensemble.member("m1").clone();
+    let begin = Instant::now();
     runtime.block_on(fill_named(&viewed.etcd, Fill { keys: usize::try_from(keys)?, value: 64 }, PUTS, key))?;
     ensemble.make_leader("m2")?;
     let sizes = (0..partitions.div_ceil(PARTITIONS)).map(|topic| PARTITIONS.min(partitions - topic * PARTITIONS));
@@ -163,9 +167,11 @@ fn measure_pages(
     let mut slow = Vec::new();
     for Page { title, path, form } in pages {
         let form = form.map(|fields| format!("token={token}&{fields}"));
-        let (url, mut bytes) = (format!("{}{path}", browser.base()), 0);
+        let url = format!("{}{path}", browser.base());
+        let mut bytes = 0;
         let (times, [put, get]) = beside_a_client(runtime, etcd, || {
-            let (mut times, end) = (Vec::new(), Instant::now() + ROUND);
+            let mut times = Vec::new();
+            let end = Instant::now() + ROUND;
             while times.len() < 3 || Instant::now() < end {
                 let begin = Instant::now();
                 let response = match &form {
@@ -182,7 +188,9 @@ fn measure_pages(
             }
             Ok(times)
         })?;
-        let (slowest, middle, size) = (times.iter().copied().fold(0.0, f64::max), median(times), bytes.div_ceil(1000));
+        let slowest = times.iter().copied().fold(0.0, f64::max);
+        let middle = median(times);
+        let size = bytes.div_ceil(1000);
         say(&format!("| {title} | {size} KB | {middle:.1} ms | {slowest:.1} ms | {put:.1} ms | {get:.1} ms |"))?;
         slow.extend((slowest >= milliseconds(PAGE_TIME_MAX)).then_some(title));
     }
@@ -196,16 +204,18 @@ fn beside_a_client<T>(
     address: &str,
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<(T, [f64; 2])> {
-    let (mut client, is_done) =
-        (runtime.block_on(etcd_client::Client::connect([address], None))?, AtomicBool::new(false));
+    let mut client = runtime.block_on(etcd_client::Client::connect([address], None))?;
+    let is_done = AtomicBool::new(false);
     let requests = async {
-        let (mut put, mut get) = (Duration::ZERO, Duration::ZERO);
+        let mut put = Duration::ZERO;
+        let mut get = Duration::ZERO;
         while !is_done.load(Ordering::Relaxed) {
             let begin = Instant::now();
             client.put("steady", "value", None).await?;
             let between = Instant::now();
             client.get("steady", None).await?;
-            (put, get) = (put.max(between - begin), get.max(between.elapsed()));
+            put = put.max(between - begin);
+            get = get.max(between.elapsed());
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
         anyhow::Ok([put, get].map(milliseconds))

@@ -94,11 +94,14 @@ pub(crate) fn measure(side: &Side, load: Load, lasts: Duration) -> anyhow::Resul
     // Real clients keep their connections, so the time to open them does not count.
     let mut clients = side.clients();
     side::on_each(&mut clients, |number, client| side::renew(client, number % side.instances))?;
-    let (clock, begin) = (CpuClock::start(&side.processes)?, Instant::now());
+    let clock = CpuClock::start(&side.processes)?;
+    let begin = Instant::now();
     let is_lone = matches!(load, Load::LoneRenewals | Load::LoneLists);
     let mut senders: Vec<_> = clients.chunks_mut(if is_lone { CLIENTS } else { 1 }).collect();
     let totals = side::on_each(&mut senders, |number, own| {
-        let (mut requests, mut bytes, mut changes) = (0, 0, 0);
+        let mut requests = 0;
+        let mut bytes = 0;
+        let mut changes = 0;
         while requests == 0 || begin.elapsed() < lasts {
             let client = &mut own[requests % own.len()];
             if load == Load::ChangingLists && number == 0 && begin.elapsed() >= CHANGE_INTERVAL * changes {

@@ -39,7 +39,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
         ("--settle-seconds", 0),
         ("--heap-megabytes", 0),
     ])?;
-    let (sizes, round) = ([usize::try_from(small)?, usize::try_from(large)?], Duration::from_millis(round));
+    let sizes = [usize::try_from(small)?, usize::try_from(large)?];
+    let round = Duration::from_millis(round);
     ensure!(FEW < sizes[0] && small < large, "--small must be above {FEW} and below --large, but is {small}");
 
     let server = RealServer::start_with(Purpose::Benchmark, (heap > 0).then(|| format!("-Xmx{heap}m")).as_slice())?;

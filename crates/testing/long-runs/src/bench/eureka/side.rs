@@ -70,7 +70,8 @@ impl Side {
 
     /// Whether the hashes of the lists and of the delta count all instances, and the list in XML has them.
     pub(crate) fn lists_all(&self) -> anyhow::Result<bool> {
-        let (mut client, hash) = (Client::new(self.address(0)), format!("UP_{}_", self.instances));
+        let mut client = Client::new(self.address(0));
+        let hash = format!("UP_{}_", self.instances);
         let mut text = |path, headers| client.send("GET", path, headers, "")?.text();
         Ok(text("/apps/delta", &SPRING_HEADERS)?.contains(&hash)
             && text("/apps/", &SPRING_HEADERS)?.matches("\"instanceId\"").count() == self.instances
@@ -116,7 +117,8 @@ fn dirty_timestamp(number: usize) -> u64 {
 fn body(number: usize) -> Value {
     let (application, id) = names(number);
     let mut body = registration(&application, &id, 8080);
-    let (instance, host) = (&mut body["instance"], format!("host-{number}"));
+    let instance = &mut body["instance"];
+    let host = format!("host-{number}");
     instance["ipAddr"] = json!(format!("127.{}.{}.{}", 1 + number / 65_536, number / 256 % 256, number % 256));
     instance["lastDirtyTimestamp"] = json!(dirty_timestamp(number).to_string());
     for (field, page) in

@@ -66,7 +66,8 @@ struct Measured {
 
 /// Prints a line for each side. Fails if Conclave's ZooKeeper port misses its target, or is not smaller than both originals.
 pub(super) fn run(row: &Row, arguments: &Arguments) -> anyhow::Result<()> {
-    let (mut own, mut failures) = (None, Vec::new());
+    let mut own = None;
+    let mut failures = Vec::new();
     for side in chosen(&arguments.side) {
         let name = name_of(&side);
         match measure(row, side, arguments) {
@@ -97,7 +98,8 @@ fn measure(row: &Row, side: Side, arguments: &Arguments) -> anyhow::Result<Measu
     let item = |version| Item { number: 0, version, bytes: row.value_bytes };
     session.must_write(&[item(0)])?;
 
-    let (mut target, mut remark) = (TARGET, String::new());
+    let mut target = TARGET;
+    let mut remark = String::new();
     if row.scenario == Scenario::Down {
         members.kill((leader + 1) % count)?;
         target = TARGET_WHILE_DOWN;
@@ -122,7 +124,8 @@ fn measure(row: &Row, side: Side, arguments: &Arguments) -> anyhow::Result<Measu
         members.kill(0)?;
         let before = std::mem::take(&mut members.peak);
         ensure!(side != Side::Conclave || before <= TARGET, "it ran in {before} MiB, above the target of {TARGET}");
-        (target, remark) = (before + TARGET_OF_RESTART, format!("It ran in {before}"));
+        target = before + TARGET_OF_RESTART;
+        remark = format!("It ran in {before}");
     }
     members.restart()?;
     for address in &members.addresses {

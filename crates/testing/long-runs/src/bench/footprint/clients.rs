@@ -256,7 +256,8 @@ async fn get(client: &mut KvClient, batch: &[Item]) -> anyhow::Result<Vec<String
 }
 
 pub(super) fn set_node(item: Item) -> Request {
-    let (place, data) = (item.path(), Some(item.value().into_bytes()));
+    let place = item.path();
+    let data = Some(item.value().into_bytes());
     if item.version == 0 {
         Request::Create { opcode: 1, place, data, access: vec![(31, "world", "anyone")], flags: 0, ttl: 0 }
     } else {
@@ -310,7 +311,8 @@ fn alter(client: &mut ControllerClient, item: Item) -> anyhow::Result<bool> {
     let resource = resource.with_resource_name(item.key().into()).with_configs(vec![setting]);
     let answer = client.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1)?;
     let answer = answer.responses.first().context("the answer is empty")?;
-    let (code, message) = (answer.error_code, answer.error_message.as_deref().unwrap_or_default());
+    let code = answer.error_code;
+    let message = answer.error_message.as_deref().unwrap_or_default();
     ensure!(code == 0 || (code == -1 && message.contains(QUOTA_EXCEEDED)), "error {code}: {message}");
     Ok(code == 0)
 }
@@ -346,7 +348,8 @@ fn monitor(client: &mut redis::Client, item: Item) -> anyhow::Result<bool> {
         Entry::Occupied(known) => known.get().local_addr()?,
         Entry::Vacant(new) => new.insert(TcpListener::bind("127.0.0.1:0")?).local_addr()?,
     };
-    let (name, value) = (item.key(), item.value());
+    let name = item.key();
+    let value = item.value();
     let mut options = format!("SENTINEL SET {name} down-after-milliseconds {DOWN_AFTER}");
     for (number, part) in value.as_bytes().chunks(250).enumerate() {
         options += &format!(" rename-command {number:0250} {}", str::from_utf8(part)?);

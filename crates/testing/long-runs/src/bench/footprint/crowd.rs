@@ -43,7 +43,8 @@ impl Crowd {
     pub(super) fn gather(member: &Member, known: &[(Protocol, Item)]) -> anyhow::Result<Crowd> {
         let mut crowd = Crowd { held: Vec::new(), sessions: keep_alive(), summary: "Watches:".to_owned() };
         for protocol in [Protocol::Etcd, Protocol::ZooKeeper, Protocol::Nacos, Protocol::Redis, Protocol::Sentinel] {
-            let (address, mut count) = (protocol.address(member), 0);
+            let address = protocol.address(member);
+            let mut count = 0;
             loop {
                 let items: Vec<_> =
                     (count..count + WATCHES).map(|number| Item { number, version: 0, bytes: 0 }).collect();
@@ -126,7 +127,8 @@ impl Crowd {
     }
 
     fn watch_nodes(&mut self, address: &str, items: &[Item]) -> anyhow::Result<usize> {
-        let (mut connection, mut taken) = (self.session(address)?, 0);
+        let mut connection = self.session(address)?;
+        let mut taken = 0;
         for batch in items.chunks(BATCH) {
             let watches = batch.iter().map(|item| Request::Read { opcode: EXISTS, place: item.path(), watch: true });
             for reply in ask_all(&mut connection, watches)? {
@@ -140,7 +142,8 @@ impl Crowd {
     }
 
     async fn listen(&mut self, address: &str, items: &[Item]) -> anyhow::Result<usize> {
-        let (mut connection, mut taken) = (nacos::grpc::Connection::ready(address, "config").await?, 0);
+        let mut connection = nacos::grpc::Connection::ready(address, "config").await?;
+        let mut taken = 0;
         for batch in items.chunks(BATCH) {
             let context = |item: &Item| json!({"dataId": item.key(), "group": "watched", "tenant": "", "md5": ""});
             let request =
@@ -157,7 +160,8 @@ impl Crowd {
     }
 
     fn subscribe(&mut self, address: &str, items: &[Item]) -> anyhow::Result<usize> {
-        let (mut client, mut taken) = (redis::Client::connect(address)?, 0);
+        let mut client = redis::Client::connect(address)?;
+        let mut taken = 0;
         for batch in items.chunks(BATCH) {
             batch.iter().try_for_each(|item| client.send(&["SUBSCRIBE", &item.key()]))?;
             for _ in batch {
@@ -173,7 +177,8 @@ impl Crowd {
 fn keep_alive() -> Sender<TcpStream> {
     let (sender, new) = channel::<TcpStream>();
     std::thread::spawn(move || {
-        let (ping, mut sockets) = (zookeeper::frame(&Request::Broken { opcode: PING, body: Vec::new() }), Vec::new());
+        let ping = zookeeper::frame(&Request::Broken { opcode: PING, body: Vec::new() });
+        let mut sockets = Vec::new();
         loop {
             match new.try_recv() {
                 Ok(socket) => sockets.push(socket),

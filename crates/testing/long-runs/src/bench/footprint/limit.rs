@@ -130,8 +130,9 @@ impl Cluster {
     fn fill(&mut self, filler: Protocol, value_bytes: usize, leader: &Member) -> anyhow::Result<String> {
         self.session(Protocol::ZooKeeper).must_write(&[Item { version: 0, ..BALLAST }])?;
         for protocol in [filler].into_iter().chain(Protocol::ALL.into_iter().filter(|other| *other != filler)) {
-            let (mut session, mut items, bytes) =
-                (self.session(protocol), Vec::new(), protocol.value_bytes(value_bytes));
+            let mut session = self.session(protocol);
+            let mut items = Vec::new();
+            let bytes = protocol.value_bytes(value_bytes);
             for batch in batches((0..).map(|number| Item { number, version: 0, bytes })) {
                 let taken = session.write(&batch)?;
                 items.extend(&taken);
@@ -155,7 +156,8 @@ impl Cluster {
     /// Returns a remark.
     fn step(&mut self, step: Step, leader: &Member) -> anyhow::Result<String> {
         let follower = if leader.name == "m1" { "m2" } else { "m1" };
-        let (mut checked, mut remark) = (follower, String::new());
+        let mut checked = follower;
+        let mut remark = String::new();
         match step {
             Step::Rewrite => (0..2).try_for_each(|_| rewrite(&mut self.datasets))?,
             Step::Flood => {
@@ -169,7 +171,8 @@ impl Cluster {
                 let known: Vec<_> = self.datasets.iter().map(|dataset| (dataset.protocol, dataset.items[0])).collect();
                 let crowd = Crowd::gather(leader, &known)?;
                 rewrite(&mut self.datasets)?;
-                (checked, remark) = (leader.name.as_str(), crowd.summary);
+                checked = leader.name.as_str();
+                remark = crowd.summary;
             }
             Step::Backup => self.backup(leader, follower)?,
             Step::Restart => {
@@ -203,7 +206,8 @@ impl Cluster {
         writeln!(config, "\n[backup]\nfolder = \"{}\"", self.ensemble.data().join("backup").display())?;
         self.ensemble.restart(&follower.name)?;
         // A download that stalls needs the old values, while the member gets new ones for all keys.
-        let (mut download, mut head) = (connect(&leader.admin)?, [0; 12]);
+        let mut download = connect(&leader.admin)?;
+        let mut head = [0; 12];
         download.write_all(format!("GET /snapshot HTTP/1.1\r\nHost: {}\r\n\r\n", leader.admin).as_bytes())?;
         download.read_exact(&mut head)?;
         ensure!(head.ends_with(b"200"), "/snapshot: {}", head.escape_ascii());

@@ -41,7 +41,9 @@ pub(crate) fn compare_fencing(sizes: &[u32]) -> anyhow::Result<()> {
         rows.push((partitions, ours, theirs));
     }
     let (Some(&(few, least, _)), Some(&(many, ours, theirs))) = (rows.first(), rows.last()) else { return Ok(()) };
-    let (size, growth, share) = (many / few, ours / least, ours / theirs);
+    let size = many / few;
+    let growth = ours / least;
+    let share = ours / theirs;
     say(&format!("\n{size:.1} times the partitions cost {growth:.1} times as much, and {share:.2} of Kafka's time"))?;
     ensure!(ours < theirs, "Conclave needs more processor time than Kafka");
     ensure!(growth <= 1.2 * size, "the processor time grows faster than the partitions");
@@ -62,14 +64,16 @@ fn measure_both(partitions: u32) -> anyhow::Result<[Duration; 2]> {
 fn measure(controllers: &Controllers, process: u32, partitions: u32) -> anyhow::Result<Duration> {
     let Controllers { addresses: address, cluster_id } = controllers;
     let start = |broker| StandInBroker::start(address, cluster_id, broker);
-    let (dying, living) = (start(1)?, [start(2)?, start(3)?]);
+    let dying = start(1)?;
+    let living = [start(2)?, start(3)?];
     let mut client = ControllerClient::connect(address)?;
     for first in (0..partitions).step_by(PARTITIONS as usize) {
         client.create_topic(&format!("topic{first}"), PARTITIONS.min(partitions - first).cast_signed(), 3)?;
     }
     wait_until_idle(process)?;
     // One record for each partition, and one for the broker.
-    let (end, epoch) = (client.high_watermark()? + i64::from(partitions) + 1, dying.epoch);
+    let end = client.high_watermark()? + i64::from(partitions) + 1;
+    let epoch = dying.epoch;
     ensure!(!client.is_fenced(1, epoch)?, "broker 1 was fenced while it lived");
     drop(dying);
     // The session lasts longer than this, and the controller's idle time shall not count.
@@ -86,7 +90,8 @@ fn measure(controllers: &Controllers, process: u32, partitions: u32) -> anyhow::
 
 /// Idle means less than a tenth of a core.
 fn wait_until_idle(process: u32) -> anyhow::Result<()> {
-    let (begin, period) = (Instant::now(), 5 * POLL);
+    let begin = Instant::now();
+    let period = 5 * POLL;
     loop {
         let before = processor_time(process)?;
         sleep(period);

@@ -80,11 +80,13 @@ fn measure(controllers: &Controllers, processes: &[u32], partitions: usize) -> a
     wait_for_replicas(&mut client, "written")?;
 
     ask(&mut client, "stop")?;
-    let (clock, begin) = (CpuClock::start(processes)?, Instant::now());
+    let clock = CpuClock::start(processes)?;
+    let begin = Instant::now();
     for number in 0..partitions.div_ceil(PARTITIONS) {
         ask(&mut client, &format!("create many{number} {PARTITIONS} 1 1"))?;
     }
-    let (created, spent) = (begin.elapsed(), clock.elapsed()?);
+    let created = begin.elapsed();
+    let spent = clock.elapsed()?;
     let memory = processes.iter().map(|&number| resident_bytes(number)).sum::<anyhow::Result<u64>>()?;
 
     wait_until_idle(&mut brokers)?;
@@ -103,7 +105,8 @@ fn measure(controllers: &Controllers, processes: &[u32], partitions: usize) -> a
 /// Waits until all brokers together use less than half a core. Busy brokers would pause the producer under any controller.
 fn wait_until_idle(brokers: &mut Brokers) -> anyhow::Result<()> {
     let processes = [brokers.number(1)?, brokers.number(2)?, brokers.number(3)?];
-    let (begin, period) = (Instant::now(), Duration::from_secs(1));
+    let begin = Instant::now();
+    let period = Duration::from_secs(1);
     loop {
         let clock = CpuClock::start(&processes)?;
         std::thread::sleep(period);

@@ -38,7 +38,8 @@ impl Side {
 
 pub(crate) fn main() -> anyhow::Result<()> {
     let [listeners, instances] = numbers([("--listeners", 10_000), ("--instances", 100_000)])?;
-    let (listeners, instances) = (usize::try_from(listeners)?, usize::try_from(instances)?);
+    let listeners = usize::try_from(listeners)?;
+    let instances = usize::try_from(instances)?;
     // Each listener is a connection. The servers inherit the limit.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;

@@ -41,7 +41,8 @@ impl Load {
 
 /// The parameters that name one of the instances.
 fn instance(number: usize) -> String {
-    let (service, port) = (number % NAMES, 8000 + number / NAMES % INSTANCES);
+    let service = number % NAMES;
+    let port = 8000 + number / NAMES % INSTANCES;
     format!("serviceName=DEFAULT_GROUP%40%40name-{service}&ip=127.0.0.1&port={port}&clusterName=DEFAULT")
 }
 
@@ -87,7 +88,8 @@ pub(crate) fn measure(runtime: &Runtime, side: &Side, load: Load, lasts: Duratio
 }
 
 fn beat(address: &str, client: usize, until: Instant) -> anyhow::Result<usize> {
-    let (server, mut count) = (http::Client::new(address), 0);
+    let server = http::Client::new(address);
+    let mut count = 0;
     while Instant::now() < until {
         let response = server.call("PUT", &format!("/v1/ns/instance/beat?{}", instance(client + CLIENTS * count)))?;
         ensure!(response.contains("10200"), "{address} answers a beat with {response}");

@@ -28,7 +28,8 @@ pub(crate) async fn measure(side: &Side, listeners: usize, instances: usize) -> 
     let mut registrations = JoinSet::new();
     for publisher in 0..instances.div_ceil(PER_CONNECTION) {
         let mut connection = Connection::ready(side.address(publisher), "naming").await?;
-        let (first, port) = (publisher / PER_SERVICE * PER_CONNECTION, u64::try_from(8000 + publisher % PER_SERVICE)?);
+        let first = publisher / PER_SERVICE * PER_CONNECTION;
+        let port = u64::try_from(8000 + publisher % PER_SERVICE)?;
         let count = PER_CONNECTION.min(instances - publisher * PER_CONNECTION);
         registrations.spawn(async move {
             for service in first..first + count {
@@ -44,7 +45,8 @@ pub(crate) async fn measure(side: &Side, listeners: usize, instances: usize) -> 
     }
 
     let mut operator = Connection::ready(side.address(0), "config").await?;
-    let (mut md5, mut times) = (json!(""), Vec::new());
+    let mut md5 = json!("");
+    let mut times = Vec::new();
     let query = json!({"dataId": "watched", "group": "DEFAULT_GROUP", "tenant": ""});
     for round in 0..ROUNDS {
         for connection in &mut listening {

@@ -32,7 +32,8 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts members. With `few_files` each may open [`OPEN_FILES`].
     pub(crate) fn start(count: usize, settings: &[&str], few_files: bool) -> anyhow::Result<Cluster> {
-        let (folder, mut program) = (tempfile::tempdir()?, binary());
+        let folder = tempfile::tempdir()?;
+        let mut program = binary();
         if few_files {
             // A member reads its limit when it starts.
             let script = format!("#!/bin/sh\nulimit -n {OPEN_FILES} && exec '{}' \"$@\"\n", program.display());
@@ -98,7 +99,8 @@ pub(crate) fn capped<T>(
     input: impl FnOnce() -> T,
 ) -> anyhow::Result<(T, Footprint)> {
     let rows = || number(&admin::status(&member.admin)?, "state_bytes");
-    let (rows_before, before) = (rows()?, resident_bytes(member.pid)? + history_bytes);
+    let rows_before = rows()?;
+    let before = resident_bytes(member.pid)? + history_bytes;
     process::reset_peak(member.pid)?;
     let (running, ended) = channel::<()>();
     let watch = move || {
@@ -158,7 +160,9 @@ pub(crate) fn exchange(socket: &mut TcpStream, frame: &[u8]) -> anyhow::Result<V
 pub(crate) fn send_on_each(address: &str, count: usize, bytes: &[u8]) -> anyhow::Result<(Vec<TcpStream>, usize)> {
     let mut sockets = (0..count).map(|_| connect(address)).collect::<anyhow::Result<Vec<_>>>()?;
     sockets.iter().try_for_each(|socket| socket.set_nonblocking(true))?;
-    let (mut rests, mut sent, mut progress) = (vec![bytes; count], 0, Instant::now());
+    let mut rests = vec![bytes; count];
+    let mut sent = 0;
+    let mut progress = Instant::now();
     while progress.elapsed() < Duration::from_secs(1) {
         for (socket, rest) in sockets.iter_mut().zip(&mut rests).filter(|(_, rest)| !rest.is_empty()) {
             match socket.write(rest) {

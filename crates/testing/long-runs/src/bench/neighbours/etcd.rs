@@ -30,7 +30,8 @@ pub(crate) struct Etcd {
 impl Etcd {
     /// Returns once the member has accepted the connection.
     pub(crate) fn connect(cluster: &Cluster) -> anyhow::Result<Etcd> {
-        let (runtime, address) = (Builder::new_current_thread().enable_all().build()?, cluster.leader.etcd.clone());
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let address = cluster.leader.etcd.clone();
         let mut etcd = Etcd { client: runtime.block_on(Client::connect([&address], None))?, runtime, address };
         etcd.call(async |client| client.get("first", None).await)?;
         Ok(etcd)
@@ -85,7 +86,8 @@ impl Etcd {
             client.auth_enable().await
         })?;
         let outcome = input()?;
-        let (address, root) = (self.address.clone(), ConnectOptions::new().with_user("root", "secret"));
+        let address = self.address.clone();
+        let root = ConnectOptions::new().with_user("root", "secret");
         self.call(async |_| Client::connect([address], Some(root)).await?.auth_disable().await)?;
         Ok(outcome)
     }
@@ -93,7 +95,8 @@ impl Etcd {
 
 /// A client that puts keys and keeps a lease.
 pub(crate) fn quiet(cluster: &Cluster) -> anyhow::Result<(Write, Renew)> {
-    let (mut writer, mut holder) = (Etcd::connect(cluster)?, Etcd::connect(cluster)?);
+    let mut writer = Etcd::connect(cluster)?;
+    let mut holder = Etcd::connect(cluster)?;
     let lease = holder.call(async |client| client.lease_grant(SESSION_SECONDS.into(), None).await)?.id();
     let mut stream = None;
     let renew = move || {
@@ -152,7 +155,8 @@ impl Stalled {
         self.call("Watch/Watch", 1, &request.repeat(count).into(), false)?;
         let (_, answer) = self.calls.last_mut().context("the member allows no stream")?;
         let confirmed = async {
-            let (mut body, mut received) = (answer.await?.into_body(), Vec::new());
+            let mut body = answer.await?.into_body();
+            let mut received = Vec::new();
             let mut start = 0;
             for _ in 0..count {
                 while received.len() < start + 5 {

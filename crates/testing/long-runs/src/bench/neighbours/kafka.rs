@@ -47,7 +47,8 @@ fn check(code: i16) -> anyhow::Result<()> {
 /// Registers a broker and has it unfenced. The result sends its heartbeats. When it is dropped, the broker's connection and port close,
 /// as those of a killed process do.
 pub(crate) fn broker(cluster: &Cluster, id: u8) -> anyhow::Result<Renew> {
-    let (address, port) = (cluster.leader.kafka.clone(), TcpListener::bind(test_kit::free_address())?);
+    let address = cluster.leader.kafka.clone();
+    let port = TcpListener::bind(test_kit::free_address())?;
     let listener = Listener::default().with_name("PLAINTEXT".into()).with_host("127.0.0.1".into());
     let feature = |name: &'static str| Feature::default().with_name(name.into()).with_max_supported_version(i16::MAX);
     let registration = BrokerRegistrationRequest::default()

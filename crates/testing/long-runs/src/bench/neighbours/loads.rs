@@ -46,7 +46,8 @@ pub(crate) fn zookeeper_flood(cluster: &Cluster, scale: Scale) -> anyhow::Result
 }
 
 pub(crate) fn etcd_delete(cluster: &Cluster, scale: Scale) -> anyhow::Result<Load<'_>> {
-    let (mut etcd, keys) = (Etcd::connect(cluster)?, scale.of(500_000));
+    let mut etcd = Etcd::connect(cluster)?;
+    let keys = scale.of(500_000);
     etcd.fill(keys)?;
     Ok(Box::new(move || {
         let deleted = etcd.delete_filled()?;
@@ -87,10 +88,12 @@ pub(crate) fn kafka_fencing(cluster: &Cluster, scale: Scale) -> anyhow::Result<L
     let partitions = scale.of(500_000);
     let Brokers { mut heartbeats, mut tool } = Brokers::with_partitions(cluster, partitions)?;
     // One record fences the broker, and one changes each partition.
-    let (end, term) = (kafka::records(&mut tool)? + 1 + partitions, cluster.term()?);
+    let end = kafka::records(&mut tool)? + 1 + partitions;
+    let term = cluster.term()?;
     let mut records = reconnecting(|| connect(&cluster.leader.kafka), |tool, ()| kafka::records(tool));
     Ok(Box::new(move || {
-        let (start, mut last) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut last = 0;
         heartbeats.remove(0).stop()?;
         loop {
             match records(()) {
@@ -161,7 +164,8 @@ pub(crate) fn zookeeper_quota(cluster: &Cluster, _: Scale) -> anyhow::Result<Loa
     );
     Ok(Box::new(move || {
         // Smaller and smaller values, until not even the smallest one fits.
-        let (mut bytes, mut stored) = (500_000, 0);
+        let mut bytes = 500_000;
+        let mut stored = 0;
         for number in 0.. {
             match create((format!("/full-{number}"), bytes)) {
                 Ok(_) => stored += bytes,

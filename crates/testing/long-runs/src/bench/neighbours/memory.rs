@@ -138,14 +138,17 @@ fn etcd_unread_gets(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, 
 }
 
 fn etcd_unread_watch(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
-    let (mut watcher, mut writer, puts) = (Stalled::connect(cluster)?, Etcd::connect(cluster)?, scale.of(800));
+    let mut watcher = Stalled::connect(cluster)?;
+    let mut writer = Etcd::connect(cluster)?;
+    let puts = scale.of(800);
     watcher.watch(("watched", ""), 1)?;
     (0..puts).try_for_each(|_| writer.put("watched", 1 << 20).map(drop))?;
     Ok((format!("{puts} puts of 1 MiB to the key of a watch"), Box::new(watcher)))
 }
 
 fn etcd_many_watches(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
-    let (mut writer, keys) = (Etcd::connect(cluster)?, scale.of(20_000));
+    let mut writer = Etcd::connect(cluster)?;
+    let keys = scale.of(20_000);
     writer.fill(keys)?;
     let mut watcher = Stalled::connect(cluster)?;
     watcher.watch(FILLED, 400)?;
@@ -154,7 +157,8 @@ fn etcd_many_watches(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String,
 }
 
 fn etcd_huge_response(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
-    let (mut etcd, keys) = (Etcd::connect(cluster)?, scale.of(HUGE_KEYS));
+    let mut etcd = Etcd::connect(cluster)?;
+    let keys = scale.of(HUGE_KEYS);
     if keys <= 2048 {
         // The member would send this response, and the library takes none of its size.
         return Ok((format!("deleted {} keys; the watch needs the full scale", etcd.delete_filled()?), Box::new(())));
@@ -188,15 +192,17 @@ fn rocketmq_json(cluster: &Cluster, item: &str, count: usize) -> anyhow::Result<
 }
 
 fn rocketmq_topics(cluster: &Cluster, scale: Scale) -> anyhow::Result<(String, Box<dyn Any>)> {
-    let (broker, topics) = (Broker::new("large")?, scale.of(100_000));
-    let (registration, mut socket) =
-        (broker.registration(rocketmq::VERSION, topics, &[])?, connect(&cluster.leader.rocketmq)?);
+    let broker = Broker::new("large")?;
+    let topics = scale.of(100_000);
+    let registration = broker.registration(rocketmq::VERSION, topics, &[])?;
+    let mut socket = connect(&cluster.leader.rocketmq)?;
     (0..2).try_for_each(|_| rocketmq::succeed(&mut socket, &registration).map(drop))?;
     Ok((format!("registered {topics} topics twice"), Box::new((broker, socket))))
 }
 
 fn rocketmq_plain(cluster: &Cluster, topics: usize, name_bytes: usize) -> anyhow::Result<(String, Box<dyn Any>)> {
-    let (broker, mut socket) = (Broker::new("large")?, connect(&cluster.leader.rocketmq)?);
+    let broker = Broker::new("large")?;
+    let mut socket = connect(&cluster.leader.rocketmq)?;
     rocketmq::succeed(&mut socket, &broker.plain_registration(topics, name_bytes))?;
     rocketmq::succeed(&mut socket, &broker.wipe())?;
     Ok((format!("registered {topics} topics, and took their permission to write"), Box::new((broker, socket))))

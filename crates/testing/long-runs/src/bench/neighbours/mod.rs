@@ -46,7 +46,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
     };
     let names: Vec<&str> = rows.iter().map(|(name, _)| *name).collect();
     let usage = format!("usage: bench neighbours [memory] [--scale PERCENT] [ROW]...\nrows: {}", names.join(" "));
-    let (mut scale, mut chosen) = (Scale(100), Vec::new());
+    let mut scale = Scale(100);
+    let mut chosen = Vec::new();
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--help" => return say(&usage),

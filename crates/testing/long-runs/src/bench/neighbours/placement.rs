@@ -29,7 +29,8 @@ const REPORTS: usize = 100;
 const STUCK: Duration = Duration::from_secs(60);
 
 pub(crate) fn large_group(cluster: &Cluster, scale: Scale) -> anyhow::Result<Load<'_>> {
-    let (runtime, workers) = (Builder::new_multi_thread().worker_threads(1).enable_all().build()?, scale.of(1000));
+    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let workers = scale.of(1000);
     let mut client = runtime.block_on(Client::connect([&cluster.leader.etcd], None))?;
     let mut leases = Vec::new();
     for number in 0..workers {
@@ -74,17 +75,20 @@ impl Times {
 
 /// Asks an operator's questions.
 fn ask(cluster: &Cluster, times: &mut Times) -> anyhow::Result<()> {
-    let (leader, shard) = (&cluster.leader, format!("placement/{GROUP}/set0-0"));
+    let leader = &cluster.leader;
+    let shard = format!("placement/{GROUP}/set0-0");
     for (part, arguments) in [
         ("why", vec!["why", &shard, "--admin", &leader.admin]),
         ("status", vec!["placement", "status", GROUP, "--endpoints", &leader.etcd]),
         ("plan", vec!["placement", "plan", GROUP, "--add", "new:z0", "--endpoints", &leader.etcd]),
     ] {
-        let (start, output) = (Instant::now(), Command::new(binary()).args(arguments).output()?);
+        let start = Instant::now();
+        let output = Command::new(binary()).args(arguments).output()?;
         ensure!(output.status.success(), "`{part}` has failed: {}", String::from_utf8_lossy(&output.stderr));
         times.note(part, start.elapsed());
     }
-    let (start, path) = (Instant::now(), format!("/console/item?protocol=placement&collection=groups&name={GROUP}"));
+    let start = Instant::now();
+    let path = format!("/console/item?protocol=placement&collection=groups&name={GROUP}");
     let (code, page) = admin::get(&leader.admin, &path)?;
     ensure!(code == 200 && page.contains("green"), "the console does not show the group: status {code}");
     times.note("console", start.elapsed());
@@ -101,7 +105,9 @@ async fn register(client: &mut Client, number: usize) -> anyhow::Result<i64> {
 
 /// Waits until the group is green and at rest with this number of workers, and returns the time of that.
 async fn settled(client: &mut Client, workers: usize) -> anyhow::Result<Duration> {
-    let (start, mut changed, mut last) = (Instant::now(), Instant::now(), Value::Null);
+    let start = Instant::now();
+    let mut changed = Instant::now();
+    let mut last = Value::Null;
     loop {
         if let Some(stored) = client.get(format!("{PREFIX}status"), None).await?.kvs().first() {
             let status: Value = serde_json::from_slice(stored.value())?;
@@ -109,7 +115,8 @@ async fn settled(client: &mut Client, workers: usize) -> anyhow::Result<Duration
                 return Ok(start.elapsed());
             }
             if status != last {
-                (last, changed) = (status, Instant::now());
+                last = status;
+                changed = Instant::now();
             }
         }
         ensure!(changed.elapsed() < STUCK, "the group is stuck for {STUCK:?}: {last}");

@@ -73,14 +73,16 @@ pub(crate) struct Writes {
 
 /// Writes from now on. A write that fails is tried again, and its wait goes on.
 pub(crate) fn keep_writing(mut write: Write) -> Repeated<Writes> {
-    let (mut since, mut attempts) = (None, 0);
+    let mut since = None;
+    let mut attempts = 0;
     Repeated::start(WRITE_PACE, Writes::default(), move |writes| {
         let begin = *since.get_or_insert_with(Instant::now);
         attempts += 1;
         writes.failing = write(attempts).err().map(|error| format!("{error:#}"));
         writes.longest = writes.longest.max(begin.elapsed());
         if writes.failing.is_none() {
-            (writes.done, since) = (writes.done + 1, None);
+            writes.done += 1;
+            since = None;
         }
     })
 }

@@ -12,7 +12,8 @@ pub(crate) fn quiet(cluster: &Cluster) -> anyhow::Result<(Write, Renew)> {
         let send = |client: &mut Client, command: String| client.ok(&command.split(' ').collect::<Vec<_>>());
         reconnecting(move || Client::connect(&address), send)
     };
-    let (mut writer, mut holder) = (connection(), connection());
+    let mut writer = connection();
+    let mut holder = connection();
     when_ready(|| holder(format!("SET held v EX {SESSION_SECONDS}")))?;
     let write = move |number| writer(format!("SET quiet-{number} v NX EX 3600")).map(drop);
     let renew = move || Ok(holder(format!("EXPIRE held {SESSION_SECONDS}"))? == Reply::Integer(1));

@@ -12,7 +12,8 @@ pub(crate) fn quiet_nacos(cluster: &Cluster) -> anyhow::Result<(Write, Renew)> {
     /// The code of a beat whose instance is registered.
     const KNOWN: &str = "10200";
     let address = &cluster.leader.nacos;
-    let (writer, holder) = (nacos::http::Client::when_up(address)?, nacos::http::Client::new(address));
+    let writer = nacos::http::Client::when_up(address)?;
+    let holder = nacos::http::Client::new(address);
     let timeouts = ["preserved.heart.beat.timeout", "preserved.ip.delete.timeout"];
     let metadata = timeouts.map(|name| format!("{name}%3D{SESSION_SECONDS}000")).join("%2C");
     let interval = "preserved.heart.beat.interval%3D500";
@@ -29,7 +30,8 @@ pub(crate) fn quiet_nacos(cluster: &Cluster) -> anyhow::Result<(Write, Renew)> {
 /// A client that registers instances, and renews the lease of one.
 pub(crate) fn quiet_eureka(cluster: &Cluster) -> anyhow::Result<(Write, Renew)> {
     let address = &cluster.leader.eureka;
-    let (mut writer, mut holder) = (eureka::http::Client::when_up(address)?, eureka::http::Client::new(address));
+    let mut writer = eureka::http::Client::when_up(address)?;
+    let mut holder = eureka::http::Client::new(address);
     let mut held = eureka::registration("held", "held", 1);
     held["instance"]["leaseInfo"] = serde_json::json!({"renewalIntervalInSecs": 1, "durationInSecs": SESSION_SECONDS});
     holder.register(&held)?;

@@ -93,18 +93,22 @@ impl Quiet {
 fn run(name: &str, settings: &[&str], prepare: Prepare, scale: Scale) -> anyhow::Result<bool> {
     let session = format!("kafka.session_timeout={SESSION_SECONDS}s");
     let settings = [settings, &[&session]].concat();
-    let (shared, second) =
-        (Cluster::start(3, &settings, name == IDLE_CONNECTIONS)?, Cluster::start(3, &settings, false)?);
+    let shared = Cluster::start(3, &settings, name == IDLE_CONNECTIONS)?;
+    let second = Cluster::start(3, &settings, false)?;
     let load = prepare(&shared, scale).context("cannot prepare the load")?;
     let term = shared.term()?;
-    let (beside, apart) = (Quiet::start(&shared, name)?, Quiet::start(&second, name)?);
+    let beside = Quiet::start(&shared, name)?;
+    let apart = Quiet::start(&second, name)?;
     std::thread::sleep(LEAD);
 
-    let (start, spent) = (Instant::now(), processor_time(shared.leader.pid)?);
+    let start = Instant::now();
+    let spent = processor_time(shared.leader.pid)?;
     let achieved = load();
-    let (took, spent) = (start.elapsed(), processor_time(shared.leader.pid).unwrap_or(spent).saturating_sub(spent));
+    let took = start.elapsed();
+    let spent = processor_time(shared.leader.pid).unwrap_or(spent).saturating_sub(spent);
     std::thread::sleep(LAG);
-    let (beside, apart) = (beside.stop()?, apart.stop()?);
+    let beside = beside.stop()?;
+    let apart = apart.stop()?;
 
     let mut faults = Vec::new();
     match shared.term() {

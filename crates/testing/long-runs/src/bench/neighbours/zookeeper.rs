@@ -19,7 +19,8 @@ pub(crate) fn session(address: &str) -> anyhow::Result<Connection> {
 }
 
 pub(crate) fn create(path: &str, bytes: usize) -> Request {
-    let (place, data) = (NodePath::Exactly(path.to_owned()), Some(vec![b'v'; bytes]));
+    let place = NodePath::Exactly(path.to_owned());
+    let data = Some(vec![b'v'; bytes]);
     Request::Create { opcode: 1, place, data, access: vec![(31, "world", "anyone")], flags: 0, ttl: 0 }
 }
 

@@ -24,7 +24,8 @@ struct Column {
 pub(crate) fn compare(rounds: usize, targets: &mut Targets) -> anyhow::Result<()> {
     let ours = measure_members(rounds)?;
     targets.require_short_gaps("on an idle machine", &ours.kill_gaps);
-    let ([_, lost], [left, _]) = (range(&ours.planned_losses), range(&ours.keys_left));
+    let [_, lost] = range(&ours.planned_losses);
+    let [left, _] = range(&ours.keys_left);
     targets.require(lost == 0.0, format!("a planned failover loses {lost} acknowledged writes"));
     targets.require(left == f64::from(KEYS), format!("an empty restart leaves {left} of {KEYS} keys"));
 

@@ -56,7 +56,8 @@ fn measure(side: &Side, clients: usize) -> anyhow::Result<[f64; 2]> {
     let script = loaded.text().context("SCRIPT LOAD gives no hash")?;
     per_second(&side.processes, |began| {
         let counts = side_by_side(connections.iter_mut().enumerate(), |(number, client)| {
-            let (key, mut count) = (format!("lock-{number}"), 0_usize);
+            let key = format!("lock-{number}");
+            let mut count = 0_usize;
             while began.elapsed() < ROUND {
                 let token = format!("{count:032}");
                 let taken = client.ok(&["SET", &key, &token, "NX", "PX", "30000"])?;

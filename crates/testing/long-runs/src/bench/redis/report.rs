@@ -39,7 +39,8 @@ pub(crate) fn range(values: &[f64]) -> [f64; 2] {
 
 /// The median, with the range if the values differ.
 pub(crate) fn cell(values: &[f64], unit: &str) -> String {
-    let (middle, [low, high]) = (with_commas(median(values.iter().copied())), range(values).map(with_commas));
+    let middle = with_commas(median(values.iter().copied()));
+    let [low, high] = range(values).map(with_commas);
     if low == high { format!("{middle}{unit}") } else { format!("{middle}{unit} ({low} to {high})") }
 }
 

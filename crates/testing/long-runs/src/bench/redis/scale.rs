@@ -39,8 +39,10 @@ pub(crate) fn measure(sets: usize, targets: &mut Targets) -> anyhow::Result<()> 
 
     let processes: Vec<u32> = members.iter().map(|member| member.pid).collect();
     // The clock of so many servers is slow to read, so it stays outside the members' window.
-    let (servers_began, servers_clock) = (Instant::now(), CpuClock::start(&servers.processes())?);
-    let (clock, began) = (CpuClock::start(&processes)?, Instant::now());
+    let servers_began = Instant::now();
+    let servers_clock = CpuClock::start(&servers.processes())?;
+    let clock = CpuClock::start(&processes)?;
+    let began = Instant::now();
     sleep(WINDOW);
     let cores = clock.elapsed()?.div_duration_f64(began.elapsed());
     let servers_window = servers_began.elapsed();

@@ -44,7 +44,8 @@ pub(crate) struct SmallServers {
 impl SmallServers {
     /// Returns when all servers listen. The replicas may still copy their masters.
     pub(crate) fn start(sets: usize) -> anyhow::Result<SmallServers> {
-        let (needed, available) = (3 * sets * SERVER_KIBIBYTES, available_kibibytes()?);
+        let needed = 3 * sets * SERVER_KIBIBYTES;
+        let available = available_kibibytes()?;
         ensure!(
             needed < available,
             "{sets} sets need {needed} KiB of memory, and {available} KiB are free: lower --sets"
@@ -72,7 +73,8 @@ impl SmallServers {
     }
 
     fn spawn(&mut self, number: usize) -> anyhow::Result<()> {
-        let (host, master) = (&self.hosts[number], &self.hosts[number - number % 3]);
+        let host = &self.hosts[number];
+        let master = &self.hosts[number - number % 3];
         let mut command = Command::new(debian_server());
         command.args(["--bind", host, "--port", &self.port, "--replica-announce-ip", host]);
         command.args(["--dbfilename", &format!("{number}.rdb")]).current_dir(self.folder.path());
@@ -90,7 +92,8 @@ impl SmallServers {
     }
 
     fn wait_until_up(&mut self, number: usize) -> anyhow::Result<()> {
-        let (address, child) = (format!("{}:{}", self.hosts[number], self.port), &mut self.children[number]);
+        let address = format!("{}:{}", self.hosts[number], self.port);
+        let child = &mut self.children[number];
         let ended = Wait::new("a listening server").until(|| match child.try_wait()? {
             None => Client::connect(&address).map(|_| None),
             ended => Ok(ended),

@@ -18,7 +18,8 @@ const TITLES: [&str; 4] = ["restart", "backup", "joining member", "p99 of puts w
 
 /// Measures with `keys` keys and with ten times as many, and gives the ratios.
 pub(crate) async fn tenfold(keys: usize) -> anyhow::Result<Vec<Figure>> {
-    let (few, many) = (seconds(keys).await?, seconds(10 * keys).await?);
+    let few = seconds(keys).await?;
+    let many = seconds(10 * keys).await?;
     let figure = |(title, (few, many)): (&str, (f64, f64))| Figure {
         what: format!("{title}: {few:.4} s, then {many:.4} s"),
         measured: many / few,
@@ -36,7 +37,8 @@ async fn seconds(keys: usize) -> anyhow::Result<[f64; 4]> {
     for _ in 0..STARTS {
         starts.push(restart::restart(&mut ensemble, "m1").await?.wall);
     }
-    let (file, begin) = (ensemble.data().join("backup.snapshot"), Instant::now());
+    let file = ensemble.data().join("backup.snapshot");
+    let begin = Instant::now();
     let mut save = Command::new(binary());
     output_of(save.args(["snapshot", "save", "--config"]).arg(&ensemble.members()[0].config).arg(&file), "")?;
     let backup = begin.elapsed();

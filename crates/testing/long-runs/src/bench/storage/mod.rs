@@ -191,7 +191,8 @@ async fn copy(ensemble: &mut Ensemble, keys: usize) -> anyhow::Result<Figure> {
     let source = ensemble.members()[0].admin.clone();
     let applied = |report: &serde_json::Value| report["applied"].as_u64().unwrap_or(0);
     let goal = applied(&admin::status(&source)?);
-    let (begin, began) = (Instant::now(), SystemTime::now());
+    let begin = Instant::now();
+    let began = SystemTime::now();
     ensemble.start_new("m2", &[])?;
     let target = ensemble.member("m2").admin.clone();
     let has_state = async || admin::status(&target).map(|status| (applied(&status) >= goal).then_some(())).transpose();

@@ -134,7 +134,9 @@ impl fmt::Display for Puts {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} snapshots", self.snapshots)?;
         for (name, took) in [("while one is written", &self.beside), ("without", &self.without)] {
-            let (count, median, p99) = (took.len(), at(took, 50), at(took, 99));
+            let count = took.len();
+            let median = at(took, 50);
+            let p99 = at(took, 99);
             write!(formatter, "; {name}: {count} puts, p50 {median:.2?}, p99 {p99:.2?}")?;
         }
         Ok(())

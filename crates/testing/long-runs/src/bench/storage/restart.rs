@@ -40,7 +40,8 @@ pub(crate) async fn restart(ensemble: &mut Ensemble, name: &str) -> anyhow::Resu
 pub(crate) async fn restart_all(ensemble: &mut Ensemble) -> anyhow::Result<(Duration, usize)> {
     let names: Vec<String> = ensemble.members().iter().map(|member| member.name.clone()).collect();
     names.iter().try_for_each(|name| ensemble.kill(name))?;
-    let (begin, began) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
+    let begin = Instant::now();
+    let began = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
     ensemble.restart_together(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
     let mut client = Client::connect(ensemble.etcd(), None).await?;
     while let Err(refused) = client.put("bench/after", "written", None).await {

@@ -66,7 +66,8 @@ impl Side {
     }
 
     fn start(&self) -> anyhow::Result<Application> {
-        let (folder, port) = (tempfile::tempdir()?, free_port()?);
+        let folder = tempfile::tempdir()?;
+        let port = free_port()?;
         let mut command = self.program.command(&[]);
         command.args(COMMON).args(&self.properties).arg(format!("--server.port={port}")).current_dir(folder.path());
         let process = Process::start(&format!("the caller of {}", self.calls), &mut command)?;

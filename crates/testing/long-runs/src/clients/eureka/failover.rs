@@ -53,7 +53,8 @@ pub(super) fn run(commands: [Command; 2], prometheus: Option<&str>) -> anyhow::R
     let mut clients = start_clients(&members, commands, prometheus)?;
     clients.wait_for(&[])?;
 
-    let (living, (running, end)) = (clients.living, channel());
+    let living = clients.living;
+    let (running, end) = channel();
     let observed = members.clone();
     let observer = std::thread::spawn(move || observe(&observed, living, &end));
     let outcome = kill_leaders(&mut ensemble, &mut clients).and_then(|()| end_markers(&members[0], &mut clients));
@@ -120,7 +121,8 @@ fn kill_leaders(ensemble: &mut Ensemble, clients: &mut Clients) -> anyhow::Resul
 /// The lease that expires is as long as those of the programs and began later. So only renewals keep their instances.
 fn end_markers(member: &Member, clients: &mut Clients) -> anyhow::Result<()> {
     let [overridden, cancelled, expiring] = MARKERS;
-    let (mut server, runtime) = (Server::new(&member.eureka), Runtime::new()?);
+    let mut server = Server::new(&member.eureka);
+    let runtime = Runtime::new()?;
     let before = registration_times(&mut server, clients.living)?;
     server.register("ORDERS", expiring, LEASE_SECONDS)?;
     server.call("PUT", &format!("/apps/ORDERS/{overridden}/status?value=OUT_OF_SERVICE"), "")?;

@@ -125,7 +125,8 @@ impl<'a> World<'a> {
         let old: [String; 2] = free_addresses();
         let links =
             |targets: &[String]| targets.iter().map(|target| Link::to(target)).collect::<anyhow::Result<Vec<_>>>();
-        let (outward, between) = (links(&old)?, links(&old)?);
+        let outward = links(&old)?;
+        let between = links(&old)?;
         let peers: Vec<_> = outward.iter().map(|link| format!("https://{}/eureka", link.relay.address)).collect();
         let files = [
             ("password_file", "password"),
@@ -142,8 +143,8 @@ impl<'a> World<'a> {
 
         let ring = Java::compile_with(source, "Ring", &["Guarded"], "CONCLAVE_EUREKA_SERVER")?;
         let mut command = ring.command(&trust(folder).each_ref().map(String::as_str));
-        let (server, ring) =
-            (ring.with_main("Guarded"), Process::start("the ring", command.arg(APPLICATIONS.to_string()))?);
+        let server = ring.with_main("Guarded");
+        let ring = Process::start("the ring", command.arg(APPLICATIONS.to_string()))?;
         Ok(World {
             folder,
             ensemble,
@@ -160,7 +161,8 @@ impl<'a> World<'a> {
 
     /// It names the other old server and all members.
     fn start_server(&self, place: usize) -> anyhow::Result<Process> {
-        let ([store, password], folder) = (trust(self.folder), self.folder.display());
+        let [store, password] = trust(self.folder);
+        let folder = self.folder.display();
         let options = [&store, &password, &format!("-Dlogin={USER}:{PASSWORD}"), &format!("-Djava.io.tmpdir={folder}")];
         let mut java = self.server.command(&options.map(String::as_str));
         let peers = [&self.between[1 - place]].into_iter().chain(&self.inward).map(|link| &link.relay.address);

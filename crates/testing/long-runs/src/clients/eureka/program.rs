@@ -46,7 +46,8 @@ impl View {
             ensure!(note.is_empty() || note == NOTE, "the metadata of port {port} is {note:?}, not {NOTE:?}");
         }
         instances.sort();
-        (self.instances, self.complete) = (instances, complete);
+        self.instances = instances;
+        self.complete = complete;
         Ok(())
     }
 
@@ -86,7 +87,8 @@ impl Program {
 
     /// Waits until the client has exactly these instances, which are sorted.
     pub(super) fn wait_for(&mut self, wanted: &[Instance]) -> anyhow::Result<()> {
-        let (view, mut outcome) = (&mut self.view, Ok(()));
+        let view = &mut self.view;
+        let mut outcome = Ok(());
         self.process.wait_for_line(&format!("list {wanted:?}"), |line| {
             outcome = view.read(line);
             outcome.is_err() || view.instances == wanted

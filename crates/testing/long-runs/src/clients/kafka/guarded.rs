@@ -82,7 +82,9 @@ pub(crate) fn move_with_guards(layout: Layout) -> anyhow::Result<()> {
 impl Cluster {
     fn start(layout: Layout) -> anyhow::Result<Cluster> {
         let [controller] = controller_addresses();
-        let (plain, users, folder) = (free_addresses(), free_addresses(), tempfile::tempdir()?);
+        let plain = free_addresses();
+        let users = free_addresses();
+        let folder = tempfile::tempdir()?;
         let mut cluster = Cluster { layout, jars: jars(), controller, plain, users, nodes: BTreeMap::new(), folder };
         let (ids, options): (&[usize], &[&str]) = match layout {
             Layout::Combined => (&[1, 2], &["--standalone"]),
@@ -112,7 +114,8 @@ impl Cluster {
 
     /// Writes the properties of a node, as they are before the move or as the manual says for afterwards.
     fn configure(&self, id: usize, has_moved: bool) -> anyhow::Result<PathBuf> {
-        let (mut roles, mut listeners) = (Vec::new(), Vec::new());
+        let mut roles = Vec::new();
+        let mut listeners = Vec::new();
         if let (Some(plain), Some(users)) = (self.plain.get(id - 1), self.users.get(id - 1)) {
             roles.push("broker");
             listeners.push(format!("PLAINTEXT://{plain},USERS://{users}"));
@@ -237,8 +240,8 @@ impl Cluster {
 
     /// What Kafka's controller and the member both allow and refuse.
     fn check_guards(&self, tools: &mut Tools, topic: &str) -> anyhow::Result<()> {
-        let (hers, wrong) =
-            (self.login("SCRAM-SHA-256", "alice", "hers")?, self.login("SCRAM-SHA-256", "alice", "guess")?);
+        let hers = self.login("SCRAM-SHA-256", "alice", "hers")?;
+        let wrong = self.login("SCRAM-SHA-256", "alice", "guess")?;
         let broker = format!("--bootstrap-server {}", self.users.join(","));
         let controller = format!("--bootstrap-controller {}", self.controller);
         tools.says("Created topic", "kafka-topics", &words(&format!("{broker} {hers} --create --topic {topic}")))?;
@@ -249,7 +252,8 @@ impl Cluster {
             Layout::StaticVoter => (format!("{broker} {hers}"), "uthoriz"),
         };
         let password = "--entity-type users --entity-name broker --alter --add-config SCRAM-SHA-256=[password=new]";
-        let (guessed, other) = (self.login("PLAIN", "broker", "guess")?, self.login("SCRAM-SHA-512", "alice", "hers")?);
+        let guessed = self.login("PLAIN", "broker", "guess")?;
+        let other = self.login("SCRAM-SHA-512", "alice", "hers")?;
         for (wanted, tool, line) in [
             (deletion, "kafka-topics", format!("{deleter} --delete --topic numbers")),
             ("uthoriz", "kafka-topics", format!("{broker} {hers} --create --topic other")),

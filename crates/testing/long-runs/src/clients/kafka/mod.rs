@@ -79,12 +79,14 @@ fn read_all(client: &mut Process) -> anyhow::Result<()> {
 /// A running cluster goes from Kafka's own controllers to an ensemble, and back, while a client writes. The members get the addresses of
 /// the controllers, so the brokers find them without a restart.
 pub(crate) fn there_and_back() -> anyhow::Result<()> {
-    let (folder, addresses) = (tempfile::tempdir()?, controller_addresses::<3>());
+    let folder = tempfile::tempdir()?;
+    let addresses = controller_addresses::<3>();
     let [moving, saved, exported] = ["moving", "saved", "exported"].map(|name| folder.path().join(name));
     let mut kafka = KafkaControllers::formatted(&addresses)?;
     kafka.run()?;
     let mut brokers = Brokers::start_under(&kafka.controllers, 3, Setup::usual())?;
-    let (mut client, mut tools) = (brokers.client()?, brokers.tools()?);
+    let mut client = brokers.client()?;
+    let mut tools = brokers.tools()?;
     let server = brokers.addresses();
     let quota =
         ["--alter", "--add-config", "producer_byte_rate=1000000", "--entity-type", "users", "--entity-name", "bob"];

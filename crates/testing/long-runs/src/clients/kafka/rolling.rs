@@ -93,7 +93,8 @@ impl Cluster {
     fn start(origin: Origin) -> anyhow::Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let jars = if origin == Origin::Dynamic { jars() } else { jars_of_3_9(folder.path())? };
-        let (brokers, controllers) = (free_addresses(), controller_addresses());
+        let brokers = free_addresses();
+        let controllers = controller_addresses();
         let mut cluster = Cluster { origin, jars, brokers, controllers, nodes: BTreeMap::new(), folder };
         fs::create_dir(cluster.file("remote"))?;
         let initial = NODES.map(|id| format!("{}:{}", cluster.voter(id), DIRECTORIES[id - 1])).join(",");
@@ -129,7 +130,8 @@ impl Cluster {
             Origin::Dynamic => String::new(),
             Origin::StaticAndTiered => format!("{TIERED}{}\n", self.file("remote").display()),
         };
-        let (file, data) = (self.file(&format!("node{id}.properties")), self.file(&format!("data{id}")));
+        let file = self.file(&format!("node{id}.properties"));
+        let data = self.file(&format!("data{id}"));
         let text = format!(
             "process.roles={roles}\nnode.id={id}\nlisteners={listeners}\nlog.dirs={}\ncontroller.quorum.{quorum}\n{COMMON}{tiered}",
             data.display()
@@ -168,7 +170,8 @@ impl Cluster {
 
     /// Moves the metadata of a stopped node out of its log directory, and returns the new place.
     fn set_aside(&self, id: usize) -> anyhow::Result<PathBuf> {
-        let (data, aside) = (self.file(&format!("data{id}")), self.file(&format!("c{id}")));
+        let data = self.file(&format!("data{id}"));
+        let aside = self.file(&format!("c{id}"));
         fs::create_dir(&aside)?;
         fs::copy(data.join("meta.properties"), aside.join("meta.properties"))?;
         fs::rename(data.join(METADATA), aside.join(METADATA))?;

@@ -126,12 +126,14 @@ impl Cluster {
     }
 
     fn wait_for_problem(&self, ring: &mut Ring, kind: &str, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        let (mut due, mut last) = (Instant::now(), Ok(String::new()));
+        let mut due = Instant::now();
+        let mut last = Ok(String::new());
         let waited = ring.wait(&format!("a change of {kind} in the status"), |_| {
             if Instant::now() < due {
                 return false;
             }
-            (last, due) = (self.problem(kind), Instant::now() + STATUS_PAUSE);
+            last = self.problem(kind);
+            due = Instant::now() + STATUS_PAUSE;
             last.as_deref().is_ok_and(&is_wanted)
         });
         waited.with_context(|| format!("the last status has {last:?}"))
@@ -171,7 +173,8 @@ impl Cluster {
 
 /// Shows that the ring reports each fault, with each version of the client. A member without a bridge causes them.
 fn provoke_faults(programs: &Programs) -> anyhow::Result<()> {
-    let (old, apart) = (Rnacos::start(Some(PASSWORD))?, Cluster::start(1, false)?);
+    let old = Rnacos::start(Some(PASSWORD))?;
+    let apart = Cluster::start(1, false)?;
     let mut ring = Ring::new(programs, APPLICATIONS, vec![Publisher::log_in(&old.address)?])?;
     ring.patience = Duration::ZERO;
     for application in [0, 2] {
@@ -189,8 +192,11 @@ fn provoke_faults(programs: &Programs) -> anyhow::Result<()> {
 pub(crate) fn by_deployments() -> anyhow::Result<()> {
     let programs = Programs::compile()?;
     provoke_faults(&programs).context("the ring does not report a fault")?;
-    let (rnacos, mut cluster) = (Rnacos::start(Some(PASSWORD))?, Cluster::start(3, false)?);
-    let (old, new, link) = (&rnacos.address, &cluster.ensemble.nacos(), Proxy::start(&rnacos.address)?);
+    let rnacos = Rnacos::start(Some(PASSWORD))?;
+    let mut cluster = Cluster::start(3, false)?;
+    let old = &rnacos.address;
+    let new = &cluster.ensemble.nacos();
+    let link = Proxy::start(&rnacos.address)?;
     let ring = &mut Ring::new(&programs, APPLICATIONS, vec![Publisher::log_in(old)?])?;
     ring.deploy_all(old)?;
     ring.change_configurations()?;
@@ -234,9 +240,13 @@ pub(crate) fn by_deployments() -> anyhow::Result<()> {
 /// The tokens of `rnacos` have no signature, so the old server is a member that signs as Nacos does.
 pub(crate) fn by_a_switch() -> anyhow::Result<()> {
     const SIZE: usize = 8;
-    let (programs, old, new) = (Programs::compile()?, Cluster::start(1, true)?, Cluster::start(1, true)?);
-    let (before, after) = (old.ensemble.nacos(), new.ensemble.nacos());
-    let (balancer, ring) = (Proxy::start(&before)?, &mut Ring::new(&programs, SIZE, old.publishers()?)?);
+    let programs = Programs::compile()?;
+    let old = Cluster::start(1, true)?;
+    let new = Cluster::start(1, true)?;
+    let before = old.ensemble.nacos();
+    let after = new.ensemble.nacos();
+    let balancer = Proxy::start(&before)?;
+    let ring = &mut Ring::new(&programs, SIZE, old.publishers()?)?;
     ring.deploy_all(balancer.address())?;
     new.follow(&before)?;
     ring.publishers.extend(new.publishers()?);

@@ -72,7 +72,8 @@ impl Publisher {
     }
 
     fn publish(&mut self, version: usize) -> anyhow::Result<()> {
-        let (data_id, token) = (CONFIGURATIONS[version % 2], &self.token);
+        let data_id = CONFIGURATIONS[version % 2];
+        let token = &self.token;
         let path = format!("/v1/cs/configs?dataId={data_id}&group=DEFAULT_GROUP&content={version}&accessToken={token}");
         let answer = self.server.call("POST", &path)?;
         ensure!(answer == "true", "the publication gets {answer}");
@@ -162,7 +163,9 @@ impl Ring {
 
     /// Begins a deployment, and returns its ID.
     pub(super) fn start(&mut self, application: usize, servers: &str, password: &str) -> anyhow::Result<usize> {
-        let (id, own, next) = (self.next_id, service(application), service((application + 1) % self.size));
+        let id = self.next_id;
+        let own = service(application);
+        let next = service((application + 1) % self.size);
         self.next_id += 1;
         self.deployments.insert(id, Deployment { application, servers: servers.to_owned(), ..Deployment::default() });
         self.jvms[client_of(application)].0.write_line(&format!("start {id} {own} {next} {servers} {password}"))?;
@@ -277,7 +280,8 @@ impl Ring {
             "unanswered" => (deployment.has_called, fault) = (false, Some(Fault::EmptyList)),
             "list" => {
                 deployment.list = details.split_terminator(',').map(str::parse).collect::<Result<_, _>>()?;
-                (deployment.has_called, fault) = (false, deployment.list.is_empty().then_some(Fault::EmptyList));
+                deployment.has_called = false;
+                fault = deployment.list.is_empty().then_some(Fault::EmptyList);
             }
             "config" => {
                 let (place, content) = details.split_once(' ').context("the content is missing")?;
@@ -313,7 +317,8 @@ impl Ring {
 
     /// Publishes the next content once all listeners have the last one. So no listener may skip one.
     fn publish(&mut self) {
-        let (version, waited) = (self.version, self.published.elapsed());
+        let version = self.version;
+        let waited = self.published.elapsed();
         let running =
             self.deployments.values().filter(|deployment| deployment.port.is_some() && !deployment.is_stopping);
         let behind: Vec<_> = running.filter(|deployment| deployment.versions[version % 2] < version).collect();

@@ -172,7 +172,8 @@ impl Trial {
     }
 
     fn wait_for_new_master(&mut self) -> anyhow::Result<()> {
-        let (mut sentinel, old) = (self.sentinel()?, self.set.servers[self.master].address());
+        let mut sentinel = self.sentinel()?;
+        let old = self.set.servers[self.master].address();
         let new = poll("new master", || master_address(&mut sentinel, SET), |address| address != old)?;
         let index = self.set.servers.iter().position(|server| server.address() == new);
         self.master = index.with_context(|| format!("the new master {new} is no server of the set"))?;
@@ -181,7 +182,8 @@ impl Trial {
 
     /// Waits until both replicas follow the master, and a failover can begin.
     fn wait_for_replicas(&self) -> anyhow::Result<()> {
-        let (mut sentinel, port) = (self.sentinel()?, self.set.servers[self.master].port().to_string());
+        let mut sentinel = self.sentinel()?;
+        let port = self.set.servers[self.master].port().to_string();
         let follows = |replica: &&Reply| {
             let fields = ["flags", "master-link-status", "master-port"].map(|name| replica.field(name));
             fields == [Some("slave"), Some("ok"), Some(port.as_str())]

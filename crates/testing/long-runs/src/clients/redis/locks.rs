@@ -168,7 +168,8 @@ impl Competition {
     }
 
     fn survive(&self, ensemble: &mut Ensemble, fault: &Fault) -> anyhow::Result<()> {
-        let (victim, leader) = (ensemble.members()[fault.victim].clone(), &ensemble.members()[fault.leader].name);
+        let victim = ensemble.members()[fault.victim].clone();
+        let leader = &ensemble.members()[fault.leader].name;
         ensemble.make_leader(leader)?;
         self.wait_for_turns(&[0, 1, FOLLOWING]).with_context(|| format!("under the leader {leader}"))?;
         let mut others: Vec<usize> = (0..FOLLOWING).filter(|index| *index != fault.victim).collect();

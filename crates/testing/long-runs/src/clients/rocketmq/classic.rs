@@ -17,7 +17,8 @@ pub(crate) type Brokers = BTreeMap<String, Process>;
 fn start(jars: &str, folder: &Path, name_servers: &str, settings: &[String]) -> anyhow::Result<Brokers> {
     let mut brokers = Brokers::new();
     for (number, own) in settings.iter().enumerate() {
-        let (home, (port, replication)) = (folder.join(number.to_string()), ports()?);
+        let home = folder.join(number.to_string());
+        let (port, replication) = ports()?;
         std::fs::create_dir_all(home.join("conf"))?;
         // Brokers of 4.9 do not start without this file.
         std::fs::write(home.join("conf/logback_broker.xml"), "<configuration/>")?;

@@ -27,8 +27,10 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> anyhow::Result<Cluster> {
-        let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
-        let (servers, member) = (ensemble.rocketmq(), ensemble.members()[0].rocketmq.clone());
+        let ensemble = Ensemble::start(3)?;
+        let folder = tempfile::tempdir()?;
+        let servers = ensemble.rocketmq();
+        let member = ensemble.members()[0].rocketmq.clone();
         let brokers = BrokerSet::start_with_timers(folder.path(), &servers)?;
         wait_for_both(&member)?;
         Ok(Cluster { brokers, servers, member, _ensemble: ensemble, folder })
@@ -59,7 +61,8 @@ fn ends_well(mut program: Process) -> anyhow::Result<()> {
 /// The requests of the dashboard, and commands of `mqadmin`.
 pub(crate) fn tools() -> anyhow::Result<()> {
     let cluster = Cluster::start()?;
-    let (servers, member) = (&*cluster.servers, &*cluster.member);
+    let servers = &*cluster.servers;
+    let member = &*cluster.member;
     ends_well(JavaProgram::compile("Dashboard", &rocketmq_jars())?.start(&[servers])?)?;
     cluster.create_topic()?;
     cluster.mqadmin(&["topicList", "-n", servers], "numbers")?;
@@ -104,7 +107,8 @@ fn send_by(client: &str, servers: &str) -> anyhow::Result<()> {
 
 /// The Go clients tell a master from its slave. The client 2.1.1 needs broker IDs without quotes for that.
 pub(crate) fn go_clients() -> anyhow::Result<()> {
-    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
+    let ensemble = Ensemble::start(3)?;
+    let folder = tempfile::tempdir()?;
     let _brokers = classic::master_and_slave(folder.path(), &ensemble.rocketmq())?;
     for member in ensemble.members() {
         wait_for_set(&member.rocketmq, 2)?;
@@ -115,7 +119,8 @@ pub(crate) fn go_clients() -> anyhow::Result<()> {
 
 /// Brokers of 4.9 elect their masters by DLedger and compress their registrations. Routes follow when the master is killed.
 pub(crate) fn dledger() -> anyhow::Result<()> {
-    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
+    let ensemble = Ensemble::start(3)?;
+    let folder = tempfile::tempdir()?;
     let servers = ensemble.rocketmq();
     let mut brokers = classic::dledger(&told("CONCLAVE_ROCKETMQ_OLD_BROKER")?, folder.path(), &servers)?;
     for count in [3, 2] {
@@ -131,8 +136,10 @@ pub(crate) fn dledger() -> anyhow::Result<()> {
 
 /// All topics of a broker that registers them in parts get routes, and so does a topic with a negative number of queues.
 pub(crate) fn split_registration() -> anyhow::Result<()> {
-    let (ensemble, folder) = (Ensemble::start(3)?, tempfile::tempdir()?);
-    let (servers, member) = (ensemble.rocketmq(), &ensemble.members()[0].rocketmq);
+    let ensemble = Ensemble::start(3)?;
+    let folder = tempfile::tempdir()?;
+    let servers = ensemble.rocketmq();
+    let member = &ensemble.members()[0].rocketmq;
     let topics: Vec<String> = (0..3000).map(|number| format!("topic-{number}")).collect();
     let _broker = classic::splitting(folder.path(), &servers, &topics)?;
     classic::wait_for_topics(member, &topics)?;

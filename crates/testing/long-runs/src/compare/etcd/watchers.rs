@@ -29,7 +29,8 @@ impl Watchers {
     /// # Errors
     /// A watch is refused.
     pub(crate) async fn open(addresses: &[String], wanted: Watches) -> anyhow::Result<Watchers> {
-        let (mut events, mut clients) = (Events::new(wanted), Vec::new());
+        let mut events = Events::new(wanted);
+        let mut clients = Vec::new();
         for address in addresses.iter().cycle().take(wanted.connections) {
             clients.push(Client::connect(address).await?);
         }

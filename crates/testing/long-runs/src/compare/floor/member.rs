@@ -35,7 +35,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
 fn accept(listener: &TcpListener) -> anyhow::Result<(TcpStream, Work)> {
     let mut watchers = Vec::new();
     loop {
-        let (mut socket, mut watches) = (listener.accept()?.0, [0; 2]);
+        let mut socket = listener.accept()?.0;
+        let mut watches = [0; 2];
         socket.set_nodelay(true)?;
         socket.read_exact(&mut watches)?;
         socket.write_all(&[0])?;
@@ -65,7 +66,8 @@ fn follow(mut leader: TcpStream, mut work: Work) -> anyhow::Result<()> {
 }
 
 fn lead(mut client: TcpStream, mut work: Work, followers: &[TcpStream; 2]) -> anyhow::Result<()> {
-    let (mut message, mut owed) = ([0; MESSAGE_BYTES], [0_usize; 2]);
+    let mut message = [0; MESSAGE_BYTES];
+    let mut owed = [0_usize; 2];
     while client.read_exact(&mut message).is_ok() {
         for (mut follower, owed) in followers.iter().zip(&mut owed) {
             follower.write_all(&message)?;

@@ -37,7 +37,8 @@ pub(crate) struct Floor {
 impl Floor {
     /// Starts the processes, and connects the clients.
     pub(crate) async fn start(measured: Measured) -> anyhow::Result<Floor> {
-        let ((first, first_port), (second, second_port)) = (start_member(&[])?, start_member(&[])?);
+        let (first, first_port) = start_member(&[])?;
+        let (second, second_port) = start_member(&[])?;
         let followers = [first_port, second_port].map(|port| port.to_string());
         let (leader, port) = start_member(&["--first-follower", &followers[0], "--second-follower", &followers[1]])?;
         let mut events = None;
@@ -61,7 +62,8 @@ impl Floor {
         if let Some(events) = &mut self.events {
             return events.run(lasts, async |time| put(writer, time).await).await;
         }
-        let (until, mut took) = (Instant::now() + lasts, Vec::new());
+        let until = Instant::now() + lasts;
+        let mut took = Vec::new();
         while Instant::now() < until {
             let begin = Instant::now();
             put(writer, [0; 8]).await?;
@@ -89,7 +91,8 @@ async fn connect(port: u16, watches: usize) -> anyhow::Result<TcpStream> {
 
 async fn put(leader: &mut TcpStream, time: [u8; 8]) -> anyhow::Result<()> {
     // A buffer with room to spare tells the runtime that the socket is empty, which saves a read.
-    let (mut message, mut reply) = ([b'v'; MESSAGE_BYTES], [0; 2 * REPLY_BYTES]);
+    let mut message = [b'v'; MESSAGE_BYTES];
+    let mut reply = [0; 2 * REPLY_BYTES];
     message[..time.len()].copy_from_slice(&time);
     leader.write_all(&message).await?;
     let read =

@@ -30,7 +30,8 @@ fn start(lab: &mut Lab) -> anyhow::Result<()> {
     let url = |host: Host, port| format!("http://{}", host.address(port));
     let cluster = MEMBERS.map(|host| format!("{host}={}", url(host, PORT + 1))).join(",");
     for host in MEMBERS {
-        let (clients, peers) = (url(host, PORT), url(host, PORT + 1));
+        let clients = url(host, PORT);
+        let peers = url(host, PORT + 1);
         let mut etcd = Command::new(installed("CONCLAVE_ETCD")?);
         etcd.args(["--name", &host.to_string(), "--initial-cluster", &cluster, "--data-dir"]).arg(lab.disk(host));
         etcd.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);

@@ -86,8 +86,10 @@ fn workload(lab: &Lab) -> Box<dyn Workload> {
 /// Registers an instance, looks it up, and cancels it. Only the look-up counts, which Eureka does not cache.
 fn is_new_instance_seen(http: &mut Http, number: u64) -> bool {
     // IDs come round again, so failed cancellations leave little behind. The mark tells their instances apart.
-    let (id, mark) = (format!("s{}", number % 8), format!("start-{number}-"));
-    let (path, mut body) = (format!("/eureka/apps/STARTER/{id}"), registration("starter", &id, 1));
+    let id = format!("s{}", number % 8);
+    let mark = format!("start-{number}-");
+    let path = format!("/eureka/apps/STARTER/{id}");
+    let mut body = registration("starter", &id, 1);
     body["instance"]["metadata"]["padding"] = format!("{mark:x<2000}").into();
     body["instance"]["lastDirtyTimestamp"] = number.to_string().into();
     let _ = http.call("POST", "/eureka/apps/STARTER", &body.to_string());

@@ -58,7 +58,8 @@ impl Http {
             "PUT" => self.agent.run(request.body(body)?),
             _ => self.agent.run(request.body(())?),
         }?;
-        let (status, text) = (response.status(), response.body_mut().read_to_string()?);
+        let status = response.status();
+        let text = response.body_mut().read_to_string()?;
         ensure!(status.is_success() || status == 404, "{method} {path}: {status} {text}");
         Ok(status.is_success().then_some(text))
     }
@@ -111,7 +112,8 @@ impl Fleet {
             spawn(move || fleet.provide(port));
         }
         for (index, host) in MEMBERS.iter().enumerate() {
-            let (fleet, service) = (fleet.clone(), lab.meter.service(&format!("{} consumer of {host}", registry.name)));
+            let fleet = fleet.clone();
+            let service = lab.meter.service(&format!("{} consumer of {host}", registry.name));
             spawn(move || {
                 loop {
                     // Real clients also return to their preferred server from time to time.
@@ -129,7 +131,8 @@ impl Fleet {
     }
 
     fn provide(&self, port: u16) {
-        let (mut provider, interval) = ((self.registry.provider)(port), self.registry.interval);
+        let mut provider = (self.registry.provider)(port);
+        let interval = self.registry.interval;
         let withdraw = || (self.registry.withdraw)(&mut Http::new(&members_from(port.into()), self.registry.port));
         while provider(&|| ()).is_err() || (port == WITHDRAWN && withdraw().is_err()) {
             sleep(PACE);

@@ -50,7 +50,9 @@ pub(super) const SYSTEM: System = System {
 
 /// Starts a broker or a controller. It formats an empty disk, which gets a new directory ID.
 fn install(lab: &mut Lab, host: Host, id: usize, properties: &str) -> anyhow::Result<()> {
-    let (setup, file, meta) = (Setup::small()?, lab.file(host, "properties"), lab.file(host, "meta"));
+    let setup = Setup::small()?;
+    let file = lab.file(host, "properties");
+    let meta = lab.file(host, "meta");
     fs::write(&file, format!("{properties}{}log.dirs={}\n", setup.properties, lab.disk(host).display()))?;
     fs::write(&meta, meta_properties(CLUSTER_ID, id))?;
     let mut server = Command::new("sh");
@@ -83,8 +85,8 @@ fn leader(_: &Lab) -> anyhow::Result<Host> {
 
 fn workload(lab: &mut Lab, _: Side) -> anyhow::Result<Box<dyn Workload>> {
     let brokers = [lab.add_host()?, lab.add_host()?, lab.add_host()?];
-    let (controllers, changes) =
-        (MEMBERS.map(|host| host.address(PORT)).join(","), lab.meter.service("kafka metadata"));
+    let controllers = MEMBERS.map(|host| host.address(PORT)).join(",");
+    let changes = lab.meter.service("kafka metadata");
     for (id, host) in (1..).zip(brokers) {
         let properties = format!(
             "{}listeners=PLAINTEXT://{}\nauto.create.topics.enable=false\n",

@@ -62,7 +62,8 @@ fn by_beats(port: u16) -> Provider {
 
 /// It moves after a failed health check or a reset. It closes no connection before it has registered again, so it causes no gap itself.
 fn by_connection(port: u16) -> Provider {
-    let (mut members, mut connections) = (members_from(port.into()), VecDeque::<Connection>::new());
+    let mut members = members_from(port.into());
+    let mut connections = VecDeque::<Connection>::new();
     let mut is_registered = false;
     Box::new(move |_| {
         is_registered = is_registered && may_stay(&mut connections[0]);
@@ -109,7 +110,8 @@ fn workload(lab: &Lab) -> Box<dyn Workload> {
     let writes = Arc::<Mutex<BTreeMap<String, bool>>>::default();
     let auditing = Arc::<Mutex<()>>::default();
     for (index, host) in MEMBERS.into_iter().enumerate() {
-        let (writes, service) = (Arc::clone(&writes), lab.meter.service(&format!("nacos writer of {host}")));
+        let writes = Arc::clone(&writes);
+        let service = lab.meter.service(&format!("nacos writer of {host}"));
         let auditing = Arc::clone(&auditing);
         spawn(move || {
             let mut http = Http::new(&members_from(index), PORT);
@@ -136,7 +138,8 @@ impl Workload for Clients {
 
     fn audit(&mut self) -> anyhow::Result<Losses> {
         let _auditing = locked(&self.auditing);
-        let (mut http, writes) = (Http::new(&MEMBERS, PORT), locked(&self.writes).clone());
+        let mut http = Http::new(&MEMBERS, PORT);
+        let writes = locked(&self.writes).clone();
         for (name, is_acknowledged) in writes {
             let path = format!("{CONFIGURATION}{name}");
             let mut content = http.call("GET", &path, "")?;

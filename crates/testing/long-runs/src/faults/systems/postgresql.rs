@@ -104,7 +104,8 @@ fn start(lab: &mut Lab, _: Side) -> anyhow::Result<Box<dyn Workload>> {
         alter table rows alter filler set storage plain;";
     Wait::new("the table").interval(Duration::from_secs(1)).until(|| run(&mut psql(primary(&hosts)?), table))?;
     let segment = Segment { hosts, committed: Arc::default() };
-    let (client, service) = (segment.clone(), lab.meter.service("postgresql commits"));
+    let client = segment.clone();
+    let service = lab.meter.service("postgresql commits");
     std::thread::spawn(move || client.write(&service));
     Ok(Box::new(segment))
 }
@@ -137,7 +138,8 @@ impl Segment {
 
 impl Workload for Segment {
     fn settled(&mut self) -> anyhow::Result<Vec<Host>> {
-        let (status, primary) = (value("status")?, primary(&self.hosts)?);
+        let status = value("status")?;
+        let primary = primary(&self.hosts)?;
         ensure!(status["health"] == "green" && status["settled"] == true, "the status is {status}");
         let mirrors = run(&mut psql(primary), "select count(*) from pg_stat_replication where sync_state = 'sync';")?;
         ensure!(mirrors.trim() == "1", "{primary} has no synchronous mirror");

@@ -63,7 +63,8 @@ pub(super) fn start<S: Store>(lab: &Lab, name: &str) -> Box<dyn Workload> {
     let pace = if lab.is_shared { 4 * PACE } else { PACE };
     for (index, host) in MEMBERS.iter().enumerate() {
         for (role, is_writer) in [("writer", true), ("reader", false)] {
-            let (record, service) = (Arc::clone(&record), lab.meter.service(&format!("{name} {role} of {host}")));
+            let record = Arc::clone(&record);
+            let service = lab.meter.service(&format!("{name} {role} of {host}"));
             let mut members = MEMBERS.to_vec();
             members.rotate_left(index);
             spawn(move || {
@@ -77,7 +78,9 @@ pub(super) fn start<S: Store>(lab: &Lab, name: &str) -> Box<dyn Workload> {
 }
 
 fn run_until_audit(store: &mut impl Store, is_writer: bool, pace: Duration, record: &Mutex<Record>, service: &Service) {
-    let (audits, mut held, mut has_returned) = (locked(record).audits, None, false);
+    let audits = locked(record).audits;
+    let mut held = None;
+    let mut has_returned = false;
     for round in (0_u64..).take_while(|_| locked(record).audits == audits) {
         let is_served = if is_writer { write(store, record) } else { store.follow().unwrap_or(false) };
         if is_served {
@@ -181,7 +184,9 @@ impl<S: Store> Workload for Clients<S> {
             auditors.into_iter().try_for_each(|auditor| auditor.join().ok().context("an auditor has panicked")?)
         })?;
         let mut record = locked(&self.record);
-        (record.audits, record.returned, record.is_auditing) = (record.audits + 1, 0, false);
+        record.audits += 1;
+        record.returned = 0;
+        record.is_auditing = false;
         Ok(std::mem::take(&mut record.losses))
     }
 }

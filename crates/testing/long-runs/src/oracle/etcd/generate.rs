@@ -193,7 +193,9 @@ fn ttl(random: &mut Random) -> i64 {
 fn range(random: &mut Random) -> Range {
     let usual = random.one_in(2);
     let mut chance = |times| !usual && random.one_in(times);
-    let (serializable, keys_only, count_only) = (chance(3), chance(4), chance(8));
+    let serializable = chance(3);
+    let keys_only = chance(4);
+    let count_only = chance(8);
     Range {
         keys: keys(random),
         limit: if usual { 0 } else { random.pick(&[0, 0, 1, 2, 5, -1]) },

@@ -63,7 +63,10 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let workers: Vec<_> = (0..wanted.pairs)
         .map(|worker| {
             std::thread::spawn({
-                let (seed, operations, steps, pairs) = (wanted.seed, wanted.operations, wanted.steps, wanted.pairs);
+                let seed = wanted.seed;
+                let operations = wanted.operations;
+                let steps = wanted.steps;
+                let pairs = wanted.pairs;
                 move || work(seed + worker as u64, pairs as u64, operations / pairs, steps, wanted.quiet)
             })
         })
@@ -77,7 +80,10 @@ pub(crate) fn main() -> anyhow::Result<()> {
 /// Cases of every `stride`-th seed, until so many operations were made.
 fn work(first_seed: u64, stride: u64, operations: usize, steps: usize, quiet: Duration) -> anyhow::Result<()> {
     let mut pair = Pair::start(quiet)?;
-    let (begin, mut done, mut spared, mut seed) = (Instant::now(), 0, 0, first_seed);
+    let begin = Instant::now();
+    let mut done = 0;
+    let mut spared = 0;
+    let mut seed = first_seed;
     while done < operations {
         let mut case = draw(seed, steps);
         spared += spare(&mut case);
@@ -108,7 +114,8 @@ fn work(first_seed: u64, stride: u64, operations: usize, steps: usize, quiet: Du
 impl Pair {
     fn start(quiet: Duration) -> anyhow::Result<Pair> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (folder, own) = (folder()?, folder()?);
+        let own = folder()?;
+        let folder = folder()?;
         let real = RealServer::start(folder.path())?;
         let ensemble = Ensemble::start_in(own, 1, &["etcd.bcrypt_cost=4", "limits.login_attempts=0"])?;
         let theirs = runtime.block_on(Side::connect(&real.address, quiet)).context("the real server")?;

@@ -57,7 +57,8 @@ impl Side {
     /// The server does not answer.
     pub(crate) async fn connect(address: &str, quiet: Duration) -> anyhow::Result<Side> {
         let channel = Channel::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect().await?;
-        let (leases, tokens) = (BTreeMap::new(), BTreeMap::new());
+        let leases = BTreeMap::new();
+        let tokens = BTreeMap::new();
         Ok(Side { channel, base: 0, newest: 0, compacted: 0, quiet, leases, tokens })
     }
 
@@ -140,8 +141,11 @@ impl Side {
     }
 
     fn twin(&self) -> Side {
-        let (leases, tokens) = (self.leases.clone(), self.tokens.clone());
-        let (base, newest, compacted) = (self.base, self.newest, self.compacted);
+        let leases = self.leases.clone();
+        let tokens = self.tokens.clone();
+        let base = self.base;
+        let newest = self.newest;
+        let compacted = self.compacted;
         Side { channel: self.channel.clone(), base, newest, compacted, quiet: self.quiet, leases, tokens }
     }
 
@@ -241,7 +245,8 @@ impl Side {
             }
             Account::UserAdd { user: added, password: secret, no_password } => {
                 let options = Some(authpb::UserAddOptions { no_password: *no_password });
-                let (name, password) = (name(*added), password(*secret));
+                let name = name(*added);
+                let password = password(*secret);
                 let request = pb::AuthUserAddRequest { name, password, options, ..Default::default() };
                 client.user_add(self.by(user, request)).await.map(done)
             }
@@ -249,7 +254,8 @@ impl Side {
                 client.user_delete(self.by(user, pb::AuthUserDeleteRequest { name: name(*deleted) })).await.map(done)
             }
             Account::UserPassword { user: changed, password: secret } => {
-                let (name, password) = (name(*changed), password(*secret));
+                let name = name(*changed);
+                let password = password(*secret);
                 let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
                 client.user_change_password(self.by(user, request)).await.map(done)
             }
@@ -308,7 +314,8 @@ impl Side {
                 client.role_grant_permission(self.by(user, request)).await.map(done)
             }
             Account::Forbid { role: forbidden, keys } => {
-                let (key, range_end) = (keys.key.clone(), keys.end.clone());
+                let key = keys.key.clone();
+                let range_end = keys.end.clone();
                 let request = pb::AuthRoleRevokePermissionRequest { role: role(*forbidden), key, range_end };
                 client.role_revoke_permission(self.by(user, request)).await.map(done)
             }
@@ -420,7 +427,8 @@ impl Side {
             Target::Value(value) => (3, TargetUnion::Value(value.clone())),
             Target::Lease(lease) => (4, TargetUnion::Lease(self.lease(*lease))),
         };
-        let (key, range_end) = (compare.keys.key.clone(), compare.keys.end.clone());
+        let key = compare.keys.key.clone();
+        let range_end = compare.keys.end.clone();
         pb::Compare { result: compare.result, target, key, range_end, target_union: Some(union) }
     }
 
@@ -436,8 +444,10 @@ impl Side {
     }
 
     pub(super) fn kv(&self, kv: &KeyValue) -> Answer {
-        let (key, value) = (kv.key.escape_ascii(), kv.value.escape_ascii());
-        let (created, modified) = (self.alike(kv.create_revision), self.alike(kv.mod_revision));
+        let key = kv.key.escape_ascii();
+        let value = kv.value.escape_ascii();
+        let created = self.alike(kv.create_revision);
+        let modified = self.alike(kv.mod_revision);
         format!("{key}={value} c{created} m{modified} v{} {}", kv.version, self.slot(kv.lease))
     }
 

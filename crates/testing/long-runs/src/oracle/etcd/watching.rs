@@ -98,7 +98,8 @@ async fn hear_the_end(
             Next::Nothing if time_limit == side.quiet => break,
             Next::Nothing => anyhow::bail!("the end was not told within {WAIT_TIMEOUT:?}"),
         };
-        let (id, seen) = (response.watch_id, response.events.first().and_then(|event| event.kv.as_ref()));
+        let id = response.watch_id;
+        let seen = response.events.first().and_then(|event| event.kv.as_ref());
         if let Some(end) = seen.filter(|_| id >= END_ID) {
             if id == END_ID + ROUNDS {
                 break;

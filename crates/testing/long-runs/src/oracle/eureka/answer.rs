@@ -56,7 +56,8 @@ pub(crate) fn differences<'a>(real: &'a Answer, ours: &'a Answer) -> Vec<Differe
 
 /// Reads a response. Of a list, only these applications count.
 pub(crate) fn read(response: &Response, applications: &[String]) -> anyhow::Result<Answer> {
-    let (mut answer, text) = (Answer::from([(STATUS.to_owned(), response.status.to_string())]), response.text()?);
+    let mut answer = Answer::from([(STATUS.to_owned(), response.status.to_string())]);
+    let text = response.text()?;
     if response.status == 400 && (text.starts_with("Missing") || text.starts_with("Mismatched")) {
         answer.insert("refusal".to_owned(), text);
     } else if response.status < 300 && !text.is_empty() {
@@ -95,7 +96,8 @@ fn flatten(path: &str, value: &Value, answer: &mut Answer) -> anyhow::Result<()>
         _ => {}
     }
     let mut text = value.to_string();
-    let (digits, now) = (text.trim_matches('"'), SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
+    let digits = text.trim_matches('"');
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
     if path.ends_with("Timestamp") && digits.parse().is_ok_and(|time| now.abs_diff(time) < PRESENT_MILLISECONDS) {
         text = text.replace(digits, "now");
     }
@@ -112,7 +114,8 @@ struct Element {
 
 /// Reads XML into the shape of JSON: `@name` is an attribute, and `$` is the text beside attributes or elements.
 fn xml(text: &str) -> anyhow::Result<Value> {
-    let (mut reader, mut open) = (Reader::from_str(text), vec![Element::default()]);
+    let mut reader = Reader::from_str(text);
+    let mut open = vec![Element::default()];
     reader.config_mut().expand_empty_elements = true;
     loop {
         let depth = open.len();

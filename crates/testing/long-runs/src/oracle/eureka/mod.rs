@@ -45,7 +45,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let [seed, cases, steps] = numbers([("--seed", 1), ("--cases", 100), ("--steps", 40)])?;
     let ensemble = Ensemble::start(1)?;
     let server = RealServer::start(Purpose::Test)?;
-    let (real, ours) = (Client::new(&server.address), Client::when_up(&ensemble.members()[0].eureka)?);
+    let real = Client::new(&server.address);
+    let ours = Client::when_up(&ensemble.members()[0].eureka)?;
     let mut oracle = Oracle { real, ours, requests: 0, failed_cases: 0, deliberate: BTreeMap::new() };
 
     let scripted = script::cases()?;

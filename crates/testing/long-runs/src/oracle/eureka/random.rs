@@ -42,7 +42,8 @@ pub(crate) fn case(seed: u64, steps: u64) -> Case {
 }
 
 fn write(random: &mut Random, application: &str, id: &str) -> Request {
-    let (path, status) = (format!("/apps/{application}/{}", encode(id)), random.pick(&STATUSES));
+    let path = format!("/apps/{application}/{}", encode(id));
+    let status = random.pick(&STATUSES);
     let dirty =
         if random.one_in(2) { format!("&lastDirtyTimestamp={}", random.pick(&TIMESTAMPS)) } else { String::new() };
     match random.index(14) {
@@ -52,7 +53,8 @@ fn write(random: &mut Random, application: &str, id: &str) -> Request {
         10 => Request::new("DELETE", &format!("{path}/status?value={status}{dirty}")),
         11 => Request::new("DELETE", &format!("{path}/status")),
         12 => {
-            let (key, value) = (encode(random.pick(&KEYS).0), encode(random.pick(&TEXTS)));
+            let key = encode(random.pick(&KEYS).0);
+            let value = encode(random.pick(&TEXTS));
             Request::new("PUT", &format!("{path}/metadata?{key}={value}"))
         }
         _ => Request::new("DELETE", &path),
@@ -103,7 +105,8 @@ fn element(name: &str, value: &Value) -> String {
     let name = if name == "overriddenStatus" { "overriddenstatus" } else { name };
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| escape(text).into_owned());
     let Some(fields) = value.as_object() else { return format!("<{name}>{}</{name}>", text(value)) };
-    let (mut attributes, mut content) = (String::new(), String::new());
+    let mut attributes = String::new();
+    let mut content = String::new();
     for (key, value) in fields {
         match key.strip_prefix('@') {
             Some(attribute) => attributes += &format!(" {attribute}=\"{}\"", text(value)),

@@ -25,7 +25,8 @@ fn case(number: usize, text: &str) -> anyhow::Result<Case> {
     let application = format!("CASE{number}");
     let text = text.replace("APP", &application).replace("{app}", &application.to_lowercase());
     let (title, lines) = text.split_once('\n').context("a case has no requests")?;
-    let (own_path, mut requests) = (format!("/apps/{application}"), Vec::new());
+    let own_path = format!("/apps/{application}");
+    let mut requests = Vec::new();
     let reads = |path: &str, gzip| [Format::Json, Format::Xml].map(|format| Request::get(path, format, gzip));
     for line in lines.lines() {
         let (kind, rest) = line.split_once(' ').with_context(|| format!("{line:?} is no request"))?;

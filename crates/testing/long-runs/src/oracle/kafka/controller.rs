@@ -83,7 +83,8 @@ impl RealController {
             Wait::new("Kafka's controller").timeout(CONTROLLER_TIMEOUT).until(|| Connection::open(&address));
         let connection = connection.map_err(|error| error.to_string())?;
         let lives = LiveBrokers::default();
-        let (lives_of_beats, pending) = (Arc::clone(&lives), Vec::new());
+        let lives_of_beats = Arc::clone(&lives);
+        let pending = Vec::new();
         let mut controller =
             RealController { _process, connection, next: 0, epoch: 0, pending, lives, _folder: folder };
         controller.find_epoch(begin)?;
@@ -153,7 +154,8 @@ impl RealController {
 
     /// Sends the request of another user, as brokers do for their clients.
     fn forward(&mut self, user: &str, key: i16, version: i16, body: &[u8]) -> OracleResult<Bytes> {
-        let (header, request) = (RequestHeader::default(), ApiKey::try_from(key));
+        let header = RequestHeader::default();
+        let request = ApiKey::try_from(key);
         let api = request.map_err(|()| format!("there is no request {key}"))?;
         let header = header.with_request_api_key(key).with_request_api_version(version);
         let mut frame = Vec::new();

@@ -13,8 +13,11 @@ use self::controller::RealController;
 
 pub(crate) fn main() -> anyhow::Result<()> {
     let [first_seed, operations, steps] = numbers([("--seed", 1), ("--operations", 10_000), ("--steps", 400)])?;
-    let (operations, steps) = (usize::try_from(operations)?, usize::try_from(steps.max(1))?);
-    let (begin, mut done, mut seed) = (Instant::now(), 0, first_seed);
+    let operations = usize::try_from(operations)?;
+    let steps = usize::try_from(steps.max(1))?;
+    let begin = Instant::now();
+    let mut done = 0;
+    let mut seed = first_seed;
     while done < operations {
         let real = RealController::start().map_err(Error::msg)?;
         let compared = compare(real, seed, steps.min(operations - done));
@@ -22,7 +25,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
         if let Some(reason) = compared.early_end {
             say(&format!("{reason}, and the case ends"))?;
         }
-        (done, seed) = (done + compared.steps, seed + 1);
+        done += compared.steps;
+        seed += 1;
         say(&format!("{done} requests after {} s", begin.elapsed().as_secs()))?;
     }
     say(&format!("no difference in {done} requests, seeds {first_seed} to {}", seed.saturating_sub(1)))

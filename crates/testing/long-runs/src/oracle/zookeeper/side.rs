@@ -91,7 +91,8 @@ pub(crate) fn play(addresses: &[String], root: &str, steps: &[Step]) -> anyhow::
 
 /// Whether a step is sent together with the one before it.
 fn continues(steps: &[Step], at: usize) -> bool {
-    let (before, step) = (&steps[at - 1], &steps[at]);
+    let before = &steps[at - 1];
+    let step = &steps[at];
     // What follows a change of an access list, the real server holds against the new list or still against the old one,
     // as it happens.
     let is_settled = !matches!(&before.deed, Action::Ask(Request::SetAccess { .. }));

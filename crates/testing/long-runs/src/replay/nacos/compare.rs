@@ -46,7 +46,8 @@ fn unordered(path: &str, items: &[Value], others: &[Value]) -> Vec<String> {
     if items.len() != others.len() {
         return vec![format!("{path}: {} items in the place of {}", others.len(), items.len())];
     }
-    let (mut left, mut found) = (Vec::from_iter(others), Vec::new());
+    let mut left = Vec::from_iter(others);
+    let mut found = Vec::new();
     for (index, item) in items.iter().enumerate() {
         let pairs = left.iter().map(|other| differences(&format!("{path}/{index}"), item, other, false));
         if let Some((place, nearest)) = pairs.enumerate().min_by_key(|(_, differences)| differences.len()) {

@@ -72,7 +72,9 @@ fn replay(
 ) -> anyhow::Result<usize> {
     let file = folder.join(format!("{name}.jsonl"));
     let lines = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-    let (count, mut failures, mut intended) = (lines.lines().count(), 0, 0);
+    let count = lines.lines().count();
+    let mut failures = 0;
+    let mut intended = 0;
     ensure!(count > 0, "{} has no exchange", file.display());
     for (number, line) in (1..).zip(lines.replace("$RUN", name).lines()) {
         let mut case: Value = serde_json::from_str(line).with_context(|| format!("{}:{number}", file.display()))?;
@@ -106,7 +108,8 @@ struct HttpReplay {
 impl HttpReplay {
     fn exchange(&mut self, case: &Value) -> Outcome {
         let mut words = text(&case["request"]).splitn(3, ' ');
-        let (method, path) = (words.next().unwrap_or_default(), words.next().context("the request has no path")?);
+        let method = words.next().unwrap_or_default();
+        let path = words.next().context("the request has no path")?;
         let parameters = self.parameters(words.next().unwrap_or_default());
         let recorded_headers = case["request_headers"].as_object().into_iter().flatten();
         let mut headers: Vec<(&str, &str)> = recorded_headers.map(|(name, value)| (&**name, text(value))).collect();
@@ -195,7 +198,8 @@ impl GrpcReplay {
             self.connections.insert(name.to_owned(), connection);
         }
         let connection = self.connections.get_mut(name).context("the connection was just opened")?;
-        let (kind, mut request) = (text(&case["request_type"]), case["request"].clone());
+        let kind = text(&case["request_type"]);
+        let mut request = case["request"].clone();
         if kind == "PersistentInstanceRequest" {
             request["instance"]["ip"] = json!("127.0.0.1");
             request["instance"]["port"] = json!(self.port);

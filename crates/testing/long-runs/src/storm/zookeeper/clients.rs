@@ -34,12 +34,16 @@ impl ClientGroup {
     /// # Errors
     /// Fails if a session or a node is refused.
     pub(crate) fn start(addresses: &[String], sessions: usize, timeout: Duration) -> anyhow::Result<ClientGroup> {
-        let (stop, lost) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let lost = Arc::new(AtomicU64::new(0));
         let (ready, all_ready) = std::sync::mpsc::channel();
         let mut keepers = Vec::new();
         for keeper in 0..KEEPERS {
             let numbers: Vec<usize> = (keeper..sessions).step_by(KEEPERS).collect();
-            let (addresses, stop, lost, ready) = (addresses.to_vec(), stop.clone(), lost.clone(), ready.clone());
+            let addresses = addresses.to_vec();
+            let stop = stop.clone();
+            let lost = lost.clone();
+            let ready = ready.clone();
             keepers.push(thread::spawn(move || {
                 let mut clients = Vec::new();
                 for number in numbers {

@@ -43,7 +43,8 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn new(mut rng: Rng) -> Client {
         let ensemble = Ensemble::new(rng.branch(), vec![Arc::new(Etcd::new(&EtcdOptions::default()))]);
-        let (on_the_way, waiting) = (BTreeMap::new(), BTreeMap::new());
+        let on_the_way = BTreeMap::new();
+        let waiting = BTreeMap::new();
         Client { ensemble, now: Duration::ZERO, is_slow: true, rng, tags: 0, on_the_way, waiting }
     }
 
@@ -57,7 +58,8 @@ impl Client {
     }
 
     pub(crate) fn submit(&mut self, sender: Sender, request: Bytes) {
-        let (protocol, stream) = (etcd::PROTOCOL, StreamId::NONE);
+        let protocol = etcd::PROTOCOL;
+        let stream = StreamId::NONE;
         self.send(sender, |tag| Event::Submit { tag, protocol, client: 1, stream, request });
     }
 

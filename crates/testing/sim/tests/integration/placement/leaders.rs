@@ -26,7 +26,8 @@ impl Leaders {
         self.groups.retain(|(member, term), _| client.ensemble.led_term(*member) == Some(*term));
         for member in MEMBERS {
             let Some(term) = client.ensemble.led_term(member) else { continue };
-            let (leader, state) = ((member, term), &client.ensemble.published(member).unwrap().state);
+            let leader = (member, term);
+            let state = &client.ensemble.published(member).unwrap().state;
             let Some((group, revision)) = self.groups.get_mut(&leader) else {
                 // The simulated members have small entries.
                 let limits = Limits { transaction_operations: 24, transaction_bytes: 3_000, ..Limits::default() };

@@ -50,7 +50,8 @@ impl Run {
     fn new(seed: u64) -> Run {
         let mut rng = Rng::new(seed);
         let is_stateful = !seed.is_multiple_of(3);
-        let (replicas, delay) = (rng.between(1 + u64::from(is_stateful), 3), format!("{}s", rng.below(4)));
+        let replicas = rng.between(1 + u64::from(is_stateful), 3);
+        let delay = format!("{}s", rng.below(4));
         let spec =
             json!({"shards": {"s": SHARDS.len()}, "stateful": is_stateful, "replicas": replicas, "delay": delay});
         Run {
@@ -101,7 +102,8 @@ impl Run {
     fn recover(&mut self) {
         self.client.is_slow = false;
         self.workers.end_drains();
-        let (mut revision, mut resting) = (0, 0);
+        let mut revision = 0;
+        let mut resting = 0;
         for _ in 0..CALM_TURNS {
             self.turn();
             let state = self.client.newest_state();
@@ -110,7 +112,8 @@ impl Run {
                 newest = newest.max(row.modified());
                 std::ops::ControlFlow::Continue(())
             });
-            (revision, resting) = (newest, if newest == revision { resting + 1 } else { 0 });
+            resting = if newest == revision { resting + 1 } else { 0 };
+            revision = newest;
             if resting >= RESTING_TURNS && self.workers.all_registered(self.client.now) {
                 return;
             }
@@ -136,7 +139,9 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         let (first, end) = range.split_once("..").expect("CONCLAVE_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
-    let (mut terms, mut epochs, mut writes) = (0, 0, 0);
+    let mut terms = 0;
+    let mut epochs = 0;
+    let mut writes = 0;
     for seed in seeds.clone() {
         let work = std::panic::catch_unwind(|| {
             let mut run = Run::new(seed);
@@ -151,7 +156,9 @@ fn no_shard_has_two_primaries_and_no_acknowledged_write_is_lost() {
         let replay =
             format!("CONCLAVE_SEEDS={seed}..{} cargo test -p conclave-sim --test integration placement::", seed + 1);
         let work = work.unwrap_or_else(|_| panic!("seed {seed} fails; replay it with {replay}"));
-        (terms, epochs, writes) = (terms + work.0, epochs + work.1, writes + work.2);
+        terms += work.0;
+        epochs += work.1;
+        writes += work.2;
     }
     let has_worked = terms > 2 * SEEDS && epochs > 100 && writes > 1_000;
     assert!(seeds != (0..SEEDS) || has_worked, "too little work: {terms} terms, {epochs} epochs, {writes} writes");

@@ -170,7 +170,8 @@ impl Workers {
             return;
         }
         self.leases += 1;
-        let (lease, valid_until) = (self.leases, client.now + Duration::from_secs(TTL_SECONDS.into()));
+        let lease = self.leases;
+        let valid_until = client.now + Duration::from_secs(TTL_SECONDS.into());
         let next_renewal = client.now + RENEWAL;
         self.processes
             .insert(name, Process { lease, valid_until, next_renewal, is_registering: true, ..Process::default() });
@@ -180,7 +181,8 @@ impl Workers {
 
     /// Renews the lease, and writes the worker's key if that is missing or has another value.
     fn keep_key(&self, name: Name, process: &mut Process, client: &mut Client) {
-        let (lease, drain) = (LeaseId(process.lease), self.draining.contains(name));
+        let lease = LeaseId(process.lease);
+        let drain = self.draining.contains(name);
         if process.next_renewal <= client.now {
             process.next_renewal = client.now + RENEWAL;
             client.renew(Sender::Worker(Request(name, lease, Purpose::Renew(client.now))), lease);
@@ -189,7 +191,8 @@ impl Workers {
             return;
         }
         process.is_registering = true;
-        let (key, value) = (Key::Worker(name).path(GROUP), json!({"zone": &name[..1], "drain": drain}).to_string());
+        let key = Key::Worker(name).path(GROUP);
+        let value = json!({"zone": &name[..1], "drain": drain}).to_string();
         let revision = process.key.map_or(0, |(created, _)| created);
         let compares = vec![Compare::CreateRevision { key: key.clone(), revision }];
         let mut request = store::request(Transaction { compares, puts: vec![(key, value)], deletes: Vec::new() });
@@ -233,7 +236,8 @@ impl Workers {
         }
         let report = Report { role, epoch, in_sync, bytes: None, failed: None, starting: None };
         if followed.reported.as_ref() != Some(&report) {
-            (followed.is_waiting, followed.reported) = (true, None);
+            followed.is_waiting = true;
+            followed.reported = None;
             let assignment = Key::Assignment { worker: name, shard }.path(GROUP);
             let key = Key::Report { worker: name, shard }.path(GROUP);
             // Without this compare, a report that has timed out could replace a later one.

@@ -168,7 +168,9 @@ impl Fault {
 /// The warning about a faulty value, with the check box that accepts it. It belongs into the form that saves the value.
 pub(super) async fn warning(place: &Place, syntax: Option<Syntax>, value: &[u8]) -> BrowseResult<Option<Markup>> {
     let Some(syntax) = syntax else { return Ok(None) };
-    let (turn, language, value) = (place.turn().await?, place.language(), value.to_vec());
+    let turn = place.turn().await?;
+    let language = place.language();
+    let value = value.to_vec();
     let checked = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         syntax.check(&value).err().map(|finding| notice(language, syntax, &value, &finding))
@@ -233,7 +235,9 @@ fn check_indentation(text: &str) -> Result<(), Finding> {
 }
 
 fn check_json(text: &str) -> Result<(), Finding> {
-    let (mut depth, mut is_in_string, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for (at, byte) in text.bytes().enumerate() {
         match byte {
             b'"' if !is_escaped => is_in_string = !is_in_string,
@@ -274,7 +278,8 @@ fn check_toml(text: &str) -> Result<(), Finding> {
 /// `Properties.load` refuses only a `\u` without four hexadecimal digits. A backslash at the end of a line joins the next one.
 fn check_properties(text: &str) -> Result<(), Finding> {
     // The line of an unfinished escape, and the digits that it lacks.
-    let (mut is_joined, mut escape) = (false, None);
+    let mut is_joined = false;
+    let mut escape = None;
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r']).chain([""])) {
         let line = line.trim_start_matches([' ', '\t', '\x0c']);
         if !is_joined && line.starts_with(['#', '!']) {

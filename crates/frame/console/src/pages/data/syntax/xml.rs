@@ -12,7 +12,8 @@ const EXPANSIONS_MAX: usize = 64_000;
 
 pub(super) fn check(text: &str) -> Result<(), Finding> {
     refuse_characters(text, is_allowed)?;
-    let (mut reader, mut document) = (Reader::from_str(text), Document::default());
+    let mut reader = Reader::from_str(text);
+    let mut document = Document::default();
     reader.config_mut().check_comments = true;
     let offset = |position: u64| usize::try_from(position).unwrap_or(usize::MAX);
     loop {

@@ -180,7 +180,8 @@ impl<'a> Walk<'a> {
                 if self.open.len() > DEPTH_MAX {
                     return Err(Fault::TooDeep(DEPTH_MAX));
                 }
-                let (nodes_before, keys) = (self.nodes, matches!(event, Event::MappingStart(..)).then(BTreeSet::new));
+                let nodes_before = self.nodes;
+                let keys = matches!(event, Event::MappingStart(..)).then(BTreeSet::new);
                 self.add(1, false, None)?;
                 self.open.push(Open { anchor: *anchor, nodes_before, keys, children: 0, is_merging: false });
             }

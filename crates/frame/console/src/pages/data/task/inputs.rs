@@ -52,7 +52,9 @@ pub(super) fn read(input: &Input, fields: &Query) -> Vec<u8> {
 
 /// The reason for which the console refuses these bytes.
 pub(super) fn objection(place: &Place, input: &Input, bytes: &[u8]) -> Option<String> {
-    let (language, title, limit) = (place.language(), place.say(input.title), limit(place, input));
+    let language = place.language();
+    let title = place.say(input.title);
+    let limit = limit(place, input);
     if bytes.len() > limit {
         return Some(words::too_large(language, title, html::size(bytes.len() as u64), html::size(limit as u64)));
     }
@@ -99,7 +101,9 @@ pub(super) fn summary(place: &Place, input: &Input, bytes: &[u8]) -> Option<Mark
 
 /// The control of an input, with the bytes that the user has sent before.
 pub(super) fn control(place: &Place, input: &Input, sent: Option<&[u8]>) -> Markup {
-    let (name, is_required, language) = (field_name(input), input.is_required, place.language());
+    let name = field_name(input);
+    let is_required = input.is_required;
+    let language = place.language();
     let text = sent.map_or(input.initial.as_str().into(), String::from_utf8_lossy);
     let control = match &input.kind {
         InputKind::Line => html! {

@@ -119,7 +119,8 @@ async fn run(context: Context, may_change: bool) -> Answer {
     if is_guess {
         take_attempt(place.context()).await?;
     }
-    let (caller, request) = (step.caller.clone(), TaskRequest { token: preview.token, ..step.request.clone() });
+    let caller = step.caller.clone();
+    let request = TaskRequest { token: preview.token, ..step.request.clone() };
     let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
     if result.as_ref().err() == Some(&wrong_password()) {
         let audit = place.context().audit(Kind::Refusal).operation(step.task.name);
@@ -197,7 +198,8 @@ impl<'a> Step<'a> {
             argument: query.bytes("argument").unwrap_or_default().to_vec(),
             ..TaskRequest::default()
         };
-        let (asker, asked) = (caller.clone(), request.clone());
+        let asker = caller.clone();
+        let asked = request.clone();
         let inputs = place.call(move |browser, collection| browser.inputs(&asker, collection, &asked)).await;
         let step = Step { place, task, caller, inputs: inputs.map_err(|error| place.refusal(&error))?, request };
         if step.has_password() && !place.context().client.is_confidential {
@@ -217,7 +219,8 @@ impl<'a> Step<'a> {
 
     /// The page of that item or folder, or a step of this task.
     fn link(&self, page: &'static str) -> Link {
-        let (place, subject) = (self.place, self.subject());
+        let place = self.place;
+        let subject = self.subject();
         if self.task.scope == Scope::Item { place.item_link(page, subject) } else { place.folder_link(page, subject) }
     }
 
@@ -239,7 +242,8 @@ impl<'a> Step<'a> {
         if let Some(sentence) = self.inputs.iter().find_map(objection) {
             return Err(Box::new(self.form_page(&pages::refusal(&html::text(sentence)))));
         }
-        let (caller, request) = (self.caller.clone(), self.request.clone());
+        let caller = self.caller.clone();
+        let request = self.request.clone();
         let turn = place.turn().await.map_err(|error| Box::new(self.failed(&error)))?;
         let preview = place.call(move |browser, collection| {
             let _turn = turn;
@@ -275,9 +279,11 @@ impl<'a> Step<'a> {
     }
 
     fn log(&self, result: Result<&TaskResult, &BrowseError>) {
-        let (place, request) = (self.place, &self.request);
-        let (context, protocol, collection) =
-            (place.context(), place.protocol.name(), place.collection.name.as_bytes());
+        let place = self.place;
+        let request = &self.request;
+        let context = place.context();
+        let protocol = place.protocol.name();
+        let collection = place.collection.name.as_bytes();
         let mut parts = [collection, self.subject(), &request.argument[..]].map(<[u8]>::to_vec).to_vec();
         parts.extend(inputs::logged(&self.inputs, request));
         parts.retain(|part| !part.is_empty());

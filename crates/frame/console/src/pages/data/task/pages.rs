@@ -21,7 +21,8 @@ pub(super) fn refusal(sentence: &Markup) -> Markup {
 
 impl Step<'_> {
     fn page(&self, content: &Markup) -> Answer {
-        let (place, subject) = (self.place, self.subject());
+        let place = self.place;
+        let subject = self.subject();
         let title = html! { (place.say(self.task.title)) @if !subject.is_empty() { " · " (place.title(subject)) } };
         let argument = &self.request.argument;
         let title = html! { (title) @if !argument.is_empty() { " › " (html::name(argument)) } };
@@ -38,7 +39,8 @@ impl Step<'_> {
     }
 
     fn effect(&self) -> Markup {
-        let (place, selection) = (self.place, self.selection());
+        let place = self.place;
+        let selection = self.selection();
         html! {
             p id="effect" { (place.say(self.task.effect)) }
             @if !selection.is_empty() {
@@ -55,7 +57,8 @@ impl Step<'_> {
     }
 
     fn form(&self) -> Markup {
-        let (place, is_report) = (self.place, self.task.kind == TaskKind::Report);
+        let place = self.place;
+        let is_report = self.task.kind == TaskKind::Report;
         let is_last = self.has_password() || is_report;
         let class = if is_last && self.task.kind == TaskKind::Danger { "danger" } else { "primary" };
         let title = place.say(if is_last { self.task.title } else { words::CONTINUE });
@@ -134,7 +137,9 @@ impl Step<'_> {
             return Ok(Vec::new());
         }
         // The type of a value can depend on another input.
-        let (caller, request, mut warnings) = (self.caller.clone(), self.request.clone(), Vec::new());
+        let caller = self.caller.clone();
+        let request = self.request.clone();
+        let mut warnings = Vec::new();
         for input in self.place.call(move |browser, collection| browser.inputs(&caller, collection, &request)).await? {
             // An empty optional input stands for no value.
             if let InputKind::Value(Some(value_type)) = &input.kind
@@ -149,7 +154,8 @@ impl Step<'_> {
     }
 
     fn confirmation(&self, preview: &Preview, warnings: &[Markup]) -> Markup {
-        let (title, kind) = (self.place.say(self.task.title), self.task.kind);
+        let title = self.place.say(self.task.title);
+        let kind = self.task.kind;
         let button = if kind == TaskKind::Danger { html::danger_button(title) } else { html::button(title) };
         let controls = html! {
             (self.picks()) (html::hidden(PREVIEWED, self.hash(preview)))
@@ -190,8 +196,10 @@ fn tables(place: &Place, tables: &[Table]) -> Markup {
 /// The differences between the values of two items. An item that does not exist counts as empty.
 pub(in crate::pages::data) async fn compare(context: Context) -> Answer {
     let place = Place::of(context)?;
-    let (names, caller) = ([place.name()?, place.context().query.required("other")?], place.value_caller()?);
-    let (mut values, mut sides) = (Vec::new(), Vec::new());
+    let names = [place.name()?, place.context().query.required("other")?];
+    let caller = place.value_caller()?;
+    let mut values = Vec::new();
+    let mut sides = Vec::new();
     for (name, title) in names.into_iter().zip([words::FIRST_VALUE, words::SECOND_VALUE]) {
         let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
         let side = html! {

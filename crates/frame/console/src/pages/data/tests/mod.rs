@@ -48,7 +48,8 @@ async fn every_link_works_and_hostile_bytes_stay_text() {
         visitor.store.write(&name, Some(value));
     }
     for language in Language::ALL {
-        let (mut open, mut seen) = (vec!["data".to_owned()], BTreeSet::new());
+        let mut open = vec!["data".to_owned()];
+        let mut seen = BTreeSet::new();
         while let Some(link) = open.pop() {
             if link.contains("protocol=closed") || !seen.insert(link.clone()) {
                 continue;
@@ -163,7 +164,8 @@ async fn a_restore_writes_the_chosen_version_and_never_deletes() {
 #[tokio::test]
 async fn a_deletion_needs_the_version_or_the_count_that_the_user_saw() {
     let visitor = with_key(&[b"one"]).await;
-    let (of_item, folder) = (visitor.get(item("delete", "a/k")).await, page("delete-folder").with("folder", "a/"));
+    let of_item = visitor.get(item("delete", "a/k")).await;
+    let folder = page("delete-folder").with("folder", "a/");
     let of_folder = visitor.get(&folder).await;
     visitor.store.write(b"a/k", Some(b"two"));
     visitor.store.write(b"a/new", Some(b""));
@@ -223,7 +225,8 @@ async fn a_user_of_a_protocol_opens_the_explanations_of_readable_items_only() {
     let mut visitor = with_key(&[b"value"]).await;
     visitor.store.write(b"a/leased", Some(b""));
     visitor.store.has_login.store(true, Ordering::Relaxed);
-    (visitor.role, visitor.cookie) = (Role::Monitor, String::new());
+    visitor.role = Role::Monitor;
+    visitor.cookie = String::new();
     assert_eq!(visitor.get(item("explain", "a/k")).await.status, 403);
     let typed = [("protocol", "store"), ("user", "ada"), ("password", "password")];
     let entered = visitor.submit(&visitor.get("login").await, "log", &typed).await;

@@ -181,7 +181,8 @@ impl Browser for Store {
     }
 
     fn list_all(&self, _: &str, query: &Query) -> Listing {
-        let (keys, mut scan) = (self.keys.lock().unwrap(), Scan::new(query));
+        let keys = self.keys.lock().unwrap();
+        let mut scan = Scan::new(query);
         let mut from = scan.start();
         for (name, versions) in keys.iter() {
             let value = versions.last().unwrap();
@@ -208,7 +209,8 @@ impl Browser for Store {
             return Err(BrowseError::new(BrowseErrorKind::NotAllowed, "permission denied"));
         }
         let version = self.version(name).ok_or_else(|| BrowseError::not_found("key"))?;
-        let (title, effect) = (Text::new("Reset", "重置"), Text::new("Writes two bytes.", "写入两个字节。"));
+        let title = Text::new("Reset", "重置");
+        let effect = Text::new("Writes two bytes.", "写入两个字节。");
         let row = Row::new(MARKUP).action(Action {
             argument: b"\xff&".to_vec(),
             inputs: vec![("suffix", "<x-evil>".to_owned())],

@@ -55,7 +55,8 @@ pub(super) fn inputs(request: &TaskRequest) -> Vec<Input> {
 }
 
 pub(super) fn preview(store: &Store, request: &TaskRequest) -> Preview {
-    let (old, new) = (store.value(b"a/k").unwrap_or_default(), request.bytes("text").to_vec());
+    let old = store.value(b"a/k").unwrap_or_default();
+    let new = request.bytes("text").to_vec();
     Preview {
         notices: vec![Notice::warning(Sentence::name(MARKUP))],
         tables: vec![Table::new("rows", WORD, [Row::new(MARKUP).compare("a/k", "b/k")])],
@@ -125,7 +126,8 @@ async fn a_task_runs_only_as_it_was_previewed() {
 
 #[tokio::test]
 async fn a_selection_is_bounded_and_a_partial_failure_is_shown() {
-    let (visitor, step) = (start(Mode::Change).await, format!("task-step?{LIST}&task=fill"));
+    let visitor = start(Mode::Change).await;
+    let step = format!("task-step?{LIST}&task=fill");
     for picks in ["", "pick=b/k", &"pick=a/k&".repeat(201), &"pick=a/k&".repeat(1000)] {
         assert_eq!(visitor.post(&step, picks).await.status, 400);
     }
@@ -137,7 +139,8 @@ async fn a_selection_is_bounded_and_a_partial_failure_is_shown() {
 
 #[tokio::test]
 async fn a_file_keeps_its_bytes_up_to_the_limit() {
-    let (visitor, step) = (start(Mode::Change).await, format!("task-step?{LIST}&task=import"));
+    let visitor = start(Mode::Change).await;
+    let step = format!("task-step?{LIST}&task=import");
     let upload = |bytes: usize| format!("filled=1&input-text={}", "%ff%0d%0a%00text".repeat(bytes / 8));
     assert_shows(&visitor.post(&step, &upload(40_968)).await, "refusal");
     let preview = visitor.post(&step, &upload(40_960)).await;
@@ -147,7 +150,8 @@ async fn a_file_keeps_its_bytes_up_to_the_limit() {
 
 #[tokio::test]
 async fn a_password_never_returns_and_needs_a_confidential_connection() {
-    let (mut visitor, page) = (start(Mode::Change).await, format!("task?{LIST}&task=password"));
+    let mut visitor = start(Mode::Change).await;
+    let page = format!("task?{LIST}&task=password");
     let form = visitor.get(&page).await;
     let refused = visitor.submit(&form, "task-confirmed", &[("input-text", "refused")]).await;
     assert_shows(&refused, "refusal");
@@ -243,7 +247,8 @@ async fn a_user_has_links_only_to_the_pages_that_it_may_open() {
     ];
     let shown = |page: Reply| links.map(|link| page.text().contains(link));
     assert_eq!(shown(visitor.get("data?protocol=store").await), [true, true, true, true, true, false]);
-    (visitor.role, visitor.cookie) = (Role::Monitor, String::new());
+    visitor.role = Role::Monitor;
+    visitor.cookie = String::new();
     assert_eq!(shown(visitor.get("login").await), [false; 6]);
     visitor.store.has_login.store(true, Ordering::Relaxed);
     let login = visitor.post("login", "protocol=store&user=app&password=any").await;

@@ -44,7 +44,8 @@ impl Visitor {
             is_served: true,
             awaits_import: false,
         });
-        let (console, store) = (Console::with_protocols(settings, protocols.into()), Arc::new(Store::default()));
+        let console = Console::with_protocols(settings, protocols.into());
+        let store = Arc::new(Store::default());
         let view = Arc::new(View(Arc::clone(&store)));
         let registration = console.admin.register("store", view, Pages::default(), &Handle::current());
         let mount = router::mount(console, &router::table(), ScopedRuntime::start(&scope(), Some(1)).unwrap());

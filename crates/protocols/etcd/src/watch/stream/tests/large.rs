@@ -37,7 +37,8 @@ fn drain(mut stream: Stream, sizes: Sizes, mut read: impl FnMut(Bytes)) {
 fn lines(stream: Stream, sizes: Sizes) -> Vec<String> {
     let mut all = Vec::new();
     drain(stream, sizes, |piece| all.extend_from_slice(&piece));
-    let (mut rest, mut lines) = (Bytes::from(all), Vec::new());
+    let mut rest = Bytes::from(all);
+    let mut lines = Vec::new();
     while !rest.is_empty() {
         assert_eq!(rest.get_u8(), 0);
         let length = rest.get_u32() as usize;
@@ -114,7 +115,8 @@ fn a_watched_deletion_of_long_keys_takes_the_memory_that_its_history_counts() {
         }
         bench.dispatch_all();
         // A member keeps the state before the deletion until the commit.
-        let (before, mut sent) = (bench.state.clone(), 0);
+        let before = bench.state.clone();
+        let mut sent = 0;
         let start = signed(before.revision() + 1);
         let create = || WatchCreateRequest { prev_kv: true, start_revision: start, ..watch("k", "l", 0) };
         let used = allocation_counter::measure(|| {
@@ -132,7 +134,8 @@ fn a_watched_deletion_of_long_keys_takes_the_memory_that_its_history_counts() {
             drain(std::mem::replace(&mut bench.stream, Stream::new(limits)), SIZES, |piece| sent += piece.len());
         });
         assert!(sent > 2 * DELETED * KEY_BYTES, "only {sent} bytes were sent");
-        let (held, counted) = (used.bytes_max, bench.state.history_bytes() - before.history_bytes());
+        let held = used.bytes_max;
+        let counted = bench.state.history_bytes() - before.history_bytes();
         assert!(held < counted + counted / 4, "{held} bytes held for {counted} bytes of history");
     }
 }
@@ -163,7 +166,8 @@ fn events_that_are_encoded_in_place_are_the_bytes_of_their_response() {
         bench.dispatch_all();
         bench.stream
     };
-    let (mut whole, mut in_place) = (stream(), stream());
+    let mut whole = stream();
+    let mut in_place = stream();
     assert_eq!(whole.outgoing(), 2);
     while let Some(response) = whole.pop() {
         let mut encoded = Vec::new();

@@ -28,7 +28,8 @@ fn moves_keep_the_in_sync_count_and_have_exactly_their_throttles() {
         for number in 0..EVENTS {
             let before = leader.state.clone();
             let is_failure = event(&mut leader, &mut random);
-            let (before, after) = (Tables(&before), leader.tables());
+            let before = Tables(&before);
+            let after = leader.tables();
             let checked = invariants::check(before, after, false).and_then(|()| check_throttles(after));
             let checked = checked.and_then(|()| if is_failure { Ok(()) } else { check_in_sync(before, after) });
             assert_eq!(checked, Ok(()), "seed {seed}, event {number}: cargo test -p conclave-kafka balanced::random");

@@ -59,7 +59,9 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         None => format!("the file is not a zip file: {error}"),
     })?;
     check_directory(&mut archive, packed)?;
-    let (mut entries, mut room, mut has_manifest) = (Vec::new(), limits.bytes, false);
+    let mut entries = Vec::new();
+    let mut room = limits.bytes;
+    let mut has_manifest = false;
     for index in 0..archive.len() {
         let name = name_at(&mut archive, index);
         let refuse = |problem: String| format!("zip entry {:?} {problem}", excerpt(&name));
@@ -111,7 +113,8 @@ fn check_directory(archive: &mut ZipArchive<Cursor<&[u8]>>, packed: &[u8]) -> Re
         }
         listed.insert(record);
     }
-    let (mut record, mut names) = (offset(archive.central_directory_start()), BTreeSet::new());
+    let mut record = offset(archive.central_directory_start());
+    let mut names = BTreeSet::new();
     while let Some(name) = RECORD.name(packed, record) {
         if !listed.contains(&record) || !names.insert(name.clone()) {
             return Err(refuse(&name, "is repeated, or the directory of the zip file is damaged"));

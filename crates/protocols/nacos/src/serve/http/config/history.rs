@@ -47,7 +47,8 @@ enum ShownConfig<'a> {
 
 /// A list leaves out the content and its attributes.
 fn show<'a>(api: Version, key: &'a ConfigKey, version: &'a config::Version, has_content: bool) -> Shown<'a> {
-    let (id, old) = (version.id.to_string(), &version.config);
+    let id = version.id.to_string();
+    let old = &version.config;
     let [content, md5, encrypted_data_key] =
         [&old.content, &old.md5, &old.details.encrypted_data_key].map(|text| has_content.then_some(text.as_str()));
     let config = if api == Version::V3 {
@@ -74,7 +75,8 @@ fn show<'a>(api: Version, key: &'a ConfigKey, version: &'a config::Version, has_
 
 /// The attributes that a console sends again with a rollback, as JSON in a string.
 fn extra_attributes(config: &config::Config) -> String {
-    let (details, rule) = (&config.details, gray_rule(config).unwrap_or_default());
+    let details = &config.details;
+    let rule = gray_rule(config).unwrap_or_default();
     let attributes = [
         ("type", &details.kind),
         ("config_tags", &details.config_tags),
@@ -91,7 +93,8 @@ fn extra_attributes(config: &config::Config) -> String {
 }
 
 pub(super) async fn list(call: &Call) -> Reply {
-    let (key, mut paging) = (key(call)?, call.parameters.paging(100)?);
+    let key = key(call)?;
+    let mut paging = call.parameters.paging(100)?;
     paging.size = paging.size.min(MAX_PAGE_SIZE);
     let found = config::history(&call.shared, &call.caller, &key, range(paging)).await?;
     let items: Vec<_> = found.items.iter().map(|version| show(call.version, &key, version, false)).collect();
@@ -99,13 +102,15 @@ pub(super) async fn list(call: &Call) -> Reply {
 }
 
 pub(super) async fn one(call: &Call) -> Reply {
-    let (key, id) = (key(call)?, call.parameters.required_number::<u64>("nid")?);
+    let key = key(call)?;
+    let id = call.parameters.required_number::<u64>("nid")?;
     let found = config::version(&call.shared, &call.caller, &key, id).await?;
     detail(call, &key, found.as_ref(), format!("the configuration has no version with nid {id}"))
 }
 
 pub(super) async fn previous(call: &Call) -> Reply {
-    let (key, id) = (key(call)?, call.parameters.required_number::<u64>("id")?);
+    let key = key(call)?;
+    let id = call.parameters.required_number::<u64>("id")?;
     let found = config::previous_version(&call.shared, &call.caller, &key, id).await?;
     detail(call, &key, found.as_ref(), format!("the configuration with id {id} has no previous version"))
 }

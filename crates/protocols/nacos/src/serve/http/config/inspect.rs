@@ -145,7 +145,8 @@ pub(super) fn filter(call: &Call) -> Search {
 }
 
 pub(super) async fn search(call: &Call) -> Reply {
-    let (filter, paging) = (filter(call), call.parameters.paging(100)?);
+    let filter = filter(call);
+    let paging = call.parameters.paging(100)?;
     let is_blurred = filter.is_blurred;
     let found = config::search(&call.shared, &call.caller, filter, range(paging)).await?;
     if call.version == Version::V3 {

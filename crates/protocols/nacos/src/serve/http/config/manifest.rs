@@ -112,7 +112,9 @@ fn quote(text: &str) -> String {
 
 /// The configurations in `entries`. The metadata may list `limit` of them. The error names the entry.
 pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents, String> {
-    let (root, mut files, mut contents) = (root(&entries)?, BTreeMap::new(), Contents::default());
+    let root = root(&entries)?;
+    let mut files = BTreeMap::new();
+    let mut contents = Contents::default();
     for Entry { name, content } in entries {
         match name.strip_prefix(&root) {
             Some(below) => drop(files.insert(below.to_owned(), content)),
@@ -120,7 +122,8 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
         }
     }
     let mut take = |name: &str| files.remove(name).map(|content| text(name, content)).transpose();
-    let (metadata, old_metadata) = (take(METADATA)?, take(OLD_METADATA)?);
+    let metadata = take(METADATA)?;
+    let old_metadata = take(OLD_METADATA)?;
     let listed = match metadata {
         Some(metadata) => parse_metadata(&metadata, limit).map_err(|problem| invalid(METADATA, &problem))?,
         None => list_by_names(files.keys(), &old_metadata.unwrap_or_default())?,
@@ -180,7 +183,9 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
             known @ ("yaml" | "json" | "xml" | "html" | "properties" | "toml") => known,
             _ => "text",
         };
-        let (group, data_id, content_type) = (group.to_owned(), data_id.to_owned(), content_type.to_owned());
+        let group = group.to_owned();
+        let data_id = data_id.to_owned();
+        let content_type = content_type.to_owned();
         let item = Item { group, data_id, content_type, ..Item::default() };
         items.entry(item.old_key()).or_default().push(item);
     }
@@ -199,7 +204,9 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
 /// Parses a mapping that holds a list of flat mappings. Deeper nesting and aliases are refused.
 fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, String> {
     let mut parser = Parser::new_from_str(text.trim_start_matches('\u{feff}'));
-    let (mut items, mut depth, mut key) = (Vec::<Item>::new(), 0, None::<String>);
+    let mut items = Vec::<Item>::new();
+    let mut depth = 0;
+    let mut key = None::<String>;
     while let Some(event) = parser.next_event() {
         let (event, span) = event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
         match (event, depth) {

@@ -100,14 +100,18 @@ fn publication(source_user: &str, namespace: &str, item: Item) -> Publication {
 }
 
 pub(super) async fn import(call: &Call) -> Reply {
-    let (namespace, policy) = (call.parameters.or("namespace", namespace(call)), policy(call)?);
+    let namespace = call.parameters.or("namespace", namespace(call));
+    let policy = policy(call)?;
     // The permission for each configuration is checked later. This check spares the unpacking for clients without a login.
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
     if call.body.is_empty() {
         return Ok(failure(DATA_EMPTY, "the request has no zip file: send it as the multipart field `file`"));
     }
-    let (packed, account, shared) = (call.body.clone(), Arc::clone(&call.account), Arc::clone(&call.shared));
-    let (namespace, source_user) = (namespace.to_owned(), source_user(call));
+    let packed = call.body.clone();
+    let account = Arc::clone(&call.account);
+    let shared = Arc::clone(&call.shared);
+    let namespace = namespace.to_owned();
+    let source_user = source_user(call);
     let unpacked = call.shared.passes.run(move || {
         // The call holds the memory of its body, so it may not wait for more. The number of passes bounds these charges.
         let mut charge = account.charge(unpacking_bytes(&shared.settings, &packed));
@@ -148,7 +152,8 @@ pub(crate) fn unpack(
     }
     let mut publications = Vec::with_capacity(items.len());
     for item in items {
-        let (name, publication) = (item.name(), publication(source_user, namespace, item));
+        let name = item.name();
+        let publication = publication(source_user, namespace, item);
         config::check_publication(&settings.config, &publication)
             .map_err(|error| (PARSING_FAILED, format!("zip entry {:?} is invalid: {error}", excerpt(&name))))?;
         publications.push(publication);
@@ -169,7 +174,8 @@ struct Selection {
 }
 
 pub(super) async fn clone(call: &Call) -> Reply {
-    let (policy, limit) = (policy(call)?, call.shared.settings.http.max_zip_entries);
+    let policy = policy(call)?;
+    let limit = call.shared.settings.http.max_zip_entries;
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
     let selections: Vec<Selection> = serde_json::from_slice(&call.body).map_err(|error| {
         Refusal::invalid(format!("the body is not a JSON list of configurations: {}", excerpt(&error.to_string())))
@@ -193,7 +199,8 @@ pub(super) async fn clone(call: &Call) -> Reply {
             }
         }
         // Each publication has a copy of the call's parameters, so an oversized one ends the loop.
-        let (name, publication) = (item.name(), publication(&source_user(call), namespace(call), item));
+        let name = item.name();
+        let publication = publication(&source_user(call), namespace(call), item);
         if let Err(error) = config::check_publication(&call.shared.settings.config, &publication) {
             return Err(Refusal::invalid(format!("cannot clone to {:?}: {error}", excerpt(&name))));
         }

@@ -24,20 +24,25 @@ struct Overviews {
 
 /// A page of the services whose name and group contain the given parts.
 pub(super) async fn services(call: &Call) -> Reply {
-    let (parameters, version) = (&call.parameters, call.version);
+    let parameters = &call.parameters;
+    let version = call.version;
     let namespace = input::namespace(call).to_owned();
     let [name_part, group_part] = ["serviceNameParam", "groupNameParam"].map(|key| parameters.text(key).to_owned());
     let is_empty_hidden = parameters.flag("hasIpCount")?.or(parameters.flag("ignoreEmptyService")?) == Some(true);
-    let (has_hosts, paging) = (parameters.flag("withInstances")? == Some(true), parameters.paging(PAGE_SIZE)?);
+    let has_hosts = parameters.flag("withInstances")? == Some(true);
+    let paging = parameters.paging(PAGE_SIZE)?;
     scan(call, move |shared, caller| {
-        let (mut services, view) = (naming::services(shared, caller, &namespace, None)?, shared.member.view());
+        let mut services = naming::services(shared, caller, &namespace, None)?;
+        let view = shared.member.view();
         services.retain(|(name, _)| {
             name.name.contains(&name_part)
                 && name.group.contains(&group_part)
                 && (!is_empty_hidden || registry::publication_count(&view, name) > 0)
         });
         let page = paging.cut(services);
-        let (mut items, mut bytes, limit) = (Vec::new(), 0, caller.member.share().limit());
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let limit = caller.member.share().limit();
         for (name, service) in page.page_items {
             let detail = Detail { instances: registry::instances(&view, &name), name, service };
             // As text, a service takes a tenth of the memory of its `Value`.
@@ -63,7 +68,8 @@ pub(super) async fn services(call: &Call) -> Reply {
 
 /// Nacos's `ServiceView`.
 fn overview(detail: &Detail) -> Value {
-    let (all, healthy) = (detail.instances.len(), detail.instances.iter().filter(|one| one.instance.healthy).count());
+    let all = detail.instances.len();
+    let healthy = detail.instances.iter().filter(|one| one.instance.healthy).count();
     let is_protected = all > 0 && healthy as f64 / all as f64 <= f64::from(detail.service.protect_threshold);
     json!({
         "name": detail.name.name,
@@ -100,7 +106,8 @@ pub(super) fn service(call: &Call) -> Reply {
 
 /// A page of instances, in the versions 1 and 2. Version 2 leaves out an empty list.
 pub(super) fn instances(call: &Call) -> Reply {
-    let (healthy, enabled) = (call.parameters.flag("healthyOnly")?, call.parameters.flag("enabledOnly")?);
+    let healthy = call.parameters.flag("healthyOnly")?;
+    let enabled = call.parameters.flag("enabledOnly")?;
     let hosts = hosts(call, |listed| {
         healthy.is_none_or(|wanted| listed.instance.healthy == wanted)
             && enabled.is_none_or(|wanted| listed.instance.enabled == wanted)
@@ -124,7 +131,8 @@ pub(super) fn all_instances(call: &Call) -> Reply {
 
 /// The wanted instances of the call's cluster, or of all clusters if it names none.
 fn hosts(call: &Call, is_wanted: impl Fn(&Listed) -> bool) -> Result<Vec<Host>, response::Refusal> {
-    let (name, cluster) = (input::service(call)?, input::cluster(call));
+    let name = input::service(call)?;
+    let cluster = input::cluster(call);
     let mut instances = naming::instances(&call.shared, &call.caller, &name)?;
     instances.retain(|listed| (cluster.is_empty() || listed.instance.address.cluster == cluster) && is_wanted(listed));
     Ok(instances.into_iter().map(|listed| Host::new(&name, listed)).collect())

@@ -110,15 +110,16 @@ fn with_service(version: Version, name: &ServiceName, [v2_key, v3_key]: [&str; 2
 }
 
 fn publisher(version: Version, id: &str, listed: &Listed) -> Value {
-    let (address, cluster_key) =
-        (&listed.instance.address, if version == Version::V2 { "cluster" } else { "clusterName" });
+    let address = &listed.instance.address;
+    let cluster_key = if version == Version::V2 { "cluster" } else { "clusterName" };
     json!({"clientId": id, "ip": address.ip, "port": address.port, cluster_key: address.cluster})
 }
 
 fn subscriber(version: Version, subscriber: &Subscriber) -> Value {
     let Subscriber { connection, address, agent, application, .. } = subscriber;
     if version == Version::V2 {
-        let (ip, port) = (address.ip().to_string(), address.port());
+        let ip = address.ip().to_string();
+        let port = address.port();
         json!({"clientId": connection, "ip": ip, "port": port, "addr": address.to_string(), "app": application, "agent": agent})
     } else {
         json!({"clientId": connection, "address": address.to_string(), "appName": application, "agent": agent})
@@ -127,7 +128,8 @@ fn subscriber(version: Version, subscriber: &Subscriber) -> Value {
 
 pub(super) async fn publications(call: &Call) -> Reply {
     authorize(call)?;
-    let (id, version) = (call.parameters.required("clientId")?, call.version);
+    let id = call.parameters.required("clientId")?;
+    let version = call.version;
     let published = published_by(call, id).await?;
     let items = published.iter().map(|(name, listed)| {
         with_service(version, name, ["registeredInstance", "publisherInfo"], &publisher(version, id, listed))
@@ -137,7 +139,8 @@ pub(super) async fn publications(call: &Call) -> Reply {
 
 pub(super) async fn subscriptions(call: &Call) -> Reply {
     authorize(call)?;
-    let (id, version) = (call.parameters.required("clientId")?, call.version);
+    let id = call.parameters.required("clientId")?;
+    let version = call.version;
     // It refuses an unknown client.
     published_by(call, id).await?;
     let found = call.shared.naming.subscribers(|one| one.connection == id);
@@ -148,7 +151,8 @@ pub(super) async fn subscriptions(call: &Call) -> Reply {
 
 /// The test of an address against the optional parameters `ip` and `port`.
 fn address_filter(call: &Call) -> Result<impl Fn(&str, u32) -> bool, Refusal> {
-    let (wanted_ip, wanted_port) = (call.parameters.get("ip"), call.parameters.number::<u32>("port")?);
+    let wanted_ip = call.parameters.get("ip");
+    let wanted_port = call.parameters.number::<u32>("port")?;
     Ok(move |ip: &str, port: u32| {
         wanted_ip.is_none_or(|wanted| wanted == ip) && wanted_port.is_none_or(|wanted| wanted == port)
     })
@@ -157,7 +161,9 @@ fn address_filter(call: &Call) -> Result<impl Fn(&str, u32) -> bool, Refusal> {
 /// A connection to another member has the ID of its session.
 pub(super) fn publishers_of_service(call: &Call) -> Reply {
     authorize(call)?;
-    let (name, is_wanted, sessions) = (input::service(call)?, address_filter(call)?, call.shared.naming.sessions());
+    let name = input::service(call)?;
+    let is_wanted = address_filter(call)?;
+    let sessions = call.shared.naming.sessions();
     let mut published = registry::publications(&call.shared.member.view(), &name);
     published.retain(|listed| is_wanted(&listed.instance.address.ip, listed.instance.address.port));
     let items = published.iter().map(|listed| {
@@ -175,7 +181,8 @@ pub(super) fn publishers_of_service(call: &Call) -> Reply {
 
 pub(super) fn subscribers_of_service(call: &Call) -> Reply {
     authorize(call)?;
-    let (name, is_wanted) = (input::service(call)?, address_filter(call)?);
+    let name = input::service(call)?;
+    let is_wanted = address_filter(call)?;
     let mut found = naming::subscribers(&call.shared, &call.caller, &name)?;
     found.retain(|one| is_wanted(&one.address.ip().to_string(), one.address.port().into()));
     Ok(call.data(&found.iter().map(|one| subscriber(call.version, one)).collect::<Vec<_>>()))
@@ -183,10 +190,12 @@ pub(super) fn subscribers_of_service(call: &Call) -> Reply {
 
 /// A page of the subscribers of a service, with the right to read that service.
 pub(super) fn subscribers(call: &Call) -> Reply {
-    let (name, paging) = (input::service(call)?, call.parameters.paging(1000)?);
+    let name = input::service(call)?;
+    let paging = call.parameters.paging(1000)?;
     let page = paging.cut(naming::subscribers(&call.shared, &call.caller, &name)?);
     let items = page.page_items.iter().map(|one| {
-        let (ip, port) = (one.address.ip().to_string(), one.address.port());
+        let ip = one.address.ip().to_string();
+        let port = one.address.port();
         let mut item = json!({"namespaceId": name.namespace, "ip": ip, "port": port, "agent": one.agent});
         if call.version == Version::V1 {
             item["serviceName"] = json!(naming::grouped_name(&name));

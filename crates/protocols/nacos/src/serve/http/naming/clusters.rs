@@ -25,7 +25,8 @@ struct Checker {
 }
 
 pub(super) async fn update(call: &Call) -> Reply {
-    let (parameters, service) = (&call.parameters, input::service(call)?);
+    let parameters = &call.parameters;
+    let service = input::service(call)?;
     let name = parameters.required("clusterName")?;
     let port = u32::from(parameters.required_number::<u16>("checkPort")?);
     parameters.required("useInstancePort4Check")?;
@@ -52,7 +53,8 @@ pub(super) async fn update(call: &Call) -> Reply {
 }
 
 pub(super) async fn set_health(call: &Call) -> Reply {
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     let Some(is_healthy) = call.parameters.flag("healthy")?.or(call.parameters.flag("valid")?) else {
         return Err(Refusal::invalid("Param 'healthy' is required."));
     };

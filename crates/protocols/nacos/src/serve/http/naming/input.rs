@@ -55,7 +55,8 @@ pub(super) fn check_sizes(call: &Call) -> Result<(), Error> {
             _ => (JSON_FACTOR * call.shared.settings.naming.metadata_bytes + NAMES_BYTES, "nacos.metadata_bytes"),
         };
         if value.len() > limit {
-            let (name, bytes) = (excerpt(name), value.len());
+            let name = excerpt(name);
+            let bytes = value.len();
             return Err(Error::TooLarge(format!(
                 "parameter {name:?} has {bytes} bytes, and the limit is {limit}: shorten it, or raise {key}"
             )));
@@ -66,7 +67,8 @@ pub(super) fn check_sizes(call: &Call) -> Result<(), Error> {
 
 /// `namespaceId`, `groupName` and `serviceName`.
 pub(super) fn service(call: &Call) -> Result<ServiceName, Refusal> {
-    let (namespace, group) = (call.parameters.text("namespaceId"), call.parameters.text("groupName"));
+    let namespace = call.parameters.text("namespaceId");
+    let group = call.parameters.text("groupName");
     Ok(naming::service_name(namespace, group, call.parameters.required("serviceName")?)?)
 }
 

@@ -38,7 +38,8 @@ pub(super) async fn register_or_beat(call: &Call) -> Reply {
         return register(call).await;
     }
     call.shared.counters.beats.fetch_add(1, Ordering::Relaxed);
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     Ok(match naming::beat(&call.shared, &call.caller, &service, &address, None).await? {
         Some(_) => ok(call),
         None => response::json(&json!({"code": code::NO_INSTANCE, "message": "instance not found", "data": null})),
@@ -46,7 +47,8 @@ pub(super) async fn register_or_beat(call: &Call) -> Reply {
 }
 
 pub(super) async fn deregister(call: &Call) -> Reply {
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     naming::deregister(&call.shared, &call.caller, &service, address).await?;
     Ok(ok(call))
 }
@@ -66,7 +68,8 @@ pub(super) async fn beat(call: &Call) -> Reply {
     let (address, instance) = match call.parameters.json::<JsonInstance>("beat")? {
         Some(beat) => {
             let address = beat.address(input::cluster(call))?;
-            let (weight, metadata) = (beat.weight.map_or(1.0, input::clamp_weight), beat.metadata);
+            let weight = beat.weight.map_or(1.0, input::clamp_weight);
+            let metadata = beat.metadata;
             (address.clone(), Some(Instance { weight, metadata, ..Instance::new(address) }))
         }
         None => (input::address(call)?, None),
@@ -81,7 +84,8 @@ pub(super) async fn beat(call: &Call) -> Reply {
 
 /// Sets the weight, the state and the metadata. An absent parameter stands for its default.
 pub(super) async fn update(call: &Call) -> Reply {
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     let update = InstanceUpdate {
         enabled: Some(input::enabled(call)?.unwrap_or(true)),
         weight: Some(input::weight(call)?.unwrap_or(1.0)),
@@ -93,7 +97,8 @@ pub(super) async fn update(call: &Call) -> Reply {
 
 /// Sets only the given parameters. Version 2 answers like version 1.
 pub(super) async fn patch(call: &Call) -> Reply {
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     let update = InstanceUpdate {
         enabled: input::enabled(call)?,
         weight: input::weight(call)?,
@@ -105,7 +110,9 @@ pub(super) async fn patch(call: &Call) -> Reply {
 
 /// Adds or removes metadata of the listed instances, or of all. Nacos takes an invalid list for all; here it is refused.
 pub(super) async fn change_metadata(call: &Call, is_added: bool) -> Reply {
-    let (shared, caller, service) = (&*call.shared, &call.caller, input::service(call)?);
+    let shared = &*call.shared;
+    let caller = &call.caller;
+    let service = input::service(call)?;
     call.parameters.required("metadata")?;
     let metadata = input::metadata(call)?.unwrap_or_default();
     let listed = call.parameters.json::<Vec<JsonInstance>>("instances")?.unwrap_or_default();
@@ -140,7 +147,8 @@ pub(super) fn list_hosts(call: &Call) -> Reply {
 }
 
 pub(super) fn get(call: &Call) -> Reply {
-    let (service, address) = (input::service(call)?, input::address(call)?);
+    let service = input::service(call)?;
+    let address = input::address(call)?;
     let Some(listed) = naming::instance(&call.shared, &call.caller, &service, &address)? else {
         return Err(Refusal::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "no matched ip found!"));
     };

@@ -96,6 +96,7 @@ async fn scan<T: Send + 'static>(
     call: &Call,
     work: impl FnOnce(&Shared, &Caller) -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
-    let (shared, caller) = (Arc::clone(&call.shared), call.caller.clone());
+    let shared = Arc::clone(&call.shared);
+    let caller = call.caller.clone();
     call.shared.passes.run(move || work(&shared, &caller)).await?
 }

@@ -18,8 +18,10 @@ pub(super) async fn metrics(call: &Call) -> Reply {
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
     let version = call.version;
     let figures = scan(call, move |shared, _| {
-        let (view, machine) = (shared.member.view(), Machine::read());
-        let (counts, addresses) = (registry::counts(&view), clients::address_ids(&view));
+        let view = shared.member.view();
+        let machine = Machine::read();
+        let counts = registry::counts(&view);
+        let addresses = clients::address_ids(&view);
         let ephemeral = addresses.iter().filter(|id| id.ends_with("#true")).count();
         let connections = clients::connection_ids(shared).len();
         let mut figures = json!({

@@ -57,14 +57,16 @@ pub(super) fn selector_types(call: &Call) -> Response {
 
 /// Version 1 creates only persistent services.
 pub(super) async fn create(call: &Call) -> Reply {
-    let (name, options) = (input::service(call)?, options(call)?);
+    let name = input::service(call)?;
+    let options = options(call)?;
     let is_ephemeral = call.version != Version::V1 && call.parameters.flag("ephemeral")? == Some(true);
     naming::create_service(&call.shared, &call.caller, &name, is_ephemeral, options).await?;
     Ok(ok(call))
 }
 
 pub(super) async fn update(call: &Call) -> Reply {
-    let (name, options) = (input::service(call)?, options(call)?);
+    let name = input::service(call)?;
+    let options = options(call)?;
     if call.version == Version::V1 {
         call.parameters.required("protectThreshold")?;
     }
@@ -90,7 +92,8 @@ impl Detail {
     pub(super) fn read(call: &Call) -> Result<Detail, Refusal> {
         let name = input::service(call)?;
         let Some(service) = naming::service(&call.shared, &call.caller, &name)? else {
-            let (namespace, grouped) = (&name.namespace, naming::grouped_name(&name));
+            let namespace = &name.namespace;
+            let grouped = naming::grouped_name(&name);
             let message = format!("service not found, namespace: {namespace}, serviceName: {grouped}");
             return Err(Refusal::new(StatusCode::BAD_REQUEST, code::NO_SERVICE, message));
         };
@@ -160,7 +163,8 @@ pub(super) fn get(call: &Call) -> Reply {
 /// A page of the names in one group.
 pub(super) async fn list(call: &Call) -> Reply {
     let namespace = input::namespace(call).to_owned();
-    let (group, paging) = (call.parameters.or("groupName", "DEFAULT_GROUP").to_owned(), call.parameters.paging(20)?);
+    let group = call.parameters.or("groupName", "DEFAULT_GROUP").to_owned();
+    let paging = call.parameters.paging(20)?;
     let page = scan(call, move |shared, caller| {
         let services = naming::services(shared, caller, &namespace, Some(&group))?;
         Ok(paging.cut(services.into_iter().map(|(name, _)| name.name)))

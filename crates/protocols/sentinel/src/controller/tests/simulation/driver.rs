@@ -203,7 +203,8 @@ impl Run {
     }
 
     fn commit(&mut self, leader: Leader, change: Box<Change>) {
-        let (tag, next) = (RequestTag(self.number()), &change.topology);
+        let tag = RequestTag(self.number());
+        let next = &change.topology;
         let step = match &next.failover {
             _ if next.failover == self.row.failover => None,
             Some(failover) => Some(format!("the commit of {:?}", failover.phase())),

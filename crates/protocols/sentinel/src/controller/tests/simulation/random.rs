@@ -34,7 +34,8 @@ fn with_faults<T>(seed: u64, faults: &[Fault], check: impl FnOnce(&Run) -> T) ->
             run.wait(pause);
             run.rng.pick(faults).unwrap()(run);
         }
-        (run.trap, run.is_idle) = (None, false);
+        run.trap = None;
+        run.is_idle = false;
         run.settle();
         check(run)
     })
@@ -98,7 +99,8 @@ fn close_connections(run: &mut Run) {
 
 /// The members' open connections to one server carry nothing, as after a firewall has forgotten them. New ones work.
 fn hold_connections(run: &mut Run) {
-    let (index, time) = (run.any_server(), run.time(500, 12_000));
+    let index = run.any_server();
+    let time = run.time(500, 12_000);
     run.stuck.extend(run.drivers.values().filter_map(|driver| driver.connections.get(&index)));
     run.harm(index, "has stuck connections", time, |run, _| run.stuck.clear());
 }
@@ -121,7 +123,8 @@ fn delay_alone(run: &mut Run) {
 }
 
 fn lag(run: &mut Run) {
-    let (index, time) = (run.any_server(), run.time(50, 12_000));
+    let index = run.any_server();
+    let time = run.time(50, 12_000);
     run.note(&format!("{} lags for {time:?}", address(index)));
     run.servers[index].is_lagging = true;
     run.at(run.now + time, Due::Heal(index, |run, index| run.servers[index].is_lagging = false));
@@ -129,7 +132,8 @@ fn lag(run: &mut Run) {
 
 /// Kills a server that clients neither use nor are about to use.
 fn kill_replica(run: &mut Run) {
-    let (index, time) = (run.any_server(), run.time(1, 8_000));
+    let index = run.any_server();
+    let time = run.time(1, 8_000);
     let is_promoted = run.row.failover.as_ref().is_some_and(|failover| failover.phase() == Phase::Promoting);
     if index != run.master() && !is_promoted && !run.servers[index].is_dead {
         run.kill(index, time, false);
@@ -146,7 +150,8 @@ fn empty_master(run: &mut Run) {
 }
 
 fn fail_server(run: &mut Run) {
-    let (index, time) = (run.any_server(), run.time(100, 20_000));
+    let index = run.any_server();
+    let time = run.time(100, 20_000);
     match run.rng.below(5) {
         _ if run.servers[index].is_dead => {}
         0 => hang(run, time),
@@ -175,7 +180,9 @@ fn unlink_replicas(run: &mut Run) -> bool {
 
 fn restart_master_ahead_of_replicas(run: &mut Run) {
     if unlink_replicas(run) {
-        let (master, time, fate) = (run.master(), run.time(1, 4_000), run.fate());
+        let master = run.master();
+        let time = run.time(1, 4_000);
+        let fate = run.fate();
         run.servers[master].has_append_only_file = true;
         run.wait(seconds(3));
         run.kill(master, time, true);
@@ -189,7 +196,8 @@ fn cut_leader_and_replicas_from_master(run: &mut Run) {
     if unlink_replicas(run) {
         let heal = |run: &mut Run, index: usize| run.servers[index].access = Access::Open;
         let master = run.harm(run.master(), "is cut from the leader", seconds(12), heal);
-        (master.access, master.is_open_to_followers) = (Access::Cut, true);
+        master.access = Access::Cut;
+        master.is_open_to_followers = true;
     }
 }
 

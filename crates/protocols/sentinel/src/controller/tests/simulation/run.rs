@@ -110,7 +110,8 @@ impl Run {
             story(&mut run)
         }));
         result.unwrap_or_else(|_| {
-            let (trace, test) = (run.trace.join("\n"), std::thread::current().name().unwrap_or_default().to_owned());
+            let trace = run.trace.join("\n");
+            let test = std::thread::current().name().unwrap_or_default().to_owned();
             let obstacles: Vec<&str> = run.drivers.values().filter_map(Driver::obstacle).collect();
             let replay =
                 format!("CONCLAVE_FUZZ_SEED={seed} CONCLAVE_FUZZ_ROUNDS=1 cargo test -p conclave-sentinel --lib");
@@ -122,7 +123,9 @@ impl Run {
         let mut rng = Rng::new(seed);
         let model = |index: usize| {
             let mut model = Model::new(&index.to_string(), (index > 0).then(|| address(0)));
-            (model.history, model.data, model.sync_delay) = ("history".to_owned(), vec![FIRST_WRITE], SYNC_DELAY);
+            model.history = "history".to_owned();
+            model.data = vec![FIRST_WRITE];
+            model.sync_delay = SYNC_DELAY;
             model
         };
         Run {
@@ -161,7 +164,8 @@ impl Run {
 
     /// A client's request at any member. Its answer is dropped.
     pub(super) fn ask(&mut self, kind: Kind) {
-        let (member, tag) = (MEMBERS[self.rng.position(MEMBERS.len())], RequestTag(self.number()));
+        let member = MEMBERS[self.rng.position(MEMBERS.len())];
+        let tag = RequestTag(self.number());
         self.note(&format!("a client sends {} to {member}", kind.operation()));
         self.submit(member, tag, kind);
     }
@@ -260,7 +264,8 @@ impl Run {
     /// Kills a server. It starts again after `time`, with the master that its file names.
     pub(super) fn kill(&mut self, index: usize, time: Duration, keeps_data: bool) {
         let server = self.harm(index, if keeps_data { "is killed" } else { "loses its data" }, time, Run::restart);
-        (server.is_dead, server.is_hung) = (true, false);
+        server.is_dead = true;
+        server.is_hung = false;
         server.connections.clear();
         server.data.retain(|_| keeps_data);
         let replicas = self.servers.iter_mut().filter(|server| server.upstream == Some(address(index)));
@@ -268,11 +273,14 @@ impl Run {
     }
 
     fn restart(&mut self, index: usize) {
-        let (name, old) = (format!("{index}/{}", self.number()), take(&mut self.servers[index]));
+        let name = format!("{index}/{}", self.number());
+        let old = take(&mut self.servers[index]);
         self.note(&format!("{} starts as {name}, with the master {:?}", address(index), old.saved_upstream));
         let server = &mut self.servers[index];
         *server = Model::new(&name, old.saved_upstream);
-        (server.data, server.forbidden, server.sync_delay) = (old.data, old.forbidden, old.sync_delay);
+        server.data = old.data;
+        server.forbidden = old.forbidden;
+        server.sync_delay = old.sync_delay;
         server.has_append_only_file = old.has_append_only_file;
         server.has_loaded_nothing = server.data.is_empty() && !server.has_append_only_file;
     }
@@ -299,7 +307,8 @@ impl Run {
         let wake =
             |(leader, driver): (&Leader, &Driver)| Some((driver.wake_at?.max(self.paused_until(leader.0)), *leader));
         let timer = self.drivers.iter().filter_map(wake).min().filter(|(time, _)| *time < queued);
-        let (own, members) = (timer.map_or(queued, |(time, _)| time), self.ensemble.next_due());
+        let own = timer.map_or(queued, |(time, _)| time);
+        let members = self.ensemble.next_due();
         self.now = self.now.max(own.min(members));
         self.ensemble.advance(self.now);
         if members <= own {
@@ -395,7 +404,8 @@ impl Run {
 
     /// A request waits for as long as it must, also after its timeout.
     fn arrive(&mut self, request: Request) {
-        let (server, is_command) = (request.server, request.command.is_some());
+        let server = request.server;
+        let is_command = request.command.is_some();
         if !self.carries(server, request.connection) || self.servers[server].is_hung {
             // A poll changes nothing, so only one with a receiver stays.
             if is_command || self.drivers.get(&request.leader).is_some_and(|driver| driver.awaits(&request)) {

@@ -21,7 +21,8 @@ fn go_job() -> Command {
 
 /// The workers report the real disk, and its use must not decide a test.
 pub(super) fn on_any_disk(mut spec: Value) -> Value {
-    (spec["disk_low"], spec["disk_high"]) = (json!(100), json!(100));
+    spec["disk_low"] = json!(100);
+    spec["disk_high"] = json!(100);
     spec
 }
 
@@ -35,7 +36,8 @@ fn worker(program: &Command, endpoints: &str, name: &str, last: &str) -> Command
 
 /// An error and a missed deadline move the role. A primary that cannot be stopped ends its process, and its data are dropped later.
 async fn callbacks_fail(program: Command) {
-    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let ensemble = Ensemble::start(1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let group = Group::connect(&ensemble.etcd(), None).await;
     let start = |name: &str| {
         let mut command = worker(&program, &ensemble.etcd()[0], name, name);
@@ -75,7 +77,8 @@ async fn callbacks_fail(program: Command) {
 
 /// A failed first start keeps the shard new, and a primary can say that it does not serve yet. Its set shrinks only once that is stored.
 async fn reports_stay_true(program: Command) {
-    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let ensemble = Ensemble::start(1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let group = Group::connect(&ensemble.etcd(), None).await;
     let start = |name: &str| {
         let mut command = worker(&program, &ensemble.etcd()[0], name, name);
@@ -108,7 +111,8 @@ async fn reports_stay_true(program: Command) {
 
 /// Each disk has 100 GiB, and each of four shards 10. Files tell the workers their figures.
 async fn watermarks_hold(program: Command) {
-    let (ensemble, folder) = (Ensemble::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let ensemble = Ensemble::start(1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let group = Group::connect(&ensemble.etcd(), None).await;
     let tell = |name: &str, file: &str, text: &str| {
         fs::create_dir_all(folder.path().join(name)).unwrap();
@@ -178,9 +182,12 @@ async fn the_quorum_is_paused(program: Command) {
 fn the_port_is_secured(program: &Command) {
     let folder = tempfile::tempdir().unwrap();
     let ensemble = certified_member(folder.path());
-    let (endpoint, file) = (&ensemble.etcd()[0], |name: &str| folder.path().join(name).display().to_string());
+    let endpoint = &ensemble.etcd()[0];
+    let file = |name: &str| folder.path().join(name).display().to_string();
     let as_root = |words: &str, input: &str| {
-        let (authority, certificate, key) = (file("ca.crt"), file("root.crt"), file("root.key"));
+        let authority = file("ca.crt");
+        let certificate = file("root.crt");
+        let key = file("root.key");
         let mut arguments = vec!["--cacert", &authority, "--cert", &certificate, "--key", &key];
         arguments.extend(words.split(' '));
         etcdctl(&format!("https://{endpoint}"), &arguments, input).unwrap();

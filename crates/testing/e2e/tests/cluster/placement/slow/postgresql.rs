@@ -128,8 +128,10 @@ struct Writer {
 impl Writer {
     fn start(example: Arc<Example>, segment: usize) -> Writer {
         example.sql_when_ready(segment, "create table if not exists rows (id bigint primary key);");
-        let (committed, is_stopped) = (Arc::<AtomicUsize>::default(), Arc::<AtomicBool>::default());
-        let (count, stop) = (Arc::clone(&committed), Arc::clone(&is_stopped));
+        let committed = Arc::<AtomicUsize>::default();
+        let is_stopped = Arc::<AtomicBool>::default();
+        let count = Arc::clone(&committed);
+        let stop = Arc::clone(&is_stopped);
         let thread = std::thread::spawn(move || {
             let mut rows = BTreeSet::new();
             for first in (0..).step_by(BATCH).take_while(|_| !stop.load(Ordering::Relaxed)) {

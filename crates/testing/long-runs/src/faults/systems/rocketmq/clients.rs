@@ -109,7 +109,8 @@ impl Producers {
         let producers = Producers::default();
         for (place, host) in MEMBERS.into_iter().enumerate() {
             let service = meter.service(&format!("rocketmq producer of {host}"));
-            let (follower, sender) = (producers.clone(), producers.clone());
+            let follower = producers.clone();
+            let sender = producers.clone();
             spawn(move || follower.follow_routes(place));
             spawn(move || sender.produce(place, &service));
         }
@@ -137,15 +138,19 @@ impl Producers {
 
     /// Without a master in the route, it still sends to the last one. That is no service, but shows whether this master lives.
     fn produce(&self, place: usize, service: &Service) {
-        let (mut broker, mut connection, mut unrouted) = (String::new(), None, 0);
+        let mut broker = String::new();
+        let mut connection = None;
+        let mut unrouted = 0;
         for number in 0..u64::MAX {
             sleep(SEND_PAUSE);
             let route = locked(&self.0).routes[place].clone();
             if let Route::Master(master) = &route {
                 connection.take_if(|_| *master != broker);
-                (broker, unrouted) = (master.clone(), 0);
+                broker = master.clone();
+                unrouted = 0;
             }
-            let (label, sent) = (format!("message-{place}-{number}"), Instant::now());
+            let label = format!("message-{place}-{number}");
+            let sent = Instant::now();
             let Ok(queue_offset) = send(&broker, &mut connection, &label) else {
                 unrouted = 0;
                 continue;
@@ -201,7 +206,8 @@ fn send(broker: &str, connection: &mut Option<TcpStream>, label: &str) -> anyhow
 
 /// The labels of all messages from an offset on.
 fn read_labels(broker: &str, mut next: u64) -> anyhow::Result<BTreeSet<String>> {
-    let (mut stream, mut labels) = (connect(broker)?, BTreeSet::new());
+    let mut stream = connect(broker)?;
+    let mut labels = BTreeSet::new();
     loop {
         // The flag 4 says that the request has its subscription.
         let fields = json!({

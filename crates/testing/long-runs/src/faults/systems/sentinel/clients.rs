@@ -38,7 +38,8 @@ impl Clients {
     pub(super) fn start(meter: &Meter) -> Clients {
         let clients = Clients::default();
         for (name, follows) in [("sentinel following writer", true), ("sentinel staying writer", false)] {
-            let (clients, service) = (clients.clone(), meter.service(name));
+            let clients = clients.clone();
+            let service = meter.service(name);
             spawn(move || {
                 loop {
                     // The next round connects again.
@@ -47,7 +48,8 @@ impl Clients {
                 }
             });
         }
-        let (record, mut sentinels) = (Arc::clone(&clients.0), Failover::new(MEMBERS.to_vec(), sentinel));
+        let record = Arc::clone(&clients.0);
+        let mut sentinels = Failover::new(MEMBERS.to_vec(), sentinel);
         spawn(move || {
             loop {
                 if let Ok(master) = sentinels.call(|sentinel| master_address(sentinel, NAME)) {
@@ -89,7 +91,9 @@ impl Clients {
     pub(super) fn audit(&self, master: &mut Client) -> anyhow::Result<Losses> {
         ensure!(master.info("role")? == "master", "the Sentinels name a replica");
         let writes = locked(&self.0).writes.clone();
-        let (mut losses, mut kept, mut ended) = (Losses::default(), 0, vec!["DEL"]);
+        let mut losses = Losses::default();
+        let mut kept = 0;
+        let mut ended = vec!["DEL"];
         for (key, is_acknowledged) in writes.iter().rev() {
             let is_stored = master.ok(&["GET", key])?.text() == Some(&value_of(key));
             losses.checked += u64::from(*is_acknowledged);

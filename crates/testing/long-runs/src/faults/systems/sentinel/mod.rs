@@ -71,7 +71,8 @@ fn leader(_: &Lab) -> anyhow::Result<Host> {
 
 fn start_server(lab: &mut Lab, master: Option<Host>) -> anyhow::Result<Host> {
     let host = lab.add_host()?;
-    let (file, disk) = (lab.file(host, "conf"), lab.disk(host));
+    let file = lab.file(host, "conf");
+    let disk = lab.disk(host);
     let role = master.map(|master| format!("replicaof {} {SERVER_PORT}", master.ip())).unwrap_or_default();
     fs::write(&file, format!("protected-mode no\nappendonly yes\nsave \"\"\ndir \"{}\"\n{role}\n", disk.display()))?;
     lab.install(host, Command::new(debian_server()).arg(file))?;
@@ -137,7 +138,8 @@ impl Workload for Set {
         }
         self.servers.sort_by_key(|host| (*host != master, *host));
         let mut client = server(master)?;
-        let (history, offset) = (client.info("master_replid")?, client.info("master_repl_offset")?.parse::<u64>()?);
+        let history = client.info("master_replid")?;
+        let offset = client.info("master_repl_offset")?.parse::<u64>()?;
         for host in &self.servers[1..] {
             let mut replica = server(*host)?;
             let follows = replica.info("master_host")? == master.ip() && replica.info("master_replid")? == history;

@@ -59,7 +59,8 @@ fn restart_ahead_of_replicas(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
 fn kill_beside_cut_member(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
     lab.cut(&at.members[1..2], &MEMBERS, Cut::Whole)?;
     lab.kill(&at.engines[..1])?;
-    let (mut sentinel, dead) = (sentinel(at.members[1])?, at.engines[0].ip());
+    let mut sentinel = sentinel(at.members[1])?;
+    let dead = at.engines[0].ip();
     let named = || sentinel.call(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME]);
     let wait = Wait::new("a cut-off member that no longer names the dead master");
     wait.poll(named, |reply| reply.list().iter().all(|word| word.text() != Some(dead.as_str()))).map(drop)
@@ -67,7 +68,8 @@ fn kill_beside_cut_member(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
 
 /// A pool connects to the old master right after a planned failover. Only a closed connection makes it move.
 fn switch_with_late_client(_: &mut Lab, at: &Roles) -> anyhow::Result<()> {
-    let (old, mut sentinel) = (at.engines[0], sentinel(at.members[0])?);
+    let old = at.engines[0];
+    let mut sentinel = sentinel(at.members[0])?;
     sentinel.ok(&["SENTINEL", "FAILOVER", NAME])?;
     Wait::new("a new master")
         .poll(|| master_address(&mut sentinel, NAME), |named| *named != old.address(SERVER_PORT))?;
@@ -97,7 +99,8 @@ fn restart_with_old_roles(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
 
 /// The further replica stays in the lab, so this scenario is the last.
 fn return_with_outside_replica(lab: &mut Lab, at: &Roles) -> anyhow::Result<()> {
-    let (master, outside) = (at.engines[0], start_server(lab, None)?);
+    let master = at.engines[0];
+    let outside = start_server(lab, None)?;
     lab.cut(&[outside], &MEMBERS, Cut::Whole)?;
     tell(server, &[outside], &["REPLICAOF", &master.ip(), &SERVER_PORT.to_string()])?;
     Wait::new("its link").poll(|| server(outside)?.info("master_link_status"), |status| status == "up")?;
