@@ -66,7 +66,6 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
         findings.extend(pages::check(file, &headings, |target| root.join(target).exists()));
     }
     findings.extend(manual::check(&files));
-    findings.extend(source::stale_exceptions(&files));
     findings.extend(protocols::check(&files));
     for finding in &findings {
         say(finding);

@@ -2,18 +2,14 @@
 
 use super::File;
 
-/// Lines of code that a file should have at most, and must.
-const AIM: usize = 500;
-const MOST: usize = 700;
+/// The most tokens of code in a file, which is about 550 lines. A limit on lines would reward packed lines.
+const TOKENS_MAX: usize = 6_100;
 
 /// Tests may be longer: they are read by case, not from end to end.
-const MOST_OF_TESTS: usize = 1000;
+const TEST_TOKENS_MAX: usize = 10_000;
 
 /// Columns of a line at most. `cargo fmt` keeps code shorter; this is for what it leaves alone.
 const COLUMNS: usize = 160;
-
-/// Files above the aim that nobody has split yet, with the lines they may have. The list only shrinks.
-const LARGE: [(&str, usize); 0] = [];
 
 /// The crates that serve every protocol and know the words of none.
 const WITHOUT_PROTOCOLS: [&str; 5] =
@@ -158,6 +154,9 @@ fn rust_line(path: &str, line: &str) -> Vec<String> {
     if path.starts_with("crates/testing/long-runs/") && code.trim_end().ends_with("test]") {
         found.push("no command runs the tests of the long runs: move the code to `e2e`".to_owned());
     }
+    if packs_bindings(code) {
+        found.push("several bindings in one statement: give each a line of its own".to_owned());
+    }
     let excuse = code.contains("[allow(") || code.contains("[expect(");
     if excuse && code.trim_end().ends_with(")]") && !code.contains("reason = ") {
         found.push("an excuse from a lint without its reason".to_owned());
@@ -184,19 +183,15 @@ fn protocol_word(path: &str, line: &str) -> Option<&'static str> {
 fn whole(file: &File) -> Vec<String> {
     let mut findings = Vec::new();
     if !file.text.starts_with("//!") {
-        findings.push(format!("{}: begins without a `//!` head: what it is, and what it may not know", file.path));
+        findings.push(format!("{}: begins without a `//!` head that states its job", file.path));
     }
     if let Some(word) = question_word(&file.text) {
         findings.push(format!("{}: the head opens with {word:?}: begin with a noun or verb of the field", file.path));
     }
-    let lines = lines_of_code(&file.text);
-    let most = if is_test(&file.path) {
-        MOST_OF_TESTS
-    } else {
-        LARGE.iter().find(|(path, _)| *path == file.path).map_or(AIM, |(_, allowed)| *allowed).min(MOST)
-    };
-    if lines > most {
-        findings.push(format!("{}: {lines} lines of code, {most} are allowed: split it by concept", file.path));
+    let tokens = tokens_of_code(&file.text);
+    let most = if is_test(&file.path) { TEST_TOKENS_MAX } else { TOKENS_MAX };
+    if tokens > most {
+        findings.push(format!("{}: {tokens} tokens of code, {most} are allowed: split it by concept", file.path));
     }
     findings
 }
@@ -207,18 +202,29 @@ fn question_word(text: &str) -> Option<&str> {
     QUESTION_WORDS.contains(&first).then_some(first)
 }
 
-/// Lines that are neither blank nor comment.
-fn lines_of_code(text: &str) -> usize {
-    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
+/// Counts the words and punctuation marks outside comment lines. Neither line breaks nor long names add any.
+fn tokens_of_code(text: &str) -> usize {
+    let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '_';
+    let count = |line: &str| {
+        let words = line.split(is_separator).filter(|word| !word.is_empty()).count();
+        let marks = line.chars().filter(|letter| is_separator(*letter) && !letter.is_whitespace()).count();
+        words + marks
+    };
+    text.lines().filter(|line| !line.trim_start().starts_with("//")).map(count).sum()
 }
 
-/// Exceptions that are no longer needed.
-pub(super) fn stale_exceptions(files: &[File]) -> Vec<String> {
-    let fits = |path: &str| files.iter().any(|file| file.path == path && lines_of_code(&file.text) > AIM);
-    let stale = LARGE.iter().filter(|(path, _)| !fits(path));
-    stale
-        .map(|(path, _)| format!("{path}: needs no exception for its size any more (xtask/src/tidy/source.rs)"))
-        .collect()
+/// Whether a line builds a tuple only to take it apart again.
+fn packs_bindings(code: &str) -> bool {
+    let statement = code.trim().strip_prefix("let (");
+    let Some((_, values)) = statement.and_then(|rest| rest.split_once(") = (")) else { return false };
+    let mut depth = 1;
+    for (position, letter) in values.char_indices() {
+        depth += i32::from(letter == '(') - i32::from(letter == ')');
+        if depth == 0 {
+            return &values[position..] == ");";
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -295,11 +301,21 @@ mod tests {
 
     #[test]
     fn sizes_are_bounded_and_comments_are_free() {
-        let code = "let a = 1;\n".repeat(501);
-        finds("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{code}"), "501 lines of code, 500 are allowed");
+        let code = "let long_name = 1;\n".repeat(1221);
+        finds("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{code}"), "6105 tokens of code, 6100 are allowed");
+        let packed = "let a = 1; let b = 1; let c = 1;\n".repeat(407);
+        finds("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{packed}"), "6105 tokens");
         let comments = "// why\n".repeat(2000);
         assert!(found("crates/protocols/etcd/src/a.rs", &format!("//! Head.\n{comments}")).is_empty());
         assert!(found("crates/protocols/etcd/src/a/tests.rs", &format!("//! Head.\n{code}")).is_empty());
+    }
+
+    #[test]
+    fn packed_bindings_are_found() {
+        finds("xtask/src/a.rs", "//! Head.\nlet (a, b) = (x(), y);\n", "several bindings");
+        for line in ["let (a, b) = (0..9).partition(f);", "let (Some(a), Some(b)) = (x, y) else { return };"] {
+            assert!(found("xtask/src/a.rs", &format!("//! Head.\n{line}\n")).is_empty());
+        }
     }
 
     #[test]

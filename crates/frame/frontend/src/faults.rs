@@ -70,7 +70,8 @@ pub async fn with_serving_fault(work: BoxFuture<'static, ()>, scope: Arc<Scope>)
         () = scope.faults.serving.notified() => panic!("{ASKED}"),
         () = scope.faults.member.notified() => node::panic_on_demand(),
         () = scope.faults.block.notified() => {
-            let (runtime, scope) = (Handle::current(), Arc::clone(&scope));
+            let runtime = Handle::current();
+            let scope = Arc::clone(&scope);
             // From another thread: a task that a worker spawns may wait for that very worker.
             std::thread::spawn(move || block_workers(&runtime, &scope));
             std::future::pending::<()>().await;

@@ -207,7 +207,8 @@ proptest! {
         for (place, token) in edits {
             *place.get_mut(&mut tokens) = token;
         }
-        let (source, limits) = (tokens.join(" "), Limits { steps: 5000, ..LIMITS });
+        let source = tokens.join(" ");
+        let limits = Limits { steps: 5000, ..LIMITS };
         let compiles = conclave_lua::check(source.as_bytes(), &mut Heap::new(limits)).is_ok();
         prop_assert_eq!(compiles, !matches!(run_with(limits, &source), Err(Failure::Syntax { .. })));
     }

@@ -111,7 +111,8 @@ proptest! {
     #[test]
     fn each_version_writes_exactly_one_reply(value in value()) {
         for version in [Version::Resp2, Version::Resp3] {
-            let (mut first, mut second) = (Vec::new(), Vec::new());
+            let mut first = Vec::new();
+            let mut second = Vec::new();
             value.write(version, &mut first);
             Value::from_bytes(&first).unwrap().write(version, &mut second);
             prop_assert_eq!(first, second);

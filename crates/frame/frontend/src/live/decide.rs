@@ -307,8 +307,8 @@ fn open(
         let revision = transaction.state().revision().saturating_add(REVISIONS_AHEAD);
         imports.advance(transaction, protocol, revision)?;
     }
-    let first = vec![protocol.0, 0];
-    let last = vec![protocol.0, 1];
+    let first = [protocol.0, 0];
+    let last = [protocol.0, 1];
     let bounds = (Bound::Included(&first[..]), Bound::Excluded(&last[..]));
     let mut leases = Vec::new();
     let mut rows = transaction.state().range(IMPORTS, bounds.0, bounds.1);

@@ -94,7 +94,9 @@ proptest! {
     fn deltas_alone_keep_a_copy_equal_to_the_full_list(
         events in vec((prop_oneof![action(), own_action()], 0..24_usize, any::<bool>()), 0..40),
     ) {
-        let (mut ensemble, mut replica, mut cache) = (Ensemble::new(), Replica::default(), Cache::default());
+        let mut ensemble = Ensemble::new();
+        let mut replica = Replica::default();
+        let mut cache = Cache::default();
         ensemble.limits.hold_milliseconds = 1;
         for (action, place, is_fetched) in events {
             drop(ensemble.ask(action));

@@ -268,7 +268,8 @@ mod tests {
             grants in proptest::collection::vec((key(), end()), 0..5),
             (start, end) in (key(), end()),
         ) {
-            let (start, end) = (Bytes::from(start), Bytes::from(end));
+            let start = Bytes::from(start);
+            let end = Bytes::from(end);
             let grants: Vec<(Bytes, Bytes)> = grants.into_iter().map(|(key, end)| (key.into(), end.into())).collect();
             let mut intervals: Vec<Interval> = grants.iter().map(|(key, end)| interval(key, end)).collect();
             intervals.sort();

@@ -151,7 +151,8 @@ mod tests {
 
         #[test]
         fn ranges_overlap_where_both_contain_a_key(one in (key(), key()), other in (key(), key())) {
-            let (one, other) = (KeyRange::new(one.0.into(), one.1.into()), KeyRange::new(other.0.into(), other.1.into()));
+            let one = KeyRange::new(one.0.into(), one.1.into());
+            let other = KeyRange::new(other.0.into(), other.1.into());
             // If there is such a key, the first one of the later range is.
             let start = one.key_and_range_end().0.max(other.key_and_range_end().0);
             prop_assert_eq!(one.overlaps(&other), one.contains(&start) && other.contains(&start));

@@ -60,7 +60,8 @@ passed_on! {
             let view = self.view(false).await?;
             let settings = accounts::settings(&view);
             let header = self.header_of(&view);
-            let (enabled, auth_revision) = (settings.enabled, settings.revision);
+            let enabled = settings.enabled;
+            let auth_revision = settings.revision;
             Ok(Response::new(pb::AuthStatusResponse { header, enabled, auth_revision }))
         }
 

@@ -583,7 +583,8 @@ proptest! {
                 events_of(response).iter().map(|event| event.kv.as_ref().unwrap().mod_revision).collect()
             };
             for pair in shown.windows(2) {
-                let (left, right) = (revisions_of(pair[0]), revisions_of(pair[1]));
+                let left = revisions_of(pair[0]);
+                let right = revisions_of(pair[1]);
                 prop_assert!(left.last() < right.first(), "a revision is shown by one response");
             }
         }

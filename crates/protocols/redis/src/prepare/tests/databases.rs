@@ -145,7 +145,8 @@ proptest! {
 
     #[test]
     fn each_database_answers_as_if_it_were_alone(script in vec((0..4_usize, select(Vec::from_iter(COMMANDS.split(',')))), 100)) {
-        let (mut together, mut alone) = (Bench::new(), [(); 4].map(|()| Bench::new()));
+        let mut together = Bench::new();
+        let mut alone = [(); 4].map(|()| Bench::new());
         for (index, line) in script {
             let line = line.replace("PUSH", &format!("RPUSH l{}", " 0123456789".repeat(100)));
             prop_assert_eq!(together.ask_in([0, 1, 10, 15][index], &line), alone[index].ask(&line));

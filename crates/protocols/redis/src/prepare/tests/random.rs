@@ -37,7 +37,8 @@ proptest! {
     fn any_commands_keep_the_invariants_and_a_failed_one_changes_no_key(script in vec(any_command(), 200)) {
         let mut bench = Bench::new();
         for words in script {
-            let (before, known) = (bench.state.hash(), classify(&words).unwrap());
+            let before = bench.state.hash();
+            let known = classify(&words).unwrap();
             let reply = bench.request(&command::single(FIRST, words.clone()));
             if known.access == Access::Read {
                 prop_assert_eq!(&read(&bench.follower, &bench.redis.limits, FIRST, &words), &reply);

@@ -118,7 +118,8 @@ proptest! {
 
     #[test]
     fn a_spread_value_answers_as_one_in_a_single_row(lines in vec(any_line(), 150)) {
-        let (mut spread, mut packed) = (shrunk(Formats::Sixth), shrunk(Formats::Fifth));
+        let mut spread = shrunk(Formats::Sixth);
+        let mut packed = shrunk(Formats::Fifth);
         for line in lines {
             prop_assert_eq!(spread.ask(&line).to_bytes(), packed.ask(&line).to_bytes(), "{}", line);
             for key in [b"h", b"l", b"z"] {
