@@ -14,8 +14,8 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAcls
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::Decision;
 use super::authorize::{CLUSTER, CLUSTER_NAME};
+use super::decision::Decision;
 use crate::error::{ApiError, outcome};
 use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 use crate::tables::row_value;
@@ -42,7 +42,7 @@ impl Decision<'_, '_> {
                 && created.insert(row_value(&entry))
             {
                 let entry = AccessControlEntryRecord { id: decision.random.uuid(), ..entry };
-                decision.records.push(entry.into());
+                decision.effects.append(entry.into());
             }
             Some(AclCreationResult::default().with_error_code(code).with_error_message(message))
         })?;
@@ -78,7 +78,7 @@ impl Decision<'_, '_> {
                 })?;
                 deleted.push(describe(&entry));
                 if removed.insert(entry.id) {
-                    self.records.push(RemoveAccessControlEntryRecord { id: entry.id }.into());
+                    self.effects.append(RemoveAccessControlEntryRecord { id: entry.id }.into());
                 }
             }
             let result = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);

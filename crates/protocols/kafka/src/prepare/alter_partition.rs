@@ -5,7 +5,7 @@ use kafka_protocol::messages::alter_partition_request::PartitionData;
 use kafka_protocol::messages::alter_partition_response::{PartitionData as Answer, TopicData};
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
-use super::Decision;
+use super::decision::Decision;
 use super::partition::{Change, RECOVERING, apply_change, contains};
 use crate::error::ApiError;
 use crate::records::{PartitionRecord, SAME_LEADER};
@@ -58,7 +58,7 @@ impl Decision<'_, '_> {
         mut partition: PartitionRecord,
         wanted: &PartitionData,
     ) -> Result<PartitionRecord, ResponseError> {
-        let members: Vec<(i32, i64)> = if self.request.version >= HAS_BROKER_EPOCHS {
+        let members: Vec<(i32, i64)> = if self.request().version >= HAS_BROKER_EPOCHS {
             wanted.new_isr_with_epochs.iter().map(|member| (member.broker_id.0, member.broker_epoch)).collect()
         } else {
             wanted.new_isr.iter().map(|member| (member.0, ANY_EPOCH)).collect()
@@ -73,7 +73,7 @@ impl Decision<'_, '_> {
         change.leader_recovery_state = wanted.leader_recovery_state;
         let Some(record) = change.build() else { return Ok(partition) };
         let has_new_leader = record.leader != SAME_LEADER && record.leader != broker;
-        self.records.push(record.clone().into());
+        self.effects.append(record.clone().into());
         apply_change(&mut partition, record);
         // The end of a reassignment can take the leadership from the leader that asks.
         if has_new_leader { Err(ResponseError::NewLeaderElected) } else { Ok(partition) }

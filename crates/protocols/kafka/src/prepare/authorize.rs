@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::Decision;
+use super::decision::Decision;
 use crate::records::AccessControlEntryRecord;
 use crate::settings::Rules;
 use crate::tables::Tables;
@@ -64,7 +64,7 @@ impl Decision<'_, '_> {
     pub(super) fn demand(&self, operation: Operation, resource_type: i8, name: &str) -> bool {
         let is_allowed = self.is_allowed(operation, resource_type, name);
         if !is_allowed {
-            self.denied.borrow_mut().get_or_insert_with(|| {
+            self.note_denial(|| {
                 let kind = match resource_type {
                     TOPIC => "topic",
                     GROUP => "group",
@@ -83,7 +83,7 @@ impl Decision<'_, '_> {
     /// Whether the principal of the request may do this. One entry that denies outweighs all that allow.
     pub(super) fn is_allowed(&self, operation: Operation, resource_type: i8, name: &str) -> bool {
         let rules = self.cluster.rules;
-        let principal = &self.request.principal;
+        let principal = &self.request().principal;
         let mut super_users = rules.super_users.as_deref().unwrap_or_default().split(';');
         if !applies(self.cluster.tables, rules, operation) || super_users.any(|user| user.trim() == principal) {
             return true;
@@ -92,7 +92,7 @@ impl Decision<'_, '_> {
         let resource = (resource_type, name);
         let is_of_resource =
             |entry: &AccessControlEntryRecord| entry.resource_type == resource_type && covers(entry, name);
-        let host = as_in_java(&self.request.host);
+        let host = as_in_java(&self.request().host);
         let mut is_allowed = false;
         let is_denied = acls.any_covering(resource, Some(&[principal, EVERYONE]), |entry| {
             let is_meant = is_of_resource(entry) && self.is_meant(entry, &host) && grants(entry, operation);
@@ -103,7 +103,7 @@ impl Decision<'_, '_> {
     }
 
     fn is_meant(&self, entry: &AccessControlEntryRecord, host: &str) -> bool {
-        (entry.principal == self.request.principal || entry.principal == EVERYONE)
+        (entry.principal == self.request().principal || entry.principal == EVERYONE)
             && (entry.host == "*" || entry.host == host)
     }
 }

@@ -53,15 +53,6 @@ pub(super) struct BrokerEvent {
     pub(super) origin: Option<(String, String)>,
 }
 
-impl super::Decision<'_, '_> {
-    /// Records a change of a broker at the end of this step.
-    pub(super) fn note_event(&mut self, broker: i32, epoch: i64, change: BrokerChange) {
-        let origin = (self.request.principal.clone(), self.request.host.clone());
-        let origin = Some(origin).filter(|(_, host)| !host.is_empty());
-        self.events.push(BrokerEvent { broker, epoch, change, origin });
-    }
-}
-
 impl BrokerEvent {
     pub(super) fn record(self, context: &Context, transaction: &mut Transaction<'_>) {
         let (action, cause, is_routine) = describe(&self.change);

@@ -9,12 +9,11 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::Decision;
 use super::broker_events::{BrokerChange, FenceCause, Start};
 use super::cluster::is_reserved;
+use super::decision::{Decision, Walk};
 use super::features::{KRAFT_LEVEL, KRAFT_VERSION};
 use super::sessions::SessionChange;
-use super::steps::Walk;
 use crate::error::ApiError;
 use crate::records::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, ProducerIdsRecord, RegisterBrokerRecord,
@@ -98,7 +97,7 @@ impl Decision<'_, '_> {
             record.in_controlled_shutdown = again.in_controlled_shutdown;
         } else {
             let last_epoch = known.as_ref().map_or(-2, |known| known.broker_epoch);
-            let is_clean = self.request.version >= KNOWS_CLEAN_STOP && request.previous_broker_epoch == last_epoch;
+            let is_clean = self.request().version >= KNOWS_CLEAN_STOP && request.previous_broker_epoch == last_epoch;
             if self.cluster.has_eligible_replicas && !is_clean {
                 self.leave_uncleanly(id)?;
             } else {
@@ -113,8 +112,8 @@ impl Decision<'_, '_> {
             self.note_event(id, record.broker_epoch, BrokerChange::Registered(start));
         }
         let epoch = record.broker_epoch;
-        self.records.push(record.into());
-        self.session = Some(SessionChange::Begin(id));
+        self.effects.append(record.into());
+        self.effects.change_session(SessionChange::Begin(id));
         Ok(BrokerRegistrationResponse::default().with_broker_epoch(epoch))
     }
 
@@ -153,11 +152,9 @@ impl Decision<'_, '_> {
         let broker = self.broker_in_epoch(id, request.broker_epoch)?;
         let is_caught_up = request.current_metadata_offset >= broker.broker_epoch;
         let states = [Next::Fenced, Next::Unfenced, Next::Stopping, Next::Stopped];
-        let next = match states.into_iter().find(|&next| next as u8 == self.progress.broker_state) {
-            Some(reached) => reached,
-            None => self.change_state(&broker, request, is_caught_up)?,
-        };
-        self.progress.broker_state = next as u8;
+        let reached =
+            self.change_broker_once(|decision| Ok(decision.change_state(&broker, request, is_caught_up)? as u8))?;
+        let next = states.into_iter().find(|&next| next as u8 == reached).expect("the list has all states");
         self.lose_directories(&broker, request)?;
         Ok(BrokerHeartbeatResponse::default()
             .with_is_caught_up(is_caught_up)
@@ -181,9 +178,11 @@ impl Decision<'_, '_> {
             _ => Next::Unfenced,
         };
         // Invariant: a broker that is not fenced has a session, also between two steps.
-        self.session = matches!(session, None | Some(Session::Fencing(_))).then_some(SessionChange::Begin(id));
+        if matches!(session, None | Some(Session::Fencing(_))) {
+            self.effects.change_session(SessionChange::Begin(id));
+        }
         match next {
-            Next::Unfenced if self.progress.is_at(Walk::Unfence) => self.unfence(id, offset)?,
+            Next::Unfenced if self.is_at(Walk::Unfence) => self.unfence(id, offset)?,
             _ if next == present => {}
             Next::Unfenced => self.unfence(id, offset)?,
             Next::Fenced => self.write_fence(id, Some(FenceCause::Requested))?,
@@ -191,7 +190,7 @@ impl Decision<'_, '_> {
             Next::Stopped => {
                 self.write_fence(id, Some(FenceCause::Shutdown))?;
                 // It leaves in order, so its next start need not wait for the end of its session.
-                self.session = Some(SessionChange::End(id));
+                self.effects.change_session(SessionChange::End(id));
             }
         }
         Ok(next)
@@ -209,7 +208,7 @@ impl Decision<'_, '_> {
             return Ok(match (request.want_shut_down, request.want_fence) {
                 (true, _) => Next::Stopped,
                 // A broker that lost its session while this request was unfencing it stays fenced.
-                (false, false) if is_caught_up && !self.progress.is_at(Walk::Unfence) => Next::Unfenced,
+                (false, false) if is_caught_up && !self.is_at(Walk::Unfence) => Next::Unfenced,
                 (false, _) => Next::Fenced,
             });
         }
@@ -218,7 +217,7 @@ impl Decision<'_, '_> {
             (Some(Session::HandingOver), ..) => Next::Stopping,
             (Some(&Session::Stopping(offset)), ..) => {
                 // Clients find the new leaders by the other brokers, so these must know them first.
-                let is_known = offset <= self.request.read_offset;
+                let is_known = offset <= self.request().read_offset;
                 if is_known && !self.leads(id)? { Next::Stopped } else { Next::Stopping }
             }
             (_, true, true) => Next::Stopped,
@@ -239,12 +238,12 @@ impl Decision<'_, '_> {
                 in_controlled_shutdown: 1,
                 ..Default::default()
             };
-            self.records.push(change.into());
+            self.effects.append(change.into());
             self.note_event(id, broker.broker_epoch, BrokerChange::ControlledShutdown);
         }
-        self.session = Some(SessionChange::HandOver(id));
+        self.effects.change_session(SessionChange::HandOver(id));
         self.hand_over_partitions(id)?;
-        self.session = Some(SessionChange::Stop(id));
+        self.effects.change_session(SessionChange::Stop(id));
         Ok(())
     }
 
@@ -254,7 +253,7 @@ impl Decision<'_, '_> {
         broker: &RegisterBrokerRecord,
         request: &BrokerHeartbeatRequest,
     ) -> Result<(), ApiError> {
-        if !self.progress.is_at(Walk::LeaveDirectoriesAgain) {
+        if !self.is_at(Walk::LeaveDirectoriesAgain) {
             let lost = lost_directories(broker, request);
             if lost.is_empty() || !self.cluster.has_directories() {
                 return Ok(());
@@ -266,7 +265,7 @@ impl Decision<'_, '_> {
                 log_dirs: broker.log_dirs.iter().filter(|directory| !lost.contains(directory)).copied().collect(),
                 ..Default::default()
             };
-            self.records.push(change.into());
+            self.effects.append(change.into());
             self.note_event(broker.broker_id, broker.broker_epoch, BrokerChange::LostDirectories(lost.len()));
         }
         let offline = request.offline_log_dirs.iter().copied().filter(|&directory| !is_reserved(directory));
@@ -283,7 +282,7 @@ impl Decision<'_, '_> {
         self.broker_in_epoch(broker_id, broker_epoch)?;
         let start = self.cluster.tables.producer_ids().map_or(0, |block| block.next_producer_id);
         let next_producer_id = start.checked_add(PRODUCER_BLOCK.into()).ok_or(ResponseError::UnknownServerError)?;
-        self.records.push(ProducerIdsRecord { broker_id, broker_epoch, next_producer_id }.into());
+        self.effects.append(ProducerIdsRecord { broker_id, broker_epoch, next_producer_id }.into());
         Ok(AllocateProducerIdsResponse::default()
             .with_producer_id_start(start.into())
             .with_producer_id_len(PRODUCER_BLOCK))
@@ -300,9 +299,9 @@ impl Decision<'_, '_> {
             return Err(ApiError::new(ResponseError::BrokerIdNotRegistered, message));
         };
         self.leave_for_good(id)?;
-        self.records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch }.into());
+        self.effects.append(UnregisterBrokerRecord { broker_id: id, broker_epoch }.into());
         self.note_event(id, broker_epoch, BrokerChange::Unregistered);
-        self.session = Some(SessionChange::End(id));
+        self.effects.change_session(SessionChange::End(id));
         Ok(UnregisterBrokerResponse::default())
     }
 

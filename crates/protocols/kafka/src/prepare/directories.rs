@@ -5,7 +5,7 @@ use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use uuid::Uuid;
 
-use super::Decision;
+use super::decision::Decision;
 use super::fencing::leaving;
 use super::partition::Change;
 use crate::error::ApiError;
@@ -49,7 +49,7 @@ impl Decision<'_, '_> {
         }
         let mut change = Change::new(&self.cluster, &partition);
         change.set_directory(broker, directory);
-        self.records.extend(change.build().map(Into::into));
+        self.effects.append_all(change.build().map(Into::into));
         if !self.cluster.has_directory(broker, directory) {
             // A replica in a directory that has failed is gone.
             self.move_partition(leaving(broker), &partition);

@@ -7,9 +7,8 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use uuid::Uuid;
 
-use super::Decision;
+use super::decision::{Decision, Walk};
 use super::partition::{Change, Election};
-use super::steps::Walk;
 use crate::error::{ApiError, outcome, shown};
 use crate::records::{NO_LEADER, PartitionRecord};
 
@@ -82,13 +81,13 @@ impl Decision<'_, '_> {
             Election::Preferred => ResponseError::PreferredLeaderNotAvailable,
             _ => ResponseError::EligibleLeadersNotAvailable,
         })?;
-        self.records.push(change.into());
+        self.effects.append(change.into());
         Ok(())
     }
 
     /// Periodic work: preferred leaders lead again if `rebalances`, and partitions without a leader get one if their topic's rules allow one.
     pub(super) fn tick(&mut self, rebalances: bool) -> Result<(), ApiError> {
-        if !self.progress.is_at(Walk::Elect) {
+        if !self.is_at(Walk::Elect) {
             self.reconcile_moves();
         }
         self.repair_access_index()?;
@@ -101,7 +100,7 @@ impl Decision<'_, '_> {
                 } else {
                     change.election = Election::Preferred;
                 }
-                decision.records.extend(change.build().map(Into::into));
+                decision.effects.append_all(change.build().map(Into::into));
             }
             true
         })

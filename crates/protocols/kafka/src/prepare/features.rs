@@ -7,8 +7,8 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use super::Decision;
 use super::cluster::{BROKER, ELIGIBLE_REPLICAS_LEVEL, MIN_IN_SYNC};
+use super::decision::Decision;
 use super::epoch::SUPPORTED_FEATURES;
 use crate::error::{ApiError, outcome};
 use crate::records::{ConfigRecord, FeatureLevelRecord, Record};
@@ -48,9 +48,9 @@ impl Decision<'_, '_> {
             records.extend(self.update_feature(update, &levels)?);
         }
         if !request.validate_only {
-            self.records = records;
+            self.effects.append_all(records);
         }
-        if self.request.version >= WITHOUT_RESULTS {
+        if self.request().version >= WITHOUT_RESULTS {
             return Ok(UpdateFeaturesResponse::default());
         }
         let results = request.feature_updates.iter().map(|update| {
@@ -73,7 +73,7 @@ impl Decision<'_, '_> {
             let message = format!("Invalid update version {level} for feature {name}. {cause}");
             ApiError::new(ResponseError::InvalidUpdateVersion, message)
         };
-        let is_upgrade = match (self.request.version, update.upgrade_type) {
+        let is_upgrade = match (self.request().version, update.upgrade_type) {
             (0, _) => !update.allow_downgrade,
             (_, UPGRADE) => true,
             (_, SAFE_DOWNGRADE | UNSAFE_DOWNGRADE) => false,

@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::Decision;
 use super::broker_events::{BrokerChange, FenceCause};
 use super::cluster::directory_of;
+use super::decision::{Decision, Walk};
 use super::partition::{BrokerTransition, Change};
 use super::sessions::SessionChange;
-use super::steps::Walk;
 use crate::error::ApiError;
 use crate::records::{BrokerRegistrationChangeRecord, NO_LEADER, PartitionRecord, RegisterBrokerRecord};
 use crate::tables::{Fencing, Session};
@@ -23,7 +22,7 @@ impl Decision<'_, '_> {
         if self.cluster.tables.broker(broker).is_some_and(|known| !known.fenced) {
             self.write_fence(broker, cause)?;
         }
-        self.session = Some(SessionChange::End(broker));
+        self.effects.change_session(SessionChange::End(broker));
         Ok(())
     }
 
@@ -36,7 +35,7 @@ impl Decision<'_, '_> {
         self.leave_partitions(broker)?;
         let change =
             BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: 1, ..Default::default() };
-        self.records.push(change.into());
+        self.effects.append(change.into());
         Ok(())
     }
 
@@ -48,7 +47,7 @@ impl Decision<'_, '_> {
             let broker_epoch = known.broker_epoch;
             let change =
                 BrokerRegistrationChangeRecord { broker_id: broker, broker_epoch, fenced: -1, ..Default::default() };
-            self.records.push(change.into());
+            self.effects.append(change.into());
             self.note_event(broker, broker_epoch, BrokerChange::Unfenced(offset));
         }
         let transition = BrokerTransition { coming: Some(broker), ..BrokerTransition::default() };
@@ -64,12 +63,12 @@ impl Decision<'_, '_> {
         }
         let mut fencing = match self.cluster.tables.session_state(broker) {
             // A leader of an older release may have led since, and it takes the broker into in-sync sets again.
-            Some(Session::Fencing(fencing)) if fencing.term == self.term => fencing,
-            _ => Fencing { term: self.term, ..Fencing::default() },
+            Some(Session::Fencing(fencing)) if fencing.term == self.term() => fencing,
+            _ => Fencing { term: self.term(), ..Fencing::default() },
         };
         let left = self.go_on_fencing(broker, &mut fencing);
         if left.is_err() {
-            self.session = Some(SessionChange::Fence(broker, fencing));
+            self.effects.change_session(SessionChange::Fence(broker, fencing));
         }
         left
     }
@@ -124,15 +123,6 @@ impl Decision<'_, '_> {
         })
     }
 
-    /// Whether a broker leads a partition.
-    pub(super) fn leads(&mut self, broker: i32) -> Result<bool, ApiError> {
-        self.walk(Walk::FindLeader, |decision, partition| {
-            decision.progress.leads = partition.leader == broker;
-            !decision.progress.leads
-        })?;
-        Ok(self.progress.leads)
-    }
-
     fn move_partitions(
         &mut self,
         walk: Walk,
@@ -144,7 +134,7 @@ impl Decision<'_, '_> {
 
     pub(super) fn move_partition(&mut self, transition: BrokerTransition, partition: &PartitionRecord) {
         let change = Change::new(&self.cluster, partition).by_topic_rules().with_transition(transition).build();
-        self.records.extend(change.map(Into::into));
+        self.effects.append_all(change.map(Into::into));
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 
 use super::authorize::Operation;
-use super::{Decision, Request};
+use super::decision::{Decision, Request};
 use crate::command::Report;
 use crate::settings::{ControllerSetting, Rules};
 use crate::tables::Tables;

@@ -6,7 +6,7 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-use super::encode;
+use super::decision::encode;
 use crate::error::{ApiError, ErrorResponse};
 
 /// The answer that tells `message` for each item of a request that adds data. `None` for other requests.

@@ -326,3 +326,15 @@ pub(crate) fn apply_change(partition: &mut PartitionRecord, change: PartitionCha
     tagged(&mut partition.eligible_leader_replicas, change.eligible_leader_replicas);
     tagged(&mut partition.last_known_elr, change.last_known_elr);
 }
+
+/// The change that leaves a partition without eligible replicas. `None`: it has none.
+pub(super) fn cleared(partition: &PartitionRecord) -> Option<PartitionChangeRecord> {
+    let has_any = partition.eligible_leader_replicas.is_some() || partition.last_known_elr.is_some();
+    has_any.then(|| PartitionChangeRecord {
+        partition_id: partition.partition_id,
+        topic_id: partition.topic_id,
+        eligible_leader_replicas: Some(Vec::new()),
+        last_known_elr: Some(Vec::new()),
+        ..PartitionChangeRecord::default()
+    })
+}

@@ -1,7 +1,7 @@
 //! Permissions for the requests that a member answers without a decision of the leader.
 
 use super::authorize::{Operation, TOPIC, applies};
-use super::{Decision, Request};
+use super::decision::{Decision, Request};
 use crate::settings::Rules;
 use crate::tables::Tables;
 

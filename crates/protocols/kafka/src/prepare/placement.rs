@@ -23,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::error::ResponseError;
 use state::Work;
 
-use super::Random;
 use super::cluster::Cluster;
+use super::random::Random;
 use crate::error::ApiError;
 
 /// Brokers that are sorted or placed in the time of reading a row.

@@ -8,7 +8,8 @@ use kafka_protocol::messages::alter_client_quotas_request::EntryData as Wanted;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
-use super::{Decision, NAME_BYTES_IN_RECORDS};
+use super::NAME_BYTES_IN_RECORDS;
+use super::decision::Decision;
 use crate::error::{ApiError, outcome};
 use crate::records::{ClientQuotaRecord, QuotaEntity, Record};
 use crate::tables::quota_key;
@@ -40,7 +41,7 @@ impl Decision<'_, '_> {
             let is_repeated = !seen.insert(parts);
             let altered = if is_repeated { Err(invalid("Ignoring duplicate entity")) } else { self.alter_quota(entry) };
             let (code, message) = outcome(&altered);
-            self.records.extend(altered.into_iter().flatten());
+            self.effects.append_all(altered.into_iter().flatten());
             let entity = entry.entity.iter().map(|part| {
                 EntityData::default()
                     .with_entity_type(part.entity_type.clone())
@@ -50,7 +51,7 @@ impl Decision<'_, '_> {
             answers.push(answer.with_error_code(code).with_error_message(message));
         }
         if request.validate_only {
-            self.records.clear();
+            self.effects.discard_records();
         }
         Ok(AlterClientQuotasResponse::default().with_entries(answers))
     }

@@ -15,9 +15,8 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
 
+use super::decision::{Decision, Walk};
 use super::partition::Change;
-use super::steps::Walk;
-use super::{Decision, RECORDS};
 use crate::error::{ApiError, outcome, shown};
 use crate::records::{PartitionChangeRecord, PartitionRecord};
 
@@ -29,11 +28,11 @@ impl Decision<'_, '_> {
         let can_resize = request.allow_replication_factor_change;
         let wanted =
             request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| (&topic.name, wanted)));
-        self.is_atomic = wanted.clone().count() > RECORDS;
+        self.expect_records(wanted.clone().count());
         let results = self.each(wanted, |decision, (topic, partition)| {
             let changed = decision.reassign_partition(topic, partition, can_resize);
             let (code, message) = outcome(&changed);
-            decision.records.extend(changed.ok().flatten().map(Into::into));
+            decision.effects.append_all(changed.ok().flatten().map(Into::into));
             let result = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
             Some(result.with_error_code(code).with_error_message(message))
         })?;
@@ -76,7 +75,7 @@ impl Decision<'_, '_> {
                 }
                 let change = self.move_to(&partition, replicas);
                 if tables.move_of(&partition).is_some() {
-                    self.reassigned.push(partition);
+                    self.effects.give_up_move(partition);
                 }
                 Ok(change)
             }

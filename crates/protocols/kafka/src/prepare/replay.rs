@@ -6,8 +6,7 @@ use state::{LeaseId, TableId, Transaction};
 use uuid::Uuid;
 
 use super::cluster::TOPIC;
-use super::eligible::cleared;
-use super::partition::apply_change;
+use super::partition::{apply_change, cleared};
 use crate::records::{
     BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, PartitionChangeRecord, Record, TopicRecord,
 };

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramC
 use kafka_protocol::protocol::StrBytes;
 use ring::{digest, hmac};
 
-use super::Decision;
+use super::decision::Decision;
 use crate::error::{ApiError, outcome};
 use crate::records::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use crate::tables::{SCRAM, scram_key};
@@ -43,7 +43,7 @@ impl Decision<'_, '_> {
             let change =
                 if is_supported { change } else { Err(ApiError::new(ResponseError::UnsupportedVersion, message)) };
             let (code, message) = outcome(&change);
-            self.records.extend(change);
+            self.effects.append_all(change);
             let result = AlterUserScramCredentialsResult::default().with_user(name);
             results.push(result.with_error_code(code).with_error_message(message));
         }

@@ -13,6 +13,7 @@ mod restored;
 mod steps;
 
 use bytes::Bytes;
+use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request as Message;
@@ -20,7 +21,10 @@ use node::Protocol as _;
 use state::State;
 use uuid::Uuid;
 
+use super::cluster::Cluster;
+use super::decision::{RECORDS, encode};
 use super::*;
+use crate::command::{Report, RequestOptions};
 use crate::records::{NO_LEADER, PartitionRecord, decode_batch};
 use crate::tables::SETTINGS;
 use crate::tables::snapshot::{for_each_record, snapshot};

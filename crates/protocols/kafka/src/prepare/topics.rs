@@ -15,10 +15,10 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::authorize::{Operation, TOPIC};
+use super::cluster;
 use super::configs::{Resource, Setting};
+use super::decision::{Decision, RECORDS, distinct};
 use super::placement::place;
-use super::steps::distinct;
-use super::{Decision, RECORDS, cluster};
 use crate::error::{ApiError, outcome};
 use crate::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 
@@ -43,7 +43,9 @@ impl Decision<'_, '_> {
         // A topic has a record for itself, for each setting, and perhaps one that clears eligible replicas.
         let records =
             request.topics.iter().map(|topic| 1 + topic.configs.len() + usize::from(!topic.configs.is_empty()));
-        self.is_atomic = !request.validate_only && partitions + records.sum::<usize>() > RECORDS;
+        if !request.validate_only {
+            self.expect_records(partitions + records.sum::<usize>());
+        }
         let may_create_all = self.is_allowed_on_cluster(Operation::Create);
         let topics = distinct(&request.topics, |topic| &topic.name);
         let answers = self.each(topics, |decision, (topic, is_repeated)| {
@@ -58,7 +60,7 @@ impl Decision<'_, '_> {
                 () => decision.check_new_name(&topic.name).and_then(|()| decision.create_topic(topic)),
             };
             if request.validate_only {
-                decision.records.clear();
+                decision.effects.discard_records();
             }
             let (code, message) = outcome(&created);
             let answer = created.unwrap_or_default();
@@ -102,9 +104,10 @@ impl Decision<'_, '_> {
             let error = ResponseError::TopicAuthorizationFailed.code();
             CreatableTopicResult::default().with_topic_id(topic_id).with_topic_config_error_code(error)
         };
-        self.records.push(TopicRecord { name, topic_id }.into());
-        self.records.extend(configs);
-        self.records.extend(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }.into()));
+        self.effects.append(TopicRecord { name, topic_id }.into());
+        self.effects.append_all(configs);
+        self.effects
+            .append_all(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }.into()));
         Ok(answer)
     }
 
@@ -207,7 +210,7 @@ impl Decision<'_, '_> {
         request: &CreatePartitionsRequest,
     ) -> Result<CreatePartitionsResponse, ApiError> {
         // Later steps would count without the partitions of the earlier ones, and read all topics again.
-        if self.progress.items == 0 {
+        if self.is_at_first_item() {
             self.check_partitions(request.topics.iter().map(|topic| {
                 let tables = self.cluster.tables;
                 let present = tables.topic_id(&topic.name).map(|id| tables.partition_count(id));
@@ -224,7 +227,7 @@ impl Decision<'_, '_> {
             };
             let (code, message) = outcome(&created);
             if !request.validate_only {
-                decision.records.extend(created.into_iter().flatten().map(Record::from));
+                decision.effects.append_all(created.into_iter().flatten().map(Record::from));
             }
             let answer = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
             Some(answer.with_error_code(code).with_error_message(message))
@@ -284,7 +287,7 @@ impl Decision<'_, '_> {
 
     pub(super) fn delete_topics(&mut self, request: &DeleteTopicsRequest) -> Result<DeleteTopicsResponse, ApiError> {
         if !self.cluster.rules.delete_topics {
-            let is_known = self.request.version >= KNOWS_DISABLED_DELETION;
+            let is_known = self.request().version >= KNOWS_DISABLED_DELETION;
             let error = if is_known { ResponseError::TopicDeletionDisabled } else { ResponseError::InvalidRequest };
             return Err(ApiError::new(error, "Topic deletion is disabled."));
         }
@@ -325,8 +328,8 @@ impl Decision<'_, '_> {
             let answer = DeletableTopicResult::default().with_error_code(code).with_error_message(message);
             Some(match found {
                 Ok((name, topic_id)) => {
-                    decision.records.push(RemoveTopicRecord { topic_id }.into());
-                    decision.progress.report.deleted.push(name.to_string());
+                    decision.effects.append(RemoveTopicRecord { topic_id }.into());
+                    decision.note_deletion(name.to_string());
                     answer.with_name(Some(name)).with_topic_id(topic_id)
                 }
                 Err(_) => answer.with_name(name.clone()).with_topic_id(*id),

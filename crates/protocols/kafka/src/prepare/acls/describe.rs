@@ -7,7 +7,7 @@ use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeA
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::super::Decision;
+use super::super::decision::Decision;
 use super::check_filter;
 use crate::error::{ApiError, ErrorResponse, outcome};
 

@@ -12,8 +12,7 @@ use std::ops::Bound;
 use state::{LeaseId, State, TableId, Transaction, Work};
 use uuid::Uuid;
 
-use super::super::Decision;
-use super::super::steps::Walk;
+use super::super::decision::{Decision, Walk};
 use super::{LITERAL, PREFIXED};
 use crate::error::ApiError;
 use crate::records::{AccessControlEntryRecord as Entry, Record};
@@ -146,7 +145,7 @@ impl Decision<'_, '_> {
                 transaction.put(QUORUM, &missing, &[], LeaseId::NONE);
             }
         })?;
-        if let Some(writer) = &mut self.writer {
+        if let Some(writer) = self.writer() {
             writer.quorum.has_access_index = true;
             writer.write_quorum();
         }
@@ -162,7 +161,7 @@ impl Decision<'_, '_> {
     ) -> Result<(), ApiError> {
         self.once(walk, |decision, last| {
             let mut rows = decision.cluster.tables.0.range(table, Bound::Excluded(last), Bound::Unbounded);
-            while let (Some((key, _)), Some(writer)) = (rows.next(), &mut decision.writer) {
+            while let (Some((key, _)), Some(writer)) = (rows.next(), decision.writer()) {
                 repair(writer.transaction, key);
                 if decision.is_spent() {
                     *last = key.to_vec();

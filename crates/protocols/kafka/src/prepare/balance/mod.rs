@@ -11,8 +11,9 @@ use node::Context;
 use state::Transaction;
 
 pub(crate) use self::throttles::remove_throttles;
+use super::decision::{Decision, Request, Unfinished};
 use super::log_writer::LogWriter;
-use super::{Kafka, Request, Unfinished, epoch};
+use super::{Kafka, epoch};
 use crate::command::Reply;
 use crate::command::balance::BalanceCommand;
 use crate::records::{PartitionRecord, Record};
@@ -39,7 +40,7 @@ impl Kafka {
             // An order can come before the first broker.
             return Ok(Reply::Done);
         }
-        self.change(context, transaction, Request::default(), &[], |decision| {
+        Decision::run(&self.rules, context, transaction, Request::default(), &[], |decision| {
             decision.reconcile_moves();
             match command {
                 BalanceCommand::Steps(steps) => return decision.take_steps(context, &steps.steps),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use node::Context;
 use state::Transaction;
 
-use super::super::Decision;
+use super::super::decision::Decision;
 use super::super::partition::{Change, Election};
 use super::{end_move, record, stopped};
 use crate::command::Reply;
@@ -63,7 +63,7 @@ impl Counts {
 impl<'t> Decision<'_, 't> {
     /// Has the moves and their throttles checked at the end of this step.
     pub(in crate::prepare) fn reconcile_moves(&mut self) {
-        if let Some(writer) = &mut self.writer {
+        if let Some(writer) = self.writer() {
             writer.concerns_moves = true;
         }
     }
@@ -204,13 +204,13 @@ impl<'t> Decision<'_, 't> {
 
     /// Writes a change at once, so that a second step for the same partition finds another epoch.
     fn append(&mut self, change: Option<PartitionChangeRecord>) {
-        if let (Some(writer), Some(change)) = (&mut self.writer, change) {
+        if let (Some(writer), Some(change)) = (self.writer(), change) {
             writer.append(&change.into());
         }
     }
 
     fn transaction(&mut self) -> &mut Transaction<'t> {
-        self.writer.as_mut().expect("a command has a writer").transaction
+        self.writer().expect("a command has a writer").transaction
     }
 }
 

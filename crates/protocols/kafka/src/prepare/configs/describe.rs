@@ -10,9 +10,10 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::super::Controller;
 use super::super::authorize::{self, Operation};
 use super::super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
-use super::super::{Controller, Decision};
+use super::super::decision::Decision;
 use super::schema::{GROUP_SETTINGS, SettingSpec, TOPIC_SETTINGS, Values};
 use super::{CLIENT_METRICS, CONFIGURED, DEFAULT, GROUP, SET_ON_TOPIC, check_name};
 use crate::error::{ApiError, ErrorResponse, outcome};

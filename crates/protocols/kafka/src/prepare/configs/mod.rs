@@ -23,12 +23,12 @@ use kafka_protocol::protocol::StrBytes;
 pub(crate) use self::limits::GroupLimits;
 use self::schema::{GROUP_SETTINGS, METRICS_SETTINGS, OLD_TOPIC_SETTINGS, SettingSpec, TOPIC_SETTINGS, list_default};
 use self::synonyms::from_node;
+use super::NAME_BYTES_IN_RECORDS;
 use super::authorize::{self, Operation};
 use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
+use super::decision::{Decision, RECORDS, distinct};
 use super::epoch::KAFKA_3_9;
-use super::steps::distinct;
 use super::topics::check_name;
-use super::{Decision, NAME_BYTES_IN_RECORDS, RECORDS};
 use crate::error::{ApiError, Outcome, outcome};
 use crate::records::{ClearElrRecord, ConfigRecord, Record};
 
@@ -139,8 +139,8 @@ impl Decision<'_, '_> {
                 };
                 answers.push((resource.clone(), outcome(&altered)));
                 // Beyond the limit the request is refused, so further records would only take memory.
-                if !validate_only && decision.records.len() <= RECORDS {
-                    decision.records.extend(altered.into_iter().flatten());
+                if !validate_only && decision.effects.records().len() <= RECORDS {
+                    decision.effects.append_all(altered.into_iter().flatten());
                 }
             }
             answers

@@ -10,7 +10,8 @@ use uuid::Uuid;
 use super::steps::Walk;
 use super::{Decision, RECORDS};
 use crate::error::ApiError;
-use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
+use crate::prepare::partition::cleared;
+use crate::records::Record;
 use crate::tables::PARTITIONS;
 
 /// The most partitions that the records clear by themselves.
@@ -21,14 +22,14 @@ const ROUNDS: u8 = 3;
 
 impl Decision<'_, '_> {
     /// Decides a change of settings by `decide`, and clears the eligible replicas that its records name before they are written.
-    pub(super) fn clearing_eligible<T>(&mut self, decide: impl Fn(&mut Self) -> T) -> Result<T, ApiError> {
+    pub(in crate::prepare) fn clearing_eligible<T>(&mut self, decide: impl Fn(&mut Self) -> T) -> Result<T, ApiError> {
         if self.progress.clearing.is_empty() {
             let decided = decide(self);
             let (prefixes, partitions) = self.to_clear();
-            if partitions <= AT_ONCE || self.records.len() > RECORDS {
+            if partitions <= AT_ONCE || self.effects.records().len() > RECORDS {
                 return Ok(decided);
             }
-            self.records.clear();
+            self.effects.discard_records();
             self.progress.clearing_since = self.next_offset();
             self.progress.clearing = prefixes;
         }
@@ -59,7 +60,7 @@ impl Decision<'_, '_> {
     fn to_clear(&self) -> (Vec<Vec<u8>>, usize) {
         let tables = self.cluster.tables;
         let mut topics: Vec<Uuid> = Vec::new();
-        for record in &self.records {
+        for record in self.effects.records() {
             match record {
                 Record::ClearElr(all) if all.topic_name.is_empty() => {
                     return (vec![Vec::new()], tables.0.len(PARTITIONS));
@@ -78,22 +79,10 @@ impl Decision<'_, '_> {
         for place in first..self.progress.clearing.len() {
             let prefix = self.progress.clearing[place].clone();
             self.walk_from(&prefix, key, |decision, partition| {
-                decision.records.extend(cleared(&partition).map(Record::from));
+                decision.effects.append_all(cleared(&partition).map(Record::from));
                 true
             })?;
         }
         Ok(())
     }
-}
-
-/// The change that leaves a partition without eligible replicas. `None`: it has none.
-pub(super) fn cleared(partition: &PartitionRecord) -> Option<PartitionChangeRecord> {
-    let has_any = partition.eligible_leader_replicas.is_some() || partition.last_known_elr.is_some();
-    has_any.then(|| PartitionChangeRecord {
-        partition_id: partition.partition_id,
-        topic_id: partition.topic_id,
-        eligible_leader_replicas: Some(Vec::new()),
-        last_known_elr: Some(Vec::new()),
-        ..PartitionChangeRecord::default()
-    })
 }

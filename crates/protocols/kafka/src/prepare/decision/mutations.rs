@@ -8,7 +8,7 @@ use crate::command::RequestOptions;
 use crate::error::ApiError;
 
 /// What a request has spent.
-pub(super) struct Mutations {
+pub(in crate::prepare) struct Mutations {
     options: RequestOptions,
     count: u64,
     is_throttled: bool,
@@ -26,7 +26,7 @@ impl Mutations {
     }
 
     /// Pays for the partitions of one topic. As in Kafka, a client without debt can pay for any number.
-    pub(super) fn spend(&mut self, partitions: usize) -> Result<(), ApiError> {
+    pub(in crate::prepare) fn spend(&mut self, partitions: usize) -> Result<(), ApiError> {
         if self.options.rate <= 0.0 {
             return Ok(());
         }
@@ -42,7 +42,7 @@ impl Mutations {
 
     /// How long the client must wait until its debt is paid.
     #[allow(clippy::cast_possible_truncation, reason = "the cast saturates, and answers have no longer times")]
-    pub(super) fn throttle_milliseconds(&self) -> i32 {
+    pub(in crate::prepare) fn throttle_milliseconds(&self) -> i32 {
         if self.is_throttled { (self.debt() / self.options.rate * 1000.0).round() as i32 } else { 0 }
     }
 

@@ -10,7 +10,7 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use state::Work;
 
-use super::Decision;
+use super::{Decision, RECORDS};
 use crate::command::Report;
 use crate::error::ApiError;
 use crate::records::fields::structure;
@@ -28,7 +28,7 @@ const RESULT_BYTES_PER_COST: usize = 64;
 
 /// The walks of one request. Each of them runs once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Walk {
+pub(in crate::prepare) enum Walk {
     FindLeader = 1,
     MoveLeaders,
     LeaveInSync,
@@ -83,40 +83,65 @@ impl Progress {
         cursor.extend_from_slice(results);
         cursor.into()
     }
-
-    pub(super) fn is_at(&self, walk: Walk) -> bool {
-        self.walk == walk as u8
-    }
 }
 
 /// The first item with each key, and whether another item has that key too.
-pub(super) fn distinct<'i, I, K: Ord>(items: &'i [I], key: impl Fn(&'i I) -> K) -> impl Iterator<Item = (&'i I, bool)> {
+pub(in crate::prepare) fn distinct<'i, I, K: Ord>(
+    items: &'i [I],
+    key: impl Fn(&'i I) -> K,
+) -> impl Iterator<Item = (&'i I, bool)> {
     let mut counts: BTreeMap<K, usize> = BTreeMap::new();
     items.iter().for_each(|item| *counts.entry(key(item)).or_default() += 1);
     items.iter().filter_map(move |item| Some((item, counts.remove(&key(item))? > 1)))
 }
 
 impl Decision<'_, '_> {
+    /// Whether the last step ended within this walk.
+    pub(in crate::prepare) fn is_at(&self, walk: Walk) -> bool {
+        self.progress.walk == walk as u8
+    }
+
+    /// Whether no item of the request is decided yet.
+    pub(in crate::prepare) fn is_at_first_item(&self) -> bool {
+        self.progress.items == 0
+    }
+
+    /// Decides the request in one step if it may exceed the limit of records, so that it can be refused as a whole.
+    pub(in crate::prepare) fn expect_records(&mut self, records: usize) {
+        self.is_atomic = records > RECORDS;
+    }
+
+    /// Runs `change` unless an earlier step has finished it. Returns the number of the broker's new state, which is above 0.
+    pub(in crate::prepare) fn change_broker_once(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> Result<u8, ApiError>,
+    ) -> Result<u8, ApiError> {
+        if self.progress.broker_state == 0 {
+            self.progress.broker_state = change(self)?;
+        }
+        Ok(self.progress.broker_state)
+    }
+
     /// Writes the records so far, and tells whether the step is over. An atomic decision writes nothing before its end.
-    pub(super) fn is_spent(&mut self) -> bool {
+    pub(in crate::prepare) fn is_spent(&mut self) -> bool {
         let Some(writer) = self.writer.as_mut().filter(|_| !self.is_atomic) else { return false };
-        self.records.drain(..).for_each(|record| writer.append(&record));
+        self.effects.flush_records(writer);
         writer.is_spent()
     }
 
     /// Ends the step. The error only leaves the decision: no client sees it.
-    pub(super) fn pause(&mut self) -> ApiError {
+    pub(in crate::prepare) fn pause(&mut self) -> ApiError {
         self.is_paused = true;
         ResponseError::RequestTimedOut.into()
     }
 
     /// The tables with the writes of this step. `cluster.tables` are those at its beginning.
-    pub(super) fn written(&self) -> Tables<'_> {
+    pub(in crate::prepare) fn written(&self) -> Tables<'_> {
         self.writer.as_ref().map_or(self.cluster.tables, |writer| Tables(writer.transaction.state()))
     }
 
     /// Runs `work` with the key at which its last step ended, unless it is done.
-    pub(super) fn once(
+    pub(in crate::prepare) fn once(
         &mut self,
         walk: Walk,
         work: impl FnOnce(&mut Self, &mut Vec<u8>) -> Result<(), ApiError>,
@@ -124,7 +149,7 @@ impl Decision<'_, '_> {
         if self.progress.done.contains(&(walk as u8)) {
             return Ok(());
         }
-        let mut key = if self.progress.is_at(walk) { std::mem::take(&mut self.progress.key) } else { Vec::new() };
+        let mut key = if self.is_at(walk) { std::mem::take(&mut self.progress.key) } else { Vec::new() };
         let worked = work(self, &mut key);
         if worked.is_ok() {
             self.progress.done.push(walk as u8);
@@ -137,7 +162,7 @@ impl Decision<'_, '_> {
     }
 
     /// Visits all partitions, until `visit` answers `false`.
-    pub(super) fn walk(
+    pub(in crate::prepare) fn walk(
         &mut self,
         walk: Walk,
         visit: impl FnMut(&mut Self, PartitionRecord) -> bool,
@@ -145,8 +170,17 @@ impl Decision<'_, '_> {
         self.once(walk, |decision, key| decision.walk_from(&[], key, visit))
     }
 
+    /// Whether a broker leads a partition.
+    pub(in crate::prepare) fn leads(&mut self, broker: i32) -> Result<bool, ApiError> {
+        self.walk(Walk::FindLeader, |decision, partition| {
+            decision.progress.leads = partition.leader == broker;
+            !decision.progress.leads
+        })?;
+        Ok(self.progress.leads)
+    }
+
     /// Visits the partitions behind `key` whose keys begin with `prefix`, and moves `key` along.
-    pub(super) fn walk_from(
+    pub(in crate::prepare) fn walk_from(
         &mut self,
         prefix: &[u8],
         key: &mut Vec<u8>,
@@ -172,7 +206,7 @@ impl Decision<'_, '_> {
     }
 
     /// Decides the items of a request in their order, and returns the results of all steps. An item may have no result.
-    pub(super) fn each<I, R: Encodable + Decodable>(
+    pub(in crate::prepare) fn each<I, R: Encodable + Decodable>(
         &mut self,
         items: impl Iterator<Item = I>,
         mut decide: impl FnMut(&mut Self, I) -> Option<R>,
@@ -198,7 +232,7 @@ impl Decision<'_, '_> {
     }
 
     /// Keeps a result for the answer.
-    pub(super) fn keep(&mut self, result: &impl Encodable) {
+    pub(in crate::prepare) fn keep(&mut self, result: &impl Encodable) {
         let before = self.results.len();
         result
             .encode(&mut self.results, self.request.version)
@@ -207,7 +241,7 @@ impl Decision<'_, '_> {
     }
 
     /// The results of all steps.
-    pub(super) fn kept<R: Decodable>(&mut self) -> Vec<R> {
+    pub(in crate::prepare) fn kept<R: Decodable>(&mut self) -> Vec<R> {
         Work::add((self.results.len() / RESULT_BYTES_PER_COST) as u64);
         let mut bytes = Bytes::from(std::mem::take(&mut self.results));
         let mut results = Vec::new();
