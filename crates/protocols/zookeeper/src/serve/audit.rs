@@ -15,7 +15,7 @@ use crate::wire::{OpCode, Operation, Operations, Reader};
 const FAILED_OPERATION_BYTES: usize = 13;
 
 fn of(client: &Client, kind: Kind) -> Audit {
-    Audit::of(kind, &client.stream.handle).user(&client.audited_user)
+    Audit::of(kind, client.handle()).user(client.credentials.audited_user())
 }
 
 /// The line of a request that the leader decides. Sessions have none: the decision log has their ends.

@@ -1,31 +1,22 @@
 //! Authentication on an established connection. ACL checks happen elsewhere.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use frontend::audit::{Audit, Kind, Outcome};
 use frontend::credentials::{Login, Reloaded};
-use tokio::time::Instant;
 use tracing::info;
 
-use super::client::{CLOSE_TIMEOUT, Client};
+use super::client::Client;
+use super::credentials::SaslLogin;
 use super::gssapi;
-use super::shared::Shared;
 use crate::auth::{self, Exchange, Step};
 use crate::error::Code;
 use crate::wire::{AuthRequest, Identity, OpCode, Reader, Writer};
 
 /// The scheme by which a client says which ensemble it looks for.
 const ENSEMBLE: &str = "ensemble";
-
-/// A login by SASL that waits for the client's next token.
-pub(super) enum SaslLogin {
-    Digest(Exchange),
-    /// With the identity that the client gets at its end.
-    Kerberos(Box<(Identity, kerberos::Handshake)>),
-}
 
 /// The result of one request of a login.
 pub(super) enum Verdict {
@@ -54,7 +45,7 @@ impl Client {
             Verdict::Proven(identity) => {
                 login.succeed(&identity.user());
                 self.client_info().note_user(&identity);
-                self.audited_user = identity.user();
+                self.credentials.note_proven(&identity);
             }
             Verdict::Unverified(identity) => {
                 // Without a colon, the name is the password.
@@ -65,14 +56,12 @@ impl Client {
                 if has_name {
                     self.client_info().note_user(&identity);
                 }
-                if self.audited_user.is_empty() {
-                    self.audited_user = user;
-                }
+                self.credentials.note_claimed(user);
             }
             Verdict::Wrong(known) => {
                 self.keep_alive_during(login.fail(known.as_deref())).await;
                 // The pause is not the client's time to read the answer.
-                self.closing = self.closing.map(|_| Instant::now() + CLOSE_TIMEOUT);
+                self.restart_close_timeout();
             }
         }
     }
@@ -85,7 +74,7 @@ impl Client {
         }
         self.answer(xid, 0, Code::Ok, &[]);
         // As in ZooKeeper, a wrong password is adopted too: it only matches no ACL.
-        let options = &self.shared.options;
+        let options = &self.shared().options;
         let listed = options.digest_users.as_ref().map(Reloaded::get);
         let mut known = listed.iter().flat_map(|users| users.iter()).chain(&options.super_digest);
         let user = format!("{}:", auth::shown_name(&digest));
@@ -93,7 +82,7 @@ impl Client {
             Verdict::Proven(digest)
         } else if known.any(|known| known.starts_with(&user)) {
             Verdict::Wrong(Some(digest.user()))
-        } else if listed.is_some() && !self.is_admitted {
+        } else if listed.is_some() && !self.credentials.is_admitted() {
             Verdict::Wrong(None)
         } else {
             Verdict::Unverified(digest)
@@ -110,7 +99,7 @@ impl Client {
             auth::DIGEST => return Some(auth::digest_identity(credentials)),
             // The address is known anyway, and so is a certificate.
             auth::IP => self.answer(xid, 0, Code::Ok, &[]),
-            auth::X509 if self.identities.iter().any(|identity| identity.scheme == auth::X509) => {
+            auth::X509 if self.credentials.identities().iter().any(|identity| identity.scheme == auth::X509) => {
                 self.answer(xid, 0, Code::Ok, &[]);
             }
             ENSEMBLE => self.check_ensemble_name(xid, credentials),
@@ -119,46 +108,28 @@ impl Client {
         None
     }
 
-    /// From now on the client is this one, too. Says whether there was room for it.
-    fn adopt(&mut self, proven: &Identity) -> bool {
-        let mut identities = self.identities.to_vec();
-        for identity in self.shared.identities_of(proven.clone()) {
-            if !identities.contains(&identity) {
-                identities.push(identity);
-            }
-        }
-        let fits = identities.iter().map(Identity::bytes).sum::<usize>() <= auth::IDENTITIES_BYTES_MAX;
-        if fits {
-            self.is_admitted |= self.shared.accepts(&identities);
-            self.identities = identities.into();
-        } else {
-            self.client_info().meter.note_limit("the fixed limit of 16 KiB of identities");
-        }
-        fits
-    }
-
     async fn authenticate_by_sasl(&mut self, xid: i32, body: &[u8]) -> Verdict {
         let Ok(token) = Reader::new(body).buffer().map(Option::unwrap_or_default) else {
             self.close("an authentication that is malformed");
             return Verdict::None;
         };
-        match self.exchange.take() {
+        match self.credentials.resume_sasl() {
             Some(SaslLogin::Kerberos(login)) => self.continue_kerberos(xid, login, token),
             Some(SaslLogin::Digest(exchange)) => self.continue_digest(xid, exchange, token),
             None if token.first() == Some(&gssapi::FIRST_BYTE) => self.begin_kerberos(xid, token).await,
-            None => self.continue_digest(xid, Exchange::new(self.shared.random_nonce()), token),
+            None => self.continue_digest(xid, Exchange::new(self.shared().random_nonce()), token),
         }
     }
 
     fn continue_digest(&mut self, xid: i32, mut exchange: Exchange, token: &[u8]) -> Verdict {
-        let users = self.shared.options.sasl_users.get();
+        let users = self.shared().options.sasl_users.get();
         if users.is_empty() {
             self.refuse_sasl(xid, "SASL DIGEST-MD5 is off: set zookeeper.sasl_users");
             return Verdict::None;
         }
         match exchange.step(&users, token) {
             Step::Challenge(challenge) => {
-                self.exchange = Some(SaslLogin::Digest(exchange));
+                self.credentials.suspend_sasl(SaslLogin::Digest(exchange));
                 self.answer_sasl(xid, Some(&challenge));
                 Verdict::None
             }
@@ -186,16 +157,16 @@ impl Client {
     /// Tells a client that it failed, in both of the ways in which clients hear it: some go by the code, the Java client by
     /// the token that is missing. One that hears neither asks again without end.
     pub(super) fn refuse_sasl(&mut self, xid: i32, reason: &str) {
-        self.shared.counters.auth_failed.fetch_add(1, Ordering::Relaxed);
-        info!(session = %self.binding.session, peer = %self.client_info().peer, "SASL authentication failed: {reason}");
-        let is_required = self.shared.options.required_schemes.contains(auth::SASL);
+        self.shared().counters.auth_failed.fetch_add(1, Ordering::Relaxed);
+        info!(session = %self.session(), peer = %self.client_info().peer, "SASL authentication failed: {reason}");
+        let is_required = self.shared().options.required_schemes.contains(auth::SASL);
         let code = if is_required { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
         self.answer(xid, 0, code, &sasl_record(None));
         self.close("SASL authentication failed");
     }
 
     fn refuse_identity(&mut self, xid: i32, reason: &str) {
-        self.shared.counters.auth_failed.fetch_add(1, Ordering::Relaxed);
+        self.shared().counters.auth_failed.fetch_add(1, Ordering::Relaxed);
         self.answer(xid, 0, Code::AuthFailed, &[]);
         self.close(reason);
     }
@@ -204,42 +175,12 @@ impl Client {
     /// when the connection ends, but not when it is refused.
     fn check_ensemble_name(&mut self, xid: i32, name: &[u8]) {
         let is_known = |names: &String| names.split(',').any(|known| known.trim().as_bytes() == name);
-        if name.is_empty() || self.shared.options.ensemble_names.as_ref().is_none_or(is_known) {
+        if name.is_empty() || self.shared().options.ensemble_names.as_ref().is_none_or(is_known) {
             return self.answer(xid, 0, Code::Ok, &[]);
         }
         let name = String::from_utf8_lossy(name).into_owned();
-        info!(session = %self.binding.session, peer = %self.client_info().peer, name, "client refused: it expects another ensemble (zookeeper.ensemble_names)");
+        info!(session = %self.session(), peer = %self.client_info().peer, name, "client refused: it expects another ensemble (zookeeper.ensemble_names)");
         self.close("the client expects another ensemble");
-    }
-
-    /// Whether the client has proven to be somebody, by one of the schemes that are asked for here.
-    pub(super) fn has_required_identity(&self) -> bool {
-        self.is_admitted
-    }
-}
-
-impl Shared {
-    /// The identities of a client that has proven nothing yet.
-    pub(crate) fn first_identities(&self, address: IpAddr) -> Vec<Identity> {
-        let mut identities = vec![Identity::new(auth::IP, &address.to_canonical().to_string())];
-        if self.options.skip_access_lists {
-            identities.push(Identity::new(auth::SUPER, ""));
-        }
-        identities
-    }
-
-    /// Whether these identities satisfy `zookeeper.required_schemes`.
-    pub(crate) fn accepts(&self, identities: &[Identity]) -> bool {
-        let options = &self.options;
-        // Every password gives a digest, so only a list of users tells a right one from an invented one.
-        let is_listed = |digest: &String| {
-            options.digest_users.as_ref().is_none_or(|users| users.get().contains(digest))
-                || options.super_digest.as_ref() == Some(digest)
-        };
-        let counts = |Identity { scheme, id }: &Identity| {
-            options.required_schemes.contains(scheme) && (scheme != auth::DIGEST || is_listed(id))
-        };
-        options.required_schemes.is_empty() || identities.iter().any(counts)
     }
 }
 

@@ -1,25 +1,19 @@
-//! One connection from its first byte to its last: the loop that moves bytes between a socket and a [`Client`].
+//! One connection from its first byte to its last: a four-letter word, or the handshake and then a [`Client`].
 
-use std::collections::VecDeque;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 
 use bytes::BytesMut;
-use frontend::{Connection, Metered, is_stopping};
-use node::{Delivery, Mailbox, Reading};
+use frontend::{Connection, Metered};
 use tls::MaybeTls;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
-use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::client::{Answer, CLOSE_TIMEOUT, Client, QueuedRequest, Stage};
+use super::client::{Client, serve_session};
 use super::handshake::{FirstRequest, establish, read_first_request};
-use super::memory::{Granted, MemoryWait};
 use super::shared::{Registration, Shared};
-use super::{large, sleep_until, words};
+use super::{large, wait_if_any, words};
 use crate::wire::Frames;
 
 /// Serves a connection until it ends, or until the member stops and its requests are answered.
@@ -102,123 +96,5 @@ async fn serve_socket(
             let _ = writer.write_all(&out).await;
             let _ = writer.shutdown().await;
         }
-    }
-}
-
-async fn serve_session(
-    mut client: Client,
-    mut frames: Frames,
-    mut reader: impl AsyncRead + Unpin,
-    mut writer: impl AsyncWrite + Unpin,
-    shutdown: Receiver<bool>,
-) {
-    // These two outlive a round of the loop, because registering them takes a lock that all connections share.
-    let mut alarm = pin!(tokio::time::sleep_until(Instant::now()));
-    let mut stopping = shutdown.clone();
-    let mut stopped = pin!(async move { stopping.wait_for(|stop| *stop).await.is_ok() });
-    let mut is_leaving = false;
-    let mut eviction = None;
-    frames.read_bytes = client.uncharged(frames.read_bytes);
-    loop {
-        is_leaving |= is_stopping(&shutdown);
-        // Requests that came together are answered together, as far as that needs no waiting.
-        while !is_leaving && client.take_requests(&mut frames) {
-            client.advance().await;
-        }
-        client.advance().await;
-        client.write_on();
-        client.publish_counts();
-        client.output.cover(client.stream.handle.share(), client.out.len());
-        if client.closing.is_some() && client.out.is_empty() {
-            break;
-        }
-        if is_leaving && client.queue.is_empty() && client.out.is_empty() {
-            break;
-        }
-        let is_open = client.closing.is_none();
-        let may_answer = is_open && !client.is_full();
-        // What is told while an answer is due might be news of something that happened only after it.
-        let may_tell = may_answer && !client.awaits_answer();
-        let may_read = client.reads_on(&frames);
-        if may_read {
-            frames.make_room();
-        }
-        let next_check = client.next_check(&frames);
-        if let Some(at) = next_check.filter(|at| *at != alarm.deadline()) {
-            alarm.as_mut().reset(at);
-        }
-        if client.keeps_old_state() != eviction.is_some() {
-            eviction = eviction.is_none().then(|| client.shared.handle.slow_reader(Reading::Response));
-        }
-        tokio::select! {
-            biased;
-            granted = memory(&mut client.memory_wait) => client.take_memory(granted),
-            answer = answer_for_head(&mut client.queue), if may_answer => complete_all(&mut client, answer).await,
-            delivery = next_delivery(&mut client.held, &client.mailbox), if may_tell => client.deliver(&delivery),
-            written = writer.write(&client.out), if !client.out.is_empty() => match written {
-                Ok(bytes @ 1..) => client.sent(bytes, may_read),
-                Ok(0) | Err(_) => break,
-            },
-            read = reader.read_buf(&mut frames.buffer), if may_read => match read {
-                Ok(1..) => client.note_heartbeat(),
-                Ok(0) | Err(_) => break,
-            },
-            () = &mut alarm, if next_check.is_some() => client.check(&mut frames),
-            () = sleep_until(client.silent_until) => break,
-            () = sleep_until(client.closing) => break,
-            () = wait_if_any(eviction.as_mut()), if eviction.is_some() => break client.log_eviction(),
-            _ = &mut stopped, if !is_leaving => is_leaving = true,
-        }
-    }
-    // With TLS this writes, and a client that does not read must not keep its memory.
-    drop((client, frames, eviction));
-    let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer.shutdown()).await;
-}
-
-/// Takes the answer for the head of the queue, and the answers behind it that are there already.
-async fn complete_all(client: &mut Client, mut answer: Answer) {
-    loop {
-        client.complete(answer).await;
-        client.output.cover(client.stream.handle.share(), client.out.len());
-        if client.closing.is_some() || client.is_full() {
-            return;
-        }
-        let next = std::future::poll_fn(|context| Poll::Ready(pin!(answer_for_head(&mut client.queue)).poll(context)));
-        let Poll::Ready(next) = next.await else { return };
-        answer = next;
-    }
-}
-
-/// The memory that the connection waits for, if any. Safe to drop and to ask again.
-async fn memory(wait: &mut Option<MemoryWait>) -> Granted {
-    match wait {
-        Some(wait) => wait.await,
-        None => std::future::pending().await,
-    }
-}
-
-/// What the request at the head of the queue waits for. Safe to drop and to ask again.
-async fn answer_for_head(queue: &mut VecDeque<QueuedRequest>) -> Answer {
-    match queue.front_mut().map(|waiting| &mut waiting.state) {
-        Some(Stage::Decided { pending, .. }) => Answer::Decided(pending.await),
-        Some(Stage::Synced { pending, .. } | Stage::AfterBarrier { pending, .. }) => Answer::Synced(pending.await),
-        Some(Stage::Reconfigured { pending }) => Answer::Reconfigured(pending.await),
-        Some(Stage::Read(_) | Stage::CodeOnly { .. } | Stage::Unsent { .. }) | None => std::future::pending().await,
-    }
-}
-
-/// The delivery that was held back, or the next one. Safe to drop and to ask again.
-async fn next_delivery(held: &mut Option<Delivery>, mailbox: &Mailbox) -> Delivery {
-    match held.take() {
-        Some(delivery) => delivery,
-        None => mailbox.recv().await,
-    }
-}
-
-/// Waits for something, or for ever.
-async fn wait_if_any(awaited: Option<impl Future<Output = ()>>) {
-    match awaited {
-        Some(awaited) => awaited.await,
-        None => std::future::pending().await,
     }
 }

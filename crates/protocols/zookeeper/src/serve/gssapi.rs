@@ -9,8 +9,9 @@ use node::StreamId;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tracing::info;
 
-use super::authentication::{SaslLogin, Verdict};
+use super::authentication::Verdict;
 use super::client::Client;
+use super::credentials::SaslLogin;
 use super::shared::Shared;
 use crate::auth::SASL;
 use crate::auth::gssapi::Naming;
@@ -58,7 +59,7 @@ impl KerberosLogins {
 impl Client {
     /// Answers the token with the client's ticket.
     pub(super) async fn begin_kerberos(&mut self, xid: i32, token: &[u8]) -> Verdict {
-        let shared = Arc::clone(&self.shared);
+        let shared = Arc::clone(self.shared());
         let Some(keytab) = &shared.options.kerberos_keytab else {
             self.refuse_sasl(xid, "Kerberos is off: set zookeeper.kerberos_keytab_file");
             return Verdict::None;
@@ -79,16 +80,16 @@ impl Client {
                 }
             };
         let identity = shared.kerberos.naming.identity(&client, &service_realm);
-        let is_read_only = self.silent_until.is_some();
+        let is_read_only = self.is_read_only();
         match self.keep_alive_during(admit(&shared, stamp, now, is_read_only)).await {
             Ok(Ok(())) => {
-                self.exchange = Some(SaslLogin::Kerberos(Box::new((identity, handshake))));
+                self.credentials.suspend_sasl(SaslLogin::Kerberos(Box::new((identity, handshake))));
                 self.answer_sasl(xid, Some(&answer));
             }
             Ok(Err(cause)) => return self.refuse_kerberos(xid, Some(identity), cause),
             // A refusal would make the client give up. Without an answer it connects again.
             Err(error) => {
-                info!(session = %self.binding.session, %error, "Kerberos login interrupted: the leader has not recorded it");
+                info!(session = %self.session(), %error, "Kerberos login interrupted: the leader has not recorded it");
                 self.close("a Kerberos login was interrupted");
             }
         }
@@ -104,7 +105,7 @@ impl Client {
     ) -> Verdict {
         match login.1.step(token) {
             Ok(Progress::Challenge(challenge)) => {
-                self.exchange = Some(SaslLogin::Kerberos(login));
+                self.credentials.suspend_sasl(SaslLogin::Kerberos(login));
                 self.answer_sasl(xid, Some(&challenge));
                 Verdict::None
             }
@@ -117,7 +118,7 @@ impl Client {
         let user = known.map(|identity| identity.user());
         self.refuse_sasl(xid, &user.as_ref().map_or_else(|| cause.to_string(), |user| format!("{user}: {cause}")));
         if !matches!(cause, Cause::Invalid(_) | Cause::Expired(_)) {
-            *lock(&self.shared.kerberos.misconfigured) = Some((Instant::now(), cause));
+            *lock(&self.shared().kerberos.misconfigured) = Some((Instant::now(), cause));
         }
         Verdict::Wrong(user)
     }

@@ -8,12 +8,10 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use node::{Charge, View};
 
-use super::client::{Client, READ_OUTPUT_BYTES};
-use super::memory::UNCHARGED_BYTES;
 use crate::tables::{NODES, path};
 
 /// Bytes of keys that are read in one go, and a little more.
-const PIECE_BYTES: usize = 256 * 1024;
+pub(super) const PIECE_BYTES: usize = 256 * 1024;
 
 /// The rest of an answer that has begun.
 pub(super) enum UnsentResponse {
@@ -62,7 +60,7 @@ impl LongList {
     }
 
     /// Appends the next names. Says whether anything is left.
-    fn write(&mut self, out: &mut BytesMut, piece_bytes: usize) -> bool {
+    pub(super) fn write(&mut self, out: &mut BytesMut, piece_bytes: usize) -> bool {
         let is_unfinished = self.read(piece_bytes, |name| {
             put_length(out, name.len());
             out.put_slice(name);
@@ -92,29 +90,6 @@ impl LongList {
 
 fn put_length(out: &mut BytesMut, length: usize) {
     out.put_u32(u32::try_from(length).expect("children are counted, and their names measured, in 32 bits"));
-}
-
-impl Client {
-    /// Appends more of a long answer that has begun, unless the client has enough to read.
-    pub(super) fn write_on(&mut self) {
-        if self.out.len() >= self.uncharged(READ_OUTPUT_BYTES) || self.closing.is_some() {
-            return;
-        }
-        let piece_bytes = self.uncharged(PIECE_BYTES);
-        let room = self.uncharged(UNCHARGED_BYTES) - self.out.len();
-        let is_unfinished = match &mut self.rest {
-            None => return,
-            Some(UnsentResponse::List(list)) => list.write(&mut self.out, piece_bytes),
-            Some(UnsentResponse::Whole { bytes, .. }) => {
-                self.out.put_slice(&bytes.split_to(bytes.len().min(room)));
-                !bytes.is_empty()
-            }
-        };
-        if !is_unfinished {
-            self.rest = None;
-            self.delays.output = std::time::Duration::ZERO;
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,17 +3,15 @@
 //! It moves bytes, keeps order and decides nothing: what a request does is decided by the leader, what a read shows
 //! by the committed state, what an event is by the connection's watches.
 
-mod answers;
 mod audit;
 mod authentication;
 mod client;
 mod commands;
 mod connection;
 mod counts;
+mod credentials;
 mod delays;
 mod disk;
-mod events;
-mod flow;
 mod gssapi;
 mod handshake;
 mod heartbeat;
@@ -154,6 +152,14 @@ async fn maintain_config_node(shared: &Shared) {
 async fn sleep_until(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Waits for something, or for ever.
+async fn wait_if_any(awaited: Option<impl Future<Output = ()>>) {
+    match awaited {
+        Some(awaited) => awaited.await,
         None => std::future::pending().await,
     }
 }

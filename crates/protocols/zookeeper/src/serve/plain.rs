@@ -3,16 +3,14 @@
 
 use std::borrow::Cow;
 
-use bytes::BufMut;
-
 use super::client::{Client, READ_OUTPUT_BYTES};
 use super::counts::LatencyKind;
 use super::memory::SMALL_READ_BYTES;
 use super::query::Query;
 use crate::error::Code;
 use crate::tables::read::{Contents, ReadContext};
-use crate::tables::{Tree, keeper, zxid};
-use crate::wire::{Dialect, Frames, OpCode, PathWithWatch, Reader, RequestHeader, Stat};
+use crate::tables::{Tree, zxid};
+use crate::wire::{Frames, OpCode, PathWithWatch, Reader, RequestHeader, Stat};
 
 /// Reads whose nodes are looked up one right after another, so that their cache misses overlap.
 const BATCH_READS: usize = 32;
@@ -45,18 +43,17 @@ impl<'a> PlainRead<'a> {
 impl Client {
     /// Answers the plain reads at the front of the frames, if no request stands before them. Says whether there was one.
     pub(super) fn answer_plain_frames(&mut self, frames: &mut Frames) -> bool {
-        let is_idle = self.queue.is_empty() && self.requests.next.is_none();
-        if !is_idle || !self.has_room_to_read() || self.has_watches() || self.needs_barrier() {
+        if !self.is_idle() || !self.has_room_to_read() || self.has_watches() || self.needs_barrier() {
             return false;
         }
         let mut whole = frames.whole().map_while(PlainRead::of_frame).take(BATCH_READS);
-        let Some(first) = whole.next().filter(|_| self.has_required_identity()) else { return false };
+        let Some(first) = whole.next().filter(|_| self.credentials.is_admitted()) else { return false };
         let since = self.counts.arrival();
         let mut reads = Vec::with_capacity(BATCH_READS);
         reads.push(first);
         reads.extend(whole);
-        let view = self.shared.handle.view();
-        let identities = self.identities.clone();
+        let view = self.shared().handle.view();
+        let identities = self.credentials.identities().clone();
         let read_context = ReadContext { state: &view.state, identities: &identities };
         let nodes: Vec<_> = reads.iter().map(|read| Tree(&view.state).node(&read.path)).collect();
         let mut count = 0;
@@ -79,12 +76,12 @@ impl Client {
 
     /// Answers a read whose turn has come, if it is plain. Says whether it is.
     pub(super) fn answer_plain_query(&mut self, xid: i32, query: &Query) -> bool {
-        if self.has_watches() || self.room.is_some() {
+        if self.has_watches() || self.room().is_some() {
             return false;
         }
         let header = RequestHeader { xid, opcode: query.opcode.number() };
         let Some(read) = PlainRead::of(header, &query.body) else { return false };
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         let read_context = ReadContext { state: &view.state, identities: &query.identities };
         let found = read_context.contents(&read.path, Tree(&view.state).node(&read.path));
         self.answer_plainly(&read, zxid(view.revision()), found)
@@ -92,11 +89,8 @@ impl Client {
 
     /// Writes the answer unless it is large. Says whether it did.
     fn answer_plainly(&mut self, read: &PlainRead<'_>, zxid: i64, found: Result<Contents<'_>, Code>) -> bool {
-        if keeper::is_asked_by_its_clients(&read.path) {
-            self.dialect = Dialect::Keeper;
-        }
+        self.detect_dialect(&read.path);
         let xid = read.header.xid;
-        let before = self.out.len();
         match found {
             Ok(Contents { data, stat }) if read.wants_data => {
                 let data = data.as_deref();
@@ -104,22 +98,18 @@ impl Client {
                 if bytes > self.uncharged(READ_OUTPUT_BYTES) {
                     return false;
                 }
-                if self.begin_answer(xid, zxid, Code::Ok.number(), bytes) {
-                    self.out.put_i32(data.map_or(-1, |_| stat.data_length));
-                    self.out.extend_from_slice(data.unwrap_or_default());
-                    self.out.extend_from_slice(&stat.encode());
-                }
+                let length = data.map_or(-1, |_| stat.data_length).to_be_bytes();
+                self.answer_in_parts(xid, zxid, Code::Ok, [&length, data.unwrap_or_default(), &stat.encode()]);
             }
-            Ok(Contents { stat, .. }) => self.answer(xid, zxid, Code::Ok, &stat.encode()),
+            Ok(Contents { stat, .. }) => self.answer_in_parts(xid, zxid, Code::Ok, [&stat.encode()]),
             Err(code) => {
                 if code == Code::NoAuth {
                     let operation = node::Operation::new(if read.wants_data { "GetData" } else { "Exists" });
                     super::audit::refuse(self, Some(&operation.on(&*read.path)));
                 }
-                self.answer(xid, zxid, code, &[]);
+                self.answer_in_parts(xid, zxid, code, []);
             }
         }
-        self.output.read_bytes += self.out.len() - before;
         true
     }
 }

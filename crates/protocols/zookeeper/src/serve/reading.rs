@@ -13,7 +13,7 @@ use super::memory::{Granted, MemoryWait, ResponseMemory, SMALL_READ_BYTES};
 use super::query::{BuiltResponse, Query, QueryContext};
 use crate::error::Code;
 use crate::tables::read::ReadContext;
-use crate::tables::{NODES, keeper, zxid};
+use crate::tables::{NODES, zxid};
 use crate::watch::WatchType;
 use crate::wire::{Dialect, OpCode, Operation, Operations, ReadKind, ReadRequest, Reader};
 
@@ -35,7 +35,7 @@ impl Client {
     /// Answers a request that is not the leader's to decide.
     pub(super) async fn read(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
         let Query { opcode, body, .. } = query;
-        if body.len() > SMALL_READ_BYTES && !matches!(self.room, Some(ResponseMemory::LargeWorkPermit(_))) {
+        if body.len() > SMALL_READ_BYTES && !matches!(self.room(), Some(ResponseMemory::LargeWorkPermit(_))) {
             return Err(ReadWait::LargeWorkPermit);
         }
         match opcode {
@@ -52,11 +52,11 @@ impl Client {
     pub(super) fn wait_for(&self, need: &ReadWait) -> MemoryWait {
         match *need {
             ReadWait::Bytes(bytes) => {
-                let share = self.stream.handle.share().clone();
+                let share = self.handle().share().clone();
                 Box::pin(async move { Granted::Answer(ResponseMemory::Bytes(share.reserve(bytes).await)) })
             }
             ReadWait::LargeWorkPermit => {
-                let shared = self.shared.clone();
+                let shared = self.shared().clone();
                 Box::pin(async move {
                     Granted::Answer(ResponseMemory::LargeWorkPermit(LargeWorkPermit::wait(&shared).await))
                 })
@@ -67,14 +67,12 @@ impl Client {
     async fn read_one(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
         let request = ReadRequest::read(query.opcode, &mut Reader::new(&query.body)).and_then(Result::ok);
         if let Some(request) = &request {
-            if keeper::is_asked_by_its_clients(&request.path) {
-                self.dialect = Dialect::Keeper;
-            }
+            self.detect_dialect(&request.path);
             if request.watch {
                 return self.read_and_watch(xid, query, request).await;
             }
         }
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         let found = match &request {
             Some(request) => self.read_node(&view, query, request).await?,
             None => self.build(&view, query, &query.body).await?,
@@ -98,7 +96,7 @@ impl Client {
             };
         let mut list = LongList::new(view.clone(), &request.path, count, trailer);
         let bytes = self.keep_alive_during(list.measure()).await;
-        let limit = match (self.dialect, self.shared.options.list_bytes) {
+        let limit = match (self.dialect(), self.shared().options.list_bytes) {
             (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "zookeeper.list_bytes", bytes },
             _ => AnswerLimit { name: "the fixed limit of a response", bytes: FRAME_BYTES_MAX },
         };
@@ -111,10 +109,10 @@ impl Client {
     /// Builds an answer whole, and charges it if it is long. `about` is for the log.
     async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, ReadWait> {
         let limit = self.answer_limit();
-        let hides_super = self.shared.options.skip_access_lists;
+        let hides_super = self.shared().options.skip_access_lists;
         let query_context =
-            QueryContext { session: self.binding.session, dialect: self.dialect, hides_super, bytes_max: limit.bytes };
-        let (mut built, room) = match self.room.take() {
+            QueryContext { session: self.session(), dialect: self.dialect(), hides_super, bytes_max: limit.bytes };
+        let (mut built, room) = match self.take_room() {
             Some(ResponseMemory::LargeWorkPermit(turn)) => self.build_large(turn, view, query, query_context).await,
             room => {
                 let query_context = QueryContext { bytes_max: limit.bytes.min(SMALL_BYTES), ..query_context };
@@ -125,7 +123,7 @@ impl Client {
         // One node's data was small enough to be written, so it is to be read.
         let is_list = !matches!(query.opcode, OpCode::GetData | OpCode::Exists | OpCode::GetAcl | OpCode::WhoAmI);
         let bytes = built.reply.len();
-        let share = self.stream.handle.share();
+        let share = self.handle().share();
         if is_list && bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
         }
@@ -160,7 +158,7 @@ impl Client {
             Some((Some(built), turn)) => (built, Some(ResponseMemory::LargeWorkPermit(turn))),
             Some((None, _)) => {
                 self.client_info().meter.note_limit("the fixed limit of 4 million rows in one read");
-                self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
+                self.shared().counters.too_large.fetch_add(1, Ordering::Relaxed);
                 warn!(?opcode, "request refused: it reads more than {cost} rows. Split it");
                 (BuiltResponse::of(Code::MarshallingError), None)
             }
@@ -186,7 +184,7 @@ impl Client {
         }
         let subscriptions = self.watches().reserve(path, watch_type);
         self.update_subscriptions(subscriptions);
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         self.settle(zxid(view.revision())).await;
         let found = self.read_node(&view, query, request).await;
         if found.as_ref().is_ok_and(|found| leaves_watch(request.wanted, found.built.code)) {
@@ -201,7 +199,7 @@ impl Client {
 
     /// multiRead. In Keeper's dialect each of its reads may leave a watch; in ZooKeeper's the flag means nothing.
     async fn read_many(&mut self, xid: i32, query: &Query) -> Result<(), ReadWait> {
-        let watching = if self.dialect == Dialect::Keeper { watching_reads(&query.body) } else { Vec::new() };
+        let watching = if self.dialect() == Dialect::Keeper { watching_reads(&query.body) } else { Vec::new() };
         if !self.has_room_for(watching.iter().map(|(_, request)| (request.path.as_ref(), mark_of(request.wanted)))) {
             self.answer_now(xid, Code::SystemError, &[]).await;
             return Ok(());
@@ -210,7 +208,7 @@ impl Client {
             let subscriptions = self.watches().reserve(&request.path, mark_of(request.wanted));
             self.update_subscriptions(subscriptions);
         }
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         self.settle(zxid(view.revision())).await;
         let found = self.build(&view, query, &query.body).await;
         let codes = found.as_ref().map_or(&[][..], |found| &found.built.codes);
@@ -232,8 +230,8 @@ impl Client {
 
     /// What an answer may have that is built whole, by whose client asks.
     fn answer_limit(&self) -> AnswerLimit {
-        let options = &self.shared.options;
-        match (self.dialect, options.list_bytes) {
+        let options = &self.shared().options;
+        match (self.dialect(), options.list_bytes) {
             (Dialect::ZooKeeper, Some(bytes)) => AnswerLimit { name: "zookeeper.list_bytes", bytes },
             _ => AnswerLimit { name: "zookeeper.keeper_answer_bytes", bytes: options.keeper_answer_bytes },
         }
@@ -243,7 +241,7 @@ impl Client {
     fn refuse_size(&self, opcode: OpCode, about: &[u8], bytes: usize, limit: AnswerLimit) -> Code {
         let AnswerLimit { name, bytes: limit } = limit;
         self.client_info().meter.note_limit(name);
-        self.shared.counters.too_large.fetch_add(1, Ordering::Relaxed);
+        self.shared().counters.too_large.fetch_add(1, Ordering::Relaxed);
         let shown = String::from_utf8_lossy(&about[..about.len().min(SHOWN_BYTES)]);
         warn!(?opcode, about = %shown, "response too large: at least {bytes} bytes, {name} = {limit}");
         Code::MarshallingError

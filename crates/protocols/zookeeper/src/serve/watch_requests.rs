@@ -9,9 +9,7 @@ use crate::auth;
 use crate::error::Code;
 use crate::tables::{Tree, zxid};
 use crate::watch::{Selection, WatchType};
-use crate::wire::{
-    Event, EventKind, OpCode, PathWithNumber, Reader, SetWatchesRequest, Writer, permission, write_event,
-};
+use crate::wire::{Event, EventKind, OpCode, PathWithNumber, Reader, SetWatchesRequest, Writer, permission};
 
 /// The zxid of events that tell what was missed: which transaction it was, nobody knows any more.
 const UNKNOWN_ZXID: i64 = -1;
@@ -42,7 +40,7 @@ impl Client {
         for (watch_type, _, paths) in lists {
             self.reserve_all(watch_type, paths);
         }
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         self.settle(zxid(view.revision())).await;
         let tree = Tree(&view.state);
         let mut rested = Work::so_far();
@@ -58,8 +56,7 @@ impl Client {
                     Some(_) if !self.may_read(tree, path) => {}
                     Some(kind) => {
                         let event = Event { zxid: UNKNOWN_ZXID, kind, path: path.clone().into_owned() };
-                        write_event(&mut self.out, &event);
-                        self.counts.sent(path.len());
+                        self.send_event(&event);
                     }
                     // A path may stand in several lists, or in one twice: one watch is enough.
                     None if self.watches().is_reserved(path, watch_type) => self.watches().set(path, watch_type),
@@ -73,20 +70,19 @@ impl Client {
                 self.update_subscriptions(subscriptions);
             }
         }
-        self.output.cover(self.stream.handle.share(), self.out.len());
+        self.charge_output();
         let newest = zxid(view.revision());
         self.settle(newest).await;
         // Clients send many watches in several requests, and near the limit the next one may be refused. With a newer zxid, the
         // client's next connection would not be told what the refused watches missed.
-        let is_near_limit =
-            self.watch_account.left(self.shared.options.watch_bytes) < self.shared.options.watch_bytes / 2;
+        let is_near_limit = self.is_near_watch_limit();
         self.answer(xid, if is_near_limit { request.relative_zxid.min(newest) } else { newest }, Code::Ok, &[]);
     }
 
     /// Whether the client may read the node. One that is gone has no access list.
     fn may_read(&self, tree: Tree<'_>, path: &str) -> bool {
         let access = tree.access(path);
-        access.is_none_or(|access| auth::is_granted(&access.list, permission::READ, &self.identities))
+        access.is_none_or(|access| auth::is_granted(&access.list, permission::READ, self.credentials.identities()))
     }
 
     fn reserve_all(&mut self, watch_type: WatchType, paths: &[Cow<'_, str>]) {
@@ -112,7 +108,7 @@ impl Client {
         }
         let subscriptions = self.watches().reserve(&path, watch_type);
         self.update_subscriptions(subscriptions);
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         self.settle(zxid(view.revision())).await;
         self.watches().set(&path, watch_type);
         let mut reply = Writer::new();
@@ -127,7 +123,7 @@ impl Client {
         let Some((path, selection)) = wanted else {
             return self.answer_now(xid, Code::MarshallingError, &[]).await;
         };
-        let view = self.shared.handle.view();
+        let view = self.shared().handle.view();
         self.settle(zxid(view.revision())).await;
         let is_there = if opcode == OpCode::CheckWatches {
             self.watches().contains(&path, selection)
@@ -146,7 +142,7 @@ impl Client {
     }
 
     pub(super) async fn answer_now(&mut self, xid: i32, code: Code, body: &[u8]) {
-        let revision = self.shared.handle.view().revision();
+        let revision = self.shared().handle.view().revision();
         self.answer_after_events(xid, zxid(revision), code, body).await;
     }
 }

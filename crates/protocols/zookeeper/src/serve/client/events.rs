@@ -1,11 +1,11 @@
-//! A connection's events: from its mailbox through its watches into its output. [`super::client`] states their order.
+//! A connection's events: from its mailbox through its watches into its output. [`super`] states their order.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use node::{Delivery, Notice};
 
-use super::client::{Client, SESSION_TOKEN};
+use super::{Client, SESSION_TOKEN};
 use crate::watch::{SubscriptionChange, is_readable};
 use crate::wire::{Event, write_event};
 
@@ -17,7 +17,7 @@ const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
 
 impl Client {
     /// Lets all events up to a transaction out.
-    pub(super) async fn settle(&mut self, zxid: i64) {
+    pub(in crate::serve) async fn settle(&mut self, zxid: i64) {
         if !self.has_watches() {
             return;
         }
@@ -67,19 +67,21 @@ impl Client {
             return self.lose_events("no room for its events in limits.client_memory_bytes");
         }
         for (event, position) in events {
-            match is_readable(&changes[*position].1, &self.identities) {
-                Some(true) => {
-                    write_event(&mut self.out, event);
-                    self.counts.sent(event.path.len());
-                }
+            match is_readable(&changes[*position].1, self.credentials.identities()) {
+                Some(true) => self.send_event(event),
                 Some(false) => {}
                 None => return self.lose_events("a load has replaced the ACLs of its events"),
             }
         }
     }
 
+    pub(in crate::serve) fn send_event(&mut self, event: &Event) {
+        write_event(&mut self.out, event);
+        self.counts.sent(event.path.len());
+    }
+
     /// Tells the mailbox.
-    pub(super) fn update_subscriptions(&mut self, subscriptions: Vec<SubscriptionChange>) {
+    pub(in crate::serve) fn update_subscriptions(&mut self, subscriptions: Vec<SubscriptionChange>) {
         for subscription in subscriptions {
             subscription.apply(&self.mailbox);
         }

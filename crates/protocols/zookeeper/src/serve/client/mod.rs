@@ -1,160 +1,110 @@
-//! One client's side of its session: its requests in order, its answers, its watches. It moves no bytes itself; the
-//! connection feeds it frames and empties its output.
+//! One client's side of its session: its requests in order, its answers, its watches. It moves no bytes itself;
+//! [`socket`] feeds it frames and empties its output.
 //!
 //! Order, stated once: requests are answered in the order in which they came, pings excepted. What the leader
 //! decides is handed to it at once, so writes are pipelined. A read waits until everything before it is answered, and
 //! then sees all of it; what comes after it is handed to the leader only then, so that a read never sees a later
 //! write of its own client. Before an answer that saw revision *r* leaves, all events up to *r* leave; events after
 //! *r* wait until the answer has left.
+//!
+//! Only this module can reach the queue, the output and the mailbox. The handlers of reads, watches and logins are
+//! outside it, and use the methods that it exports.
 
-use std::collections::VecDeque;
-use std::pin::Pin;
+mod answers;
+mod events;
+mod flow;
+mod queue;
+mod socket;
+
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use frontend::audit::Audit;
-use node::{Delivery, Failure, Mailbox, Pending, Reply, View};
+use node::{Delivery, Handle, Mailbox, Pending, View};
+use state::LeaseId;
 use tokio::time::Instant;
 use tracing::debug;
 
+pub(super) use self::socket::serve_session;
+
+use self::queue::{Queue, QueuedRequest, Stage};
 use super::audit;
-use super::authentication::SaslLogin;
 use super::counts::{Counts, LatencyKind};
+use super::credentials::Credentials;
 use super::delays::Delays;
 use super::handshake::{Established, Stream, watch_binding};
 use super::heartbeat::HeartbeatThrottle;
 use super::long_list::UnsentResponse;
-use super::memory::{Admission, MemoryWait, Output, Requests, ResponseMemory};
+use super::memory::{MemoryWait, Output, Requests, ResponseMemory};
 use super::operation;
 use super::query::Query;
 use super::reading::ReadWait;
-use super::reconfigure::{ReconfigError, reconfigure};
+use super::reconfigure::reconfigure;
 use super::shared::{ClientInfo, Registration, Shared};
 use super::watch_memory::WatchAccount;
-use crate::auth;
 use crate::command::{Command, SessionBinding};
 use crate::error::Code;
-use crate::prepare::{PROTOCOL, REMOVED_MAX};
-use crate::tables::quota;
+use crate::prepare::PROTOCOL;
+use crate::tables::{keeper, quota};
 use crate::watch::Watches;
 use crate::wire::{Dialect, Identity, OpCode, Reader, RequestHeader, xid};
 
 /// The watch for the session's own row; those of the client have higher tokens.
-pub(super) const SESSION_TOKEN: u64 = 0;
+const SESSION_TOKEN: u64 = 0;
 
 /// How long a connection that is over may take to hand over its last answers.
-pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unsent bytes of answers to reads at which the next read waits. The socket has a buffer too, and a read can be done at any time.
 pub(super) const READ_OUTPUT_BYTES: usize = 64 * 1024;
 
-/// A request that waits for its turn or its answer.
-pub(super) struct QueuedRequest {
-    pub(super) xid: i32,
-    /// Bytes it came in.
-    weight: usize,
-    /// Changes that it may bring its own client's mailbox.
-    changes: usize,
-    since: Instant,
-    memory: Option<Admission>,
-    pub(super) state: Stage,
-}
-
-/// What a request waits for.
-pub(super) enum Stage {
-    /// The reads before it, which must not see what it does.
-    Unsent { opcode: OpCode, body: Bytes, identities: Arc<[Identity]> },
-    /// The leader's decision.
-    Decided { opcode: OpCode, namespace: Option<Box<str>>, pending: Pending<Reply>, audit: Audit },
-    /// A state that holds everything that was committed when the client asked.
-    Synced { path: String, pending: Pending<Arc<View>> },
-    /// The same, and then it reads.
-    AfterBarrier { query: Query, pending: Pending<Arc<View>> },
-    /// Another membership. What is asked after it waits, as behind a read.
-    Reconfigured { pending: Reconfiguring },
-    /// Only its turn.
-    Read(Query),
-    /// Its turn to be told a code and nothing else; with some the connection ends.
-    CodeOnly { code: Code, is_last: bool },
-}
-
-/// A change of the membership on its way.
-pub(super) type Reconfiguring = Pin<Box<dyn Future<Output = Result<(i64, Bytes), ReconfigError>> + Send>>;
-
-/// What came for the request at the head of the queue.
-pub(super) enum Answer {
-    Decided(Result<Reply, Failure>),
-    Synced(Result<Arc<View>, Failure>),
-    Reconfigured(Result<(i64, Bytes), ReconfigError>),
-}
-
 /// See the module.
 pub(super) struct Client {
-    pub(super) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     registration: Registration,
-    pub(super) binding: SessionBinding,
-    pub(super) stream: Stream,
+    binding: SessionBinding,
+    stream: Stream,
     /// Set if the connection only reads, while there is no leader: its session is known here only, and is over when
     /// nothing is heard of the client until then.
-    pub(super) silent_until: Option<Instant>,
-    pub(super) mailbox: Mailbox,
+    silent_until: Option<Instant>,
+    mailbox: Mailbox,
     /// Watched paths and their bytes, as the counters of the front end have them.
-    pub(super) counted_watches: (usize, usize),
-    pub(super) watch_account: WatchAccount,
-    pub(super) was_refused_watch: bool,
+    counted_watches: (usize, usize),
+    watch_account: WatchAccount,
+    was_refused_watch: bool,
     /// A delivery that is newer than the answers that left so far allow.
-    pub(super) held: Option<Delivery>,
-    pub(super) identities: Arc<[Identity]>,
-    /// It has satisfied `zookeeper.required_schemes`. That stays so if its password leaves the file.
-    pub(super) is_admitted: bool,
-    /// Its name in the audit log: the last identity that it has proven, or else the first that it has claimed.
-    pub(super) audited_user: String,
+    held: Option<Delivery>,
+    pub(super) credentials: Credentials,
     /// A request of a login, which waits for its check.
     login: Option<(i32, OpCode, Bytes)>,
     /// The last answer was "not authorized".
-    pub(super) was_denied: bool,
-    /// A proof of identity that is under way.
-    pub(super) exchange: Option<SaslLogin>,
+    was_denied: bool,
     /// Keeper's, once the client has asked for what only clients of Keeper know.
-    pub(super) dialect: Dialect,
-    pub(super) queue: VecDeque<QueuedRequest>,
-    queued_bytes: usize,
-    queued_changes: usize,
-    queued_unsent: usize,
-    /// Reads and syncs in the queue: each sees some state as a whole, and not yet what is asked after it.
-    pub(super) queued_reads: usize,
-    pub(super) requests: Requests,
-    pub(super) output: Output,
+    dialect: Dialect,
+    queue: Queue,
+    requests: Requests,
+    output: Output,
     /// The next request waits for memory, or the read at the head of the queue does.
-    pub(super) memory_wait: Option<MemoryWait>,
+    memory_wait: Option<MemoryWait>,
     /// What that read has waited for.
-    pub(super) room: Option<ResponseMemory>,
+    room: Option<ResponseMemory>,
     pub(super) counts: Counts,
-    pub(super) delays: Delays,
+    delays: Delays,
     /// When the delays are counted next.
-    pub(super) check_at: Option<Instant>,
+    check_at: Option<Instant>,
     /// Bytes for the client.
-    pub(super) out: BytesMut,
+    out: BytesMut,
     /// An answer that has begun, and that nothing may interrupt.
-    pub(super) rest: Option<UnsentResponse>,
+    rest: Option<UnsentResponse>,
     /// The newest transaction that an answer told of.
-    pub(super) seen: i64,
+    seen: i64,
     /// Events were dropped, so nothing newer is sent.
-    pub(super) has_lost_events: bool,
-    pub(super) heartbeat: HeartbeatThrottle,
+    has_lost_events: bool,
+    heartbeat: HeartbeatThrottle,
     /// Nothing more is done; what is in `out` may leave until then.
-    pub(super) closing: Option<Instant>,
+    closing: Option<Instant>,
 }
-
-/// Changes that an operation makes and its own client may be watching: the node, its access list, the parent's counters,
-/// and one to spare. Requests are taken only while the mailbox has room for what those before them may bring, so that
-/// nobody loses a connection by haste; one that is larger than the mailbox waits until it is the only one.
-const CHANGES_PER_OPERATION: usize = 4;
-
-/// The least that one operation of a transaction takes: its header, a path, a number.
-const OPERATION_BYTES_MIN: usize = 18;
 
 impl Client {
     pub(super) fn new(
@@ -167,12 +117,7 @@ impl Client {
         let Established { attached, stream, zxid, is_read_only } = established;
         registration.client_info.session.store(attached.binding.session.0, Ordering::Relaxed);
         registration.client_info.timeout.store(attached.timeout_milliseconds.into(), Ordering::Relaxed);
-        let mut identities = shared.first_identities(registration.client_info.peer.ip());
-        if let Some(tls::Peer { subject, .. }) = peer {
-            let proven = Identity::new(auth::X509, subject);
-            registration.client_info.note_user(&proven);
-            identities.extend(shared.identities_of(proven));
-        }
+        let credentials = Credentials::new(&shared, &registration.client_info, peer);
         let mailbox = shared.handle.mailbox().without_large_values().with_guards(crate::watch::ACCESS_LISTS);
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());
         let is_held = is_read_only || watch_binding(&shared, &mailbox, &attached, SESSION_TOKEN);
@@ -187,8 +132,7 @@ impl Client {
             counts: Counts::default(),
             delays: Delays::default(),
             check_at: None,
-            is_admitted: shared.accepts(&identities),
-            audited_user: peer.map(|peer| Identity::new(auth::X509, &peer.subject).user()).unwrap_or_default(),
+            credentials,
             login: None,
             was_denied: false,
             watch_account: shared.watch_memory.account(registration.client_info.peer.ip()),
@@ -201,14 +145,8 @@ impl Client {
             counted_watches: (0, 0),
             was_refused_watch: false,
             held: None,
-            identities: identities.into(),
-            exchange: None,
             dialect: Dialect::default(),
-            queue: VecDeque::new(),
-            queued_bytes: 0,
-            queued_changes: 0,
-            queued_unsent: 0,
-            queued_reads: 0,
+            queue: Queue::default(),
             out,
             rest: None,
             seen: zxid,
@@ -222,25 +160,63 @@ impl Client {
         client
     }
 
+    pub(super) fn shared(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+
+    /// The handle that charges memory and work to this connection.
+    pub(super) fn handle(&self) -> &Handle {
+        &self.stream.handle
+    }
+
+    pub(super) fn session(&self) -> LeaseId {
+        self.binding.session
+    }
+
+    pub(super) fn is_read_only(&self) -> bool {
+        self.silent_until.is_some()
+    }
+
+    pub(super) fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+
+    /// Switches to Keeper's dialect for good if only clients of Keeper read this path.
+    pub(super) fn detect_dialect(&mut self, path: &str) {
+        if keeper::is_asked_by_its_clients(path) {
+            self.dialect = Dialect::Keeper;
+        }
+    }
+
+    /// See [`Credentials::adopt`].
+    pub(super) fn adopt(&mut self, proven: &Identity) -> bool {
+        self.credentials.adopt(&self.shared, &self.registration.client_info, proven)
+    }
+
+    /// Whether no request is queued or admitted.
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.requests.next.is_none()
+    }
+
     /// Whether another request may be taken.
-    pub(super) fn accepts(&self) -> bool {
+    fn accepts(&self) -> bool {
         let options = &self.shared.options;
         self.closing.is_none()
             && self.login.is_none()
             && !self.is_full()
             && self.queue.len() < options.outstanding_requests
-            && self.queued_bytes < options.outstanding_bytes
-            && (self.queue.is_empty() || !self.has_watches() || self.queued_changes < self.mailbox.room())
+            && self.queue.bytes() < options.outstanding_bytes
+            && (self.queue.is_empty() || !self.has_watches() || self.queue.changes() < self.mailbox.room())
     }
 
     /// Whether the client must read before anything more is done for it.
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.rest.is_some() || self.output.is_over_budget || self.out.len() >= self.shared.options.output_bytes
     }
 
     /// Whether the request at the head of the queue waits for an answer of which nobody here knows yet what it saw.
-    pub(super) fn awaits_answer(&self) -> bool {
-        let stage = self.queue.front().map(|waiting| &waiting.state);
+    fn awaits_answer(&self) -> bool {
+        let stage = self.queue.stage(0);
         matches!(
             stage,
             Some(
@@ -258,6 +234,11 @@ impl Client {
         }
     }
 
+    /// Gives a closing connection the whole [`CLOSE_TIMEOUT`] again.
+    pub(super) fn restart_close_timeout(&mut self) {
+        self.closing = self.closing.map(|_| Instant::now() + CLOSE_TIMEOUT);
+    }
+
     /// The client gave a heartbeat.
     pub(super) fn note_heartbeat(&mut self) {
         if let Some(silent_until) = &mut self.silent_until {
@@ -268,14 +249,14 @@ impl Client {
     }
 
     /// A heartbeat that was held back is due.
-    pub(super) fn forward_heartbeat(&mut self) {
+    fn forward_heartbeat(&mut self) {
         if self.heartbeat.pass_if_due(Instant::now()) {
             self.shared.handle.touch(self.binding.session);
         }
     }
 
     /// Takes a request in.
-    pub(super) fn receive(&mut self, frame: Bytes) {
+    fn receive(&mut self, frame: Bytes) {
         self.counts.received(frame.len());
         let Ok(header @ RequestHeader { xid, opcode: number }) = RequestHeader::read(&mut Reader::new(&frame)) else {
             return self.close("a request without a header");
@@ -285,7 +266,7 @@ impl Client {
         body.advance(RequestHeader::BYTES);
         let weight = body.len();
         let opcode = OpCode::from_number(number);
-        if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.has_required_identity() {
+        if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.credentials.is_admitted() {
             audit::refuse(self, opcode.map(|opcode| operation::of(opcode, &body)).as_ref());
             return self.reply_with_code(xid, Code::SessionClosedRequireSaslAuth, true);
         }
@@ -302,17 +283,15 @@ impl Client {
                 let line = audit::begin(self, OpCode::Reconfig, &body);
                 let pending = Box::pin(audit::reconfigured(
                     line,
-                    reconfigure(self.shared.clone(), self.identities.clone(), body),
+                    reconfigure(self.shared.clone(), self.credentials.identities().clone(), body),
                 ));
-                self.queued_reads += 1;
                 self.enqueue(xid, weight, Stage::Reconfigured { pending });
             }
             Some(opcode) if opcode.is_decided_by_leader() => {
-                let stage = if self.queued_reads == 0 {
-                    self.submit(opcode, &body, &self.identities)
+                let stage = if self.queue.has_reads() {
+                    Stage::Unsent { opcode, body, identities: self.credentials.identities().clone() }
                 } else {
-                    self.queued_unsent += 1;
-                    Stage::Unsent { opcode, body, identities: self.identities.clone() }
+                    self.submit(opcode, &body, self.credentials.identities())
                 };
                 self.enqueue(xid, weight, stage);
             }
@@ -320,10 +299,9 @@ impl Client {
             Some(OpCode::DeleteContainer) => self.reply_with_code(xid, Code::Unimplemented, false),
             None => self.reply_with_code(xid, Code::Unimplemented, true),
             Some(opcode) => {
-                let query = Query { opcode, body, identities: self.identities.clone() };
+                let query = Query { opcode, body, identities: self.credentials.identities().clone() };
                 // Raised now, so that what was written anywhere before the client asked is seen.
                 let barrier = self.needs_barrier().then(|| self.barrier(opcode, &query.body));
-                self.queued_reads += 1;
                 let stage = match barrier {
                     Some(pending) => Stage::AfterBarrier { query, pending },
                     None => Stage::Read(query),
@@ -354,22 +332,21 @@ impl Client {
     }
 
     /// Whether the client has asked for the end of its session.
-    pub(super) fn is_leaving(&self) -> bool {
-        self.queue.iter().any(|waiting| matches!(waiting.state, Stage::Decided { opcode: OpCode::CloseSession, .. }))
+    fn is_leaving(&self) -> bool {
+        self.queue.stages().any(|stage| matches!(stage, Stage::Decided { opcode: OpCode::CloseSession, .. }))
     }
 
     /// Hands the leader what no read stands before any more.
     fn submit_unsent(&mut self) {
         for at in 0..self.queue.len() {
-            let submitted = match &self.queue[at].state {
-                Stage::Unsent { opcode, body, identities } => self.submit(*opcode, body, identities),
-                Stage::Read(_) | Stage::AfterBarrier { .. } | Stage::Synced { .. } | Stage::Reconfigured { .. } => {
-                    return;
+            match self.queue.stage(at) {
+                Some(Stage::Unsent { opcode, body, identities }) => {
+                    let submitted = self.submit(*opcode, body, identities);
+                    self.queue.mark_submitted(at, submitted);
                 }
-                Stage::Decided { .. } | Stage::CodeOnly { .. } => continue,
-            };
-            self.queue[at].state = submitted;
-            self.queued_unsent -= 1;
+                Some(stage) if stage.holds_back_writes() => return,
+                _ => {}
+            }
         }
     }
 
@@ -377,7 +354,6 @@ impl Client {
         match Reader::new(body).string() {
             Ok(path) => {
                 let pending = self.barrier(OpCode::Sync, body);
-                self.queued_reads += 1;
                 self.enqueue(xid, body.len(), Stage::Synced { path: path.into_owned(), pending });
             }
             Err(_) => self.reply_with_code(xid, Code::MarshallingError, false),
@@ -389,18 +365,13 @@ impl Client {
     }
 
     fn enqueue(&mut self, xid: i32, weight: usize, state: Stage) {
-        let changes = changes_of(&state, weight);
-        let memory = self.requests.next.take();
-        self.queue.push_back(QueuedRequest { xid, weight, changes, since: self.counts.arrival(), memory, state });
-        self.queued_bytes += weight;
-        self.queued_changes += changes;
+        self.queue.push(xid, weight, self.counts.arrival(), self.requests.next.take(), state);
     }
 
     /// Counts a request that left the queue as answered.
-    pub(super) fn finish(&mut self, waiting: &mut QueuedRequest) {
+    fn finish(&mut self, waiting: &mut QueuedRequest) {
         self.requests.release(&mut waiting.memory);
-        self.queued_bytes -= waiting.weight;
-        self.queued_changes -= waiting.changes;
+        self.queue.finish(waiting);
         let kind = match &waiting.state {
             Stage::Decided { .. } | Stage::Reconfigured { .. } => LatencyKind::Update,
             Stage::Read(_) | Stage::AfterBarrier { .. } | Stage::Synced { .. } => LatencyKind::Read,
@@ -410,7 +381,7 @@ impl Client {
     }
 
     /// Updates the counters that reports show.
-    pub(super) fn publish_counts(&mut self) {
+    fn publish_counts(&mut self) {
         self.counts.publish(&self.shared, &self.registration.client_info, self.queue.len());
     }
 
@@ -421,7 +392,7 @@ impl Client {
 
     /// Whether the request at the head of the queue can be answered now.
     fn may_advance(&self) -> bool {
-        match self.queue.front().map(|waiting| &waiting.state) {
+        match self.queue.stage(0) {
             Some(Stage::Read(_)) => self.room.is_some() || self.has_room_to_read(),
             Some(Stage::CodeOnly { .. }) => !self.is_full(),
             _ => false,
@@ -429,14 +400,14 @@ impl Client {
     }
 
     /// Does all that waits only for its turn.
-    pub(super) async fn advance(&mut self) {
+    async fn advance(&mut self) {
         if let Some((xid, opcode, body)) = self.login.take() {
             Box::pin(self.log_in(xid, opcode, body)).await;
         }
         while self.closing.is_none() && self.may_advance() {
-            let Some(mut waiting) = self.queue.pop_front() else { return };
+            let Some(mut waiting) = self.queue.take_head() else { return };
             match &waiting.state {
-                Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => self.queued_reads -= 1,
+                Stage::Read(query) if self.answer_plain_query(waiting.xid, query) => {}
                 Stage::Read(query) => {
                     let before = self.out.len();
                     let began = std::time::Instant::now();
@@ -454,9 +425,8 @@ impl Client {
                             self.requests.release(&mut waiting.memory);
                         }
                         self.memory_wait = self.closing.is_none().then(|| self.wait_for(&need));
-                        return self.queue.push_front(waiting);
+                        return self.queue.put_back(waiting);
                     }
-                    self.queued_reads -= 1;
                 }
                 &Stage::CodeOnly { code, is_last } => {
                     self.answer(waiting.xid, self.seen, code, &[]);
@@ -468,7 +438,7 @@ impl Client {
             }
             self.finish(&mut waiting);
         }
-        if self.closing.is_none() && self.queued_unsent > 0 {
+        if self.closing.is_none() && self.queue.has_unsent() {
             self.submit_unsent();
         }
     }
@@ -505,15 +475,4 @@ fn answer_without_leader(opcode: OpCode) -> Option<Code> {
         opcode if opcode.is_decided_by_leader() => Some(Code::NotReadOnly),
         _ => None,
     }
-}
-
-/// Changes that a request may bring, by what it is and how many bytes it has.
-fn changes_of(state: &Stage, bytes: usize) -> usize {
-    let (Stage::Decided { opcode, .. } | Stage::Unsent { opcode, .. }) = state else { return 0 };
-    CHANGES_PER_OPERATION
-        * match opcode {
-            OpCode::Multi => (bytes / OPERATION_BYTES_MIN).max(1),
-            OpCode::RemoveRecursive => REMOVED_MAX,
-            _ => 1,
-        }
 }

@@ -1,27 +1,30 @@
-//! A connection's answers: what the member's results become for the client. [`super::client`] states their order.
+//! A connection's answers: what the member's results become for the client. [`super`] states their order.
 
+use bytes::BufMut;
 use node::{Failure, Reason};
 use tracing::{info, warn};
 
-use super::client::{Answer, Client, QueuedRequest, Stage};
-use super::long_list::UnsentResponse;
-use super::reconfigure::ReconfigError;
+use super::queue::{Answer, QueuedRequest, Stage};
+use super::{Client, READ_OUTPUT_BYTES};
 use crate::command::CommandReply;
 use crate::error::Code;
+use crate::serve::long_list::{PIECE_BYTES, UnsentResponse};
+use crate::serve::memory::UNCHARGED_BYTES;
+use crate::serve::reconfigure::ReconfigError;
 use crate::wire::{OpCode, ReplyHeader, begin_reply};
 
 impl Client {
     /// The answer for the request at the head of the queue came.
     pub(super) async fn complete(&mut self, answer: Answer) {
-        let Some(mut waiting) = self.queue.pop_front() else { return };
+        let Some(mut waiting) = self.queue.take_head() else { return };
         if let (Stage::AfterBarrier { query, .. }, Answer::Synced(Ok(_))) = (&waiting.state, &answer) {
             waiting.state = Stage::Read(query.clone());
-            return self.queue.push_front(waiting);
+            return self.queue.put_back(waiting);
         }
         self.finish(&mut waiting);
         if let (Stage::Decided { opcode, pending, audit, .. }, Answer::Decided(decided)) = (&mut waiting.state, &answer)
         {
-            super::audit::end(std::mem::take(audit), self, *opcode, pending.operation(), decided);
+            crate::serve::audit::end(std::mem::take(audit), self, *opcode, pending.operation(), decided);
         }
         let QueuedRequest { xid, state, .. } = waiting;
         match (state, answer) {
@@ -39,7 +42,6 @@ impl Client {
                 self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }
             (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {
-                self.queued_reads -= 1;
                 let mut body = crate::wire::Writer::new();
                 body.string(&path);
                 // The barrier was raised when the request came: a write before it may be newer, and is seen already.
@@ -47,11 +49,9 @@ impl Client {
                 self.answer_after_events(xid, zxid, Code::Ok, &body.finish()).await;
             }
             (Stage::Reconfigured { .. }, Answer::Reconfigured(Ok((zxid, record)))) => {
-                self.queued_reads -= 1;
                 self.answer_after_events(xid, zxid.max(self.seen), Code::Ok, &record).await;
             }
             (Stage::Reconfigured { .. }, Answer::Reconfigured(Err(ReconfigError::Refused(code)))) => {
-                self.queued_reads -= 1;
                 self.answer(xid, self.seen, code, &[]);
             }
             // Decided in its turn, and nothing was changed: the connection goes on. Clients older than ZooKeeper 3.7 do not
@@ -105,13 +105,30 @@ impl Client {
     }
 
     /// Answers with what a state of this revision showed.
-    pub(super) async fn answer_after_events(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
+    pub(in crate::serve) async fn answer_after_events(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
         self.settle(zxid).await;
         self.answer(xid, zxid, code, body);
     }
 
-    pub(super) fn answer(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
+    pub(in crate::serve) fn answer(&mut self, xid: i32, zxid: i64, code: Code, body: &[u8]) {
         self.answer_number(xid, zxid, code.number(), body);
+    }
+
+    /// Answers a plain read with a body in several parts, and counts it against [`READ_OUTPUT_BYTES`].
+    pub(in crate::serve) fn answer_in_parts<const N: usize>(
+        &mut self,
+        xid: i32,
+        zxid: i64,
+        code: Code,
+        parts: [&[u8]; N],
+    ) {
+        let before = self.out.len();
+        if self.begin_answer(xid, zxid, code.number(), parts.iter().map(|part| part.len()).sum()) {
+            for part in parts {
+                self.out.extend_from_slice(part);
+            }
+        }
+        self.output.read_bytes += self.out.len() - before;
     }
 
     fn answer_number(&mut self, xid: i32, zxid: i64, code: i32, body: &[u8]) {
@@ -121,7 +138,7 @@ impl Client {
     }
 
     /// Writes the header of an answer whose body has so many bytes. Says whether the body is to follow.
-    pub(super) fn begin_answer(&mut self, xid: i32, zxid: i64, code: i32, bytes: usize) -> bool {
+    fn begin_answer(&mut self, xid: i32, zxid: i64, code: i32, bytes: usize) -> bool {
         if self.has_lost_events {
             return false;
         }
@@ -137,7 +154,7 @@ impl Client {
     }
 
     /// Begins to answer with bytes that leave piece by piece.
-    pub(super) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: UnsentResponse, bytes: usize) {
+    pub(in crate::serve) async fn answer_at_length(&mut self, xid: i32, zxid: i64, rest: UnsentResponse, bytes: usize) {
         self.settle(zxid).await;
         if !self.begin_answer(xid, zxid, Code::Ok.number(), bytes) {
             return;
@@ -146,5 +163,26 @@ impl Client {
             list.begin(&mut self.out);
         }
         self.rest = Some(rest);
+    }
+
+    /// Appends more of a long answer that has begun, unless the client has enough to read.
+    pub(super) fn write_on(&mut self) {
+        if self.out.len() >= self.uncharged(READ_OUTPUT_BYTES) || self.closing.is_some() {
+            return;
+        }
+        let piece_bytes = self.uncharged(PIECE_BYTES);
+        let room = self.uncharged(UNCHARGED_BYTES) - self.out.len();
+        let is_unfinished = match &mut self.rest {
+            None => return,
+            Some(UnsentResponse::List(list)) => list.write(&mut self.out, piece_bytes),
+            Some(UnsentResponse::Whole { bytes, .. }) => {
+                self.out.put_slice(&bytes.split_to(bytes.len().min(room)));
+                !bytes.is_empty()
+            }
+        };
+        if !is_unfinished {
+            self.rest = None;
+            self.delays.output = std::time::Duration::ZERO;
+        }
     }
 }

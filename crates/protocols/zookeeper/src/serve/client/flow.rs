@@ -7,10 +7,11 @@ use bytes::Buf;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::client::{Client, Stage};
-use super::delays::Stalls;
-use super::long_list::UnsentResponse;
-use super::memory::Granted;
+use super::Client;
+use super::queue::Stage;
+use crate::serve::delays::Stalls;
+use crate::serve::long_list::UnsentResponse;
+use crate::serve::memory::{Granted, ResponseMemory};
 use crate::watch::{WATCHED_BYTES, WatchType, listed_bytes};
 use crate::wire::{FrameError, Frames, Identity};
 
@@ -26,7 +27,7 @@ const WATCH_BYTES_PER_BYTE_LEFT: usize = 3;
 
 impl Client {
     /// See [`node::Share::uncharged`].
-    pub(super) fn uncharged(&self, usual: usize) -> usize {
+    pub(in crate::serve) fn uncharged(&self, usual: usize) -> usize {
         self.stream.handle.share().uncharged(usual)
     }
 
@@ -61,8 +62,8 @@ impl Client {
     fn take_request(&mut self, frames: &mut Frames) -> Result<bool, FrameError> {
         if self.requests.next.is_none() {
             let Some(head) = frames.head()?.filter(|_| self.memory_wait.is_none()) else { return Ok(false) };
-            let identity_bytes = self.identities.iter().map(Identity::bytes).sum();
-            self.memory_wait = self.requests.admit(head, identity_bytes, self.queued_reads > 0);
+            let identity_bytes = self.credentials.identities().iter().map(Identity::bytes).sum();
+            self.memory_wait = self.requests.admit(head, identity_bytes, self.queue.has_reads());
             if self.requests.next.is_none() {
                 return Ok(false);
             }
@@ -95,6 +96,20 @@ impl Client {
         }
     }
 
+    /// The memory that the current read has waited for.
+    pub(in crate::serve) fn room(&self) -> Option<&ResponseMemory> {
+        self.room.as_ref()
+    }
+
+    pub(in crate::serve) fn take_room(&mut self) -> Option<ResponseMemory> {
+        self.room.take()
+    }
+
+    /// Charges the unsent bytes to the connection's share of memory.
+    pub(in crate::serve) fn charge_output(&mut self) {
+        self.output.cover(self.stream.handle.share(), self.out.len());
+    }
+
     /// The socket took so many bytes of the output.
     pub(super) fn sent(&mut self, bytes: usize, is_reading: bool) {
         self.out.advance(bytes);
@@ -114,8 +129,7 @@ impl Client {
             |stage: &Stage| matches!(stage, Stage::Decided { .. } | Stage::Synced { .. } | Stage::AfterBarrier { .. });
         (self.is_full() || !(self.queue.is_empty() || self.awaits_answer()))
             && self.shared.handle.limits().memory_bytes.is_some()
-            && (matches!(self.rest, Some(UnsentResponse::List(_)))
-                || self.queue.iter().any(|waiting| has_state(&waiting.state)))
+            && (matches!(self.rest, Some(UnsentResponse::List(_))) || self.queue.stages().any(has_state))
     }
 
     pub(super) fn log_eviction(&self) {
@@ -164,8 +178,8 @@ impl Client {
             // Its pings may wait in the socket.
             self.note_heartbeat();
         }
-        if self.has_required_identity() {
-            let has_begun = self.requests.next.is_some() || (self.memory_wait.is_some() && self.queued_reads == 0);
+        if self.credentials.is_admitted() {
+            let has_begun = self.requests.next.is_some() || (self.memory_wait.is_some() && !self.queue.has_reads());
             for ping in frames.take_pings(has_begun) {
                 self.receive(ping);
             }
@@ -173,7 +187,7 @@ impl Client {
     }
 
     /// Awaits work for this client, during which its pings are not read.
-    pub(super) async fn keep_alive_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+    pub(in crate::serve) async fn keep_alive_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {
             match tokio::time::timeout(self.heartbeat.pause(), &mut work).await {
@@ -183,8 +197,17 @@ impl Client {
         }
     }
 
+    /// Whether less than half of `zookeeper.watch_bytes` is left.
+    pub(in crate::serve) fn is_near_watch_limit(&self) -> bool {
+        let limit = self.shared.options.watch_bytes;
+        self.watch_account.left(limit) < limit / 2
+    }
+
     /// Whether `zookeeper.watch_bytes` has room for these watches. It also decides whether reports list their paths.
-    pub(super) fn has_room_for<'p>(&mut self, watches: impl IntoIterator<Item = (&'p str, WatchType)>) -> bool {
+    pub(in crate::serve) fn has_room_for<'p>(
+        &mut self,
+        watches: impl IntoIterator<Item = (&'p str, WatchType)>,
+    ) -> bool {
         let limit = self.shared.options.watch_bytes;
         let least = self.uncharged(WATCH_BYTES_MIN);
         // All watches of a path share its memory. Only a recursive one adds to it.
