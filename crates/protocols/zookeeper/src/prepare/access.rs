@@ -1,5 +1,8 @@
 //! Permissions, and changes of access lists.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use state::LeaseId;
 
 use super::WriteContext;
@@ -11,12 +14,16 @@ use crate::wire::{Access, SetAccessRequest, Stat, permission};
 /// Bytes of an access list beyond which remembering its answer is cheaper than decoding it again.
 const LONG_LIST_BYTES: usize = 256;
 
+/// The permissions that long access lists have granted, by path. A transaction decodes such a list once.
+#[derive(Default)]
+pub(super) struct PermissionCache(RefCell<BTreeMap<String, Vec<i32>>>);
+
 impl WriteContext<'_, '_> {
     /// Whether the asking client has one of the permissions for a node.
     pub(super) fn permit(&self, path: &str, permissions: i32) -> Result<(), Code> {
         let Some(row) = self.tree().access_row(path) else { return Ok(()) };
         let path = crate::tables::path::canonical(path);
-        let mut granted = self.granted.borrow_mut();
+        let mut granted = self.granted.0.borrow_mut();
         if granted.get(path).is_some_and(|known| known.contains(&permissions)) {
             return Ok(());
         }
@@ -58,7 +65,7 @@ impl WriteContext<'_, '_> {
 
     fn put_access(&mut self, path: &str, access: &AccessList) {
         let path = crate::tables::path::canonical(path);
-        self.granted.get_mut().remove(path);
+        self.granted.0.get_mut().remove(path);
         self.transaction.put(ACCESS, path.as_bytes(), &access.encode(), LeaseId::NONE);
     }
 }

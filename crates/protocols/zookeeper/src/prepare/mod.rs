@@ -15,9 +15,8 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+use self::access::PermissionCache;
 use self::session::SessionEnd;
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId};
@@ -144,8 +143,7 @@ struct WriteContext<'p, 't> {
     rules: &'p Rules,
     session: LeaseId,
     identities: &'p [Identity],
-    /// The permissions that long access lists have granted, by path. A transaction decodes such a list once.
-    granted: RefCell<BTreeMap<String, Vec<i32>>>,
+    granted: PermissionCache,
 }
 
 impl<'p, 't> WriteContext<'p, 't> {
@@ -155,7 +153,7 @@ impl<'p, 't> WriteContext<'p, 't> {
         session: LeaseId,
         identities: &'p [Identity],
     ) -> Self {
-        WriteContext { transaction, rules, session, identities, granted: RefCell::default() }
+        WriteContext { transaction, rules, session, identities, granted: PermissionCache::default() }
     }
 
     fn tree(&self) -> Tree<'_> {
