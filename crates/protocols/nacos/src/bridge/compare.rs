@@ -44,6 +44,18 @@ impl Comparison {
         self.own.insert(subject.to_owned());
     }
 
+    pub(super) fn merge(&mut self, parts: Vec<Comparison>) {
+        for part in parts {
+            for (kind, count) in part.counts {
+                self.count(kind, count);
+            }
+            self.differences.extend(part.differences);
+            self.own.extend(part.own);
+            self.findings.refused.extend(part.findings.refused);
+            self.findings.notes.extend(part.findings.notes);
+        }
+    }
+
     /// A refusal of the copy explains the difference of its item.
     fn add_refusals(&mut self, findings: &Findings) {
         for (subject, cause) in &findings.refused {

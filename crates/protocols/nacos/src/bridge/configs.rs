@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use state::State;
 
 use super::compare::Comparison;
-use super::data::is_mass_loss;
+use super::data::{CONCURRENT, Job, is_mass_loss, together};
 use super::{Run, keep_refusal};
 use crate::command::{Policy, Publish, Remove, Write};
 use crate::migration::client::Failure;
@@ -163,12 +163,21 @@ pub(super) async fn compare(
             continue;
         };
         comparison.count("configurations", listed.len());
+        let mut jobs: Vec<Job<'_, Comparison>> = Vec::new();
         for listed in listed {
             let key = ConfigKey::new(namespace, &listed.group, &listed.data_id);
             unlisted.remove(&key);
-            let outcome = compare_config(run, &key, comparison).await;
-            keep_refusal(&mut comparison.findings, &key.subject(), outcome)?;
+            jobs.push(Box::pin(async move {
+                let mut part = Comparison::default();
+                let outcome = compare_config(run, &key, &mut part).await;
+                keep_refusal(&mut part.findings, &key.subject(), outcome)?;
+                Ok::<_, Failure>(part)
+            }));
+            if jobs.len() == CONCURRENT {
+                comparison.merge(together(std::mem::take(&mut jobs)).await?);
+            }
         }
+        comparison.merge(together(jobs).await?);
     }
     let are_kept = is_mass_loss(unlisted.intersection(&copied).count(), copied.len());
     for key in &unlisted {

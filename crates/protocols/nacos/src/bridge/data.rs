@@ -2,7 +2,9 @@
 //!
 //! The first round and those before the end examine all items. The others examine the changed items, and a few more in turns.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use super::watch::Watch;
@@ -13,6 +15,8 @@ use crate::tables::bridge;
 
 /// The attempts to make both sides equal before the end. A change between the copy and the comparison spoils one.
 const ATTEMPTS: usize = 3;
+/// The configurations that are read at a time.
+pub(super) const CONCURRENT: usize = 4;
 const REST_MIN: Duration = Duration::from_secs(1);
 /// The pause after a round, as a multiple of its time. It bounds the load on the old servers' database.
 const REST_FACTOR: u32 = 2;
@@ -23,6 +27,7 @@ pub(super) async fn run(run: &Arc<Run>) {
     let mut watch = Watch::default();
     let mut attempts = 0;
     for number in 0.. {
+        run.yield_to_instances(Side::Data).await;
         let started = Instant::now();
         let finishing = bridge::bridge(&run.shared.member.view()).and_then(|row| row.finishing);
         let turn = (is_copied && finishing.is_none()).then_some(number);
@@ -39,9 +44,8 @@ pub(super) async fn run(run: &Arc<Run>) {
             }
         }
         let next = Instant::now() + (started.elapsed() * REST_FACTOR).clamp(REST_MIN, REST_MAX);
-        let is_finishing = || bridge::bridge(&run.shared.member.view()).is_some_and(|row| row.finishing.is_some());
         pause(super::PAUSE).await;
-        while rests && Instant::now() < next && !is_finishing() {
+        while rests && Instant::now() < next && !run.is_finishing() {
             pause(super::PAUSE).await;
         }
     }
@@ -64,6 +68,19 @@ impl Round<'_> {
         watch.round(self, &ids, &counts).await?;
         self.services(&ids).await
     }
+}
+
+pub(super) type Job<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
+
+/// Runs all jobs to their end within this task, so they can borrow. The results have no order.
+pub(super) async fn together<T>(mut jobs: Vec<Job<'_, T>>) -> Result<Vec<T>, Failure> {
+    let mut results = Vec::new();
+    std::future::poll_fn(|context| {
+        jobs.retain_mut(|job| job.as_mut().poll(context).map(|result| results.push(result)).is_pending());
+        if jobs.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    results.into_iter().collect()
 }
 
 /// A server with an empty database looks as if an operator had deleted everything.

@@ -10,25 +10,24 @@ use std::time::{Duration, Instant};
 
 use registry::{Beat, Clients, Listed, Publish, Publisher, ServiceName, SessionId};
 use state::State;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::plan::{
-    Endpoint, Here, INTERVAL_MILLISECONDS, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, SETTLE_MILLISECONDS, endpoint,
-};
+use super::plan::{Endpoint, Here, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, SETTLE_MILLISECONDS, endpoint};
+use super::writes::{Batch, Writes};
 use super::{Run, Side, keep_refusal, services};
 use crate::migration::answers::Overview;
 use crate::migration::client::Failure;
 use crate::migration::convert::{self, CLIENT, Findings, instance_subject};
-use crate::migration::source::Verb;
 use crate::tables::namespaces::stored_id;
 use crate::tables::{NAMESPACES, bridge};
 
-/// The namespaces or services that a round handles at a time.
+/// The namespaces or services that a round handles at a time, and the services that write at a time.
 const CONCURRENT: usize = 16;
 /// The time for which the copies stay if no leader runs the bridge.
 const SESSION_MILLISECONDS: u64 = 600_000;
 /// A longer round counts as a failure: `rnacos` drops a copy that has no beat for about this time.
-const ROUND_MAX: Duration = Duration::from_secs(30);
+pub(super) const ROUND_MAX: Duration = Duration::from_secs(30);
 /// The time from the start of a round to the next one. After a registration or deregistration at the members, [`SHORT_PAUSE`] is enough.
 const PAUSE: Duration = Duration::from_millis(500);
 const SHORT_PAUSE: Duration = Duration::from_millis(100);
@@ -39,6 +38,8 @@ const SWEEP_MILLISECONDS: u64 = 1000;
 #[derive(Default)]
 struct Rounds {
     services: BTreeMap<ServiceName, Followed>,
+    /// The writes of all services share them.
+    permits: Option<Arc<Semaphore>>,
     next_sweep: u64,
     /// The old servers may have restarted. Until this time, they may lack settings and persistent instances.
     recovery_end: u64,
@@ -52,13 +53,12 @@ struct Followed {
     overview: Option<Overview>,
     change_time: u64,
     sweep_time: u64,
-    /// The time at which an examination that has not succeeded is repeated.
+    /// The time at which an examination is due that was postponed or has not succeeded.
     retry_time: Option<u64>,
     refusal: Option<String>,
     /// Whether each examined instance is ephemeral.
     kinds: BTreeMap<Endpoint, bool>,
-    /// The time since which the answers to beats contradict the list.
-    doubt_time: Option<u64>,
+    writes: Writes,
 }
 
 /// The answer about one service in the list of its namespace.
@@ -95,7 +95,7 @@ pub(super) async fn run(run: &Arc<Run>) {
 }
 
 /// The milliseconds for which this leader has run the bridge.
-fn now(run: &Run) -> u64 {
+pub(super) fn now(run: &Run) -> u64 {
     u64::try_from(run.started.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -208,6 +208,7 @@ impl Rounds {
 
     async fn round(&mut self, run: &Arc<Run>) -> Result<Findings, Failure> {
         let mut findings = Findings::default();
+        self.collect(run, false).await;
         let list_time = now(run);
         let is_recovering = list_time < self.recovery_end;
         let (namespaces, mut listings) = list(run, &mut findings).await?;
@@ -216,18 +217,27 @@ impl Rounds {
             let is_answered = namespaces.contains(stored_id(&name.namespace));
             listings.entry(name).or_insert(if is_answered { Listing::Absent } else { Listing::Name });
         }
-        self.services.retain(|name, _| listings.contains_key(name));
-        let swept = self.sweep(list_time, &listed);
+        self.services.retain(|name, followed| listings.contains_key(name) || followed.writes.pending().is_some());
+        let swept = if is_recovering { None } else { self.sweep(list_time, &listed) };
+        let open = self.permits.take().filter(|permits| !permits.is_closed());
+        let permits = open.unwrap_or_else(|| Arc::new(Semaphore::new(CONCURRENT)));
+        self.permits = Some(Arc::clone(&permits));
         let mut jobs = Vec::new();
         for (name, listing) in listings {
             let run = Arc::clone(run);
+            let permits = Arc::clone(&permits);
             let turn = Turn { list_time, is_swept: swept.as_ref() == Some(&name), is_recovering };
             let mut followed = self.services.get(&name).cloned().unwrap_or_else(|| Followed::new(&run, &name));
             jobs.push(async move {
                 let mut found = Findings::default();
                 // Boxed, so that a job is small while it waits.
                 let outcome = Box::pin(followed.follow(&run, &name, listing, turn, &mut found)).await;
-                keep_refusal(&mut found, &convert::service_subject(&name), outcome)?;
+                match keep_refusal(&mut found, &convert::service_subject(&name), outcome)? {
+                    Some(Some(batch)) => followed.writes.start(&run, permits, &name, batch),
+                    Some(None) => {}
+                    // A refused service repeats no write.
+                    None => followed.writes.failure = None,
+                }
                 Ok::<_, Failure>((name, followed, found))
             });
         }
@@ -237,10 +247,22 @@ impl Rounds {
             self.services.insert(name, followed);
         }
         outcome?;
+        if awaits_writes(run) {
+            self.collect(run, true).await;
+        }
+        for (name, followed) in &self.services {
+            followed.report(name, &mut findings)?;
+        }
         if !is_recovering {
             services::remove_deleted(run, &namespaces, &listed, &mut findings).await?;
         }
         Ok(findings)
+    }
+
+    async fn collect(&mut self, run: &Run, waits: bool) {
+        for (name, followed) in &mut self.services {
+            followed.writes.collect(run, name, &mut followed.plan, waits).await;
+        }
     }
 
     /// The service that has waited longest for an examination, if one is due. No list shows a new threshold or health check.
@@ -267,6 +289,7 @@ impl Followed {
         Followed { plan, ..Followed::default() }
     }
 
+    /// Updates the copies at the members. Returns the next writes, unless earlier ones are pending.
     async fn follow(
         &mut self,
         run: &Run,
@@ -274,7 +297,7 @@ impl Followed {
         listing: Listing,
         mut turn: Turn,
         findings: &mut Findings,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Batch>, Failure> {
         convert::check_service(name)?;
         let shared = &run.shared;
         let has_kinds = matches!(listing, Listing::Name);
@@ -301,12 +324,14 @@ impl Followed {
                 old.push(Old { instance, is_ephemeral: kind.unwrap_or(!is_persistent) });
             }
         }
-        // A deposed leader has an old state, and would end the copies of living instances.
-        if !shared.member.is_confirmed_leader() {
-            return Err(Failure::Broken("the leader has no quorum".to_owned()));
-        }
+        check_leader(run)?;
         self.plan.is_nacos = is_nacos;
-        let steps = self.plan.step(turn.list_time, &here(run, &shared.member.view(), name), &old);
+        let before = self.plan.clone();
+        let present = here(run, &shared.member.view(), name);
+        let steps = match self.writes.pending() {
+            Some(pending) => self.plan.step_at_members(turn.list_time, &present, &old, pending),
+            None => self.plan.step(turn.list_time, &present, &old),
+        };
         let subject = convert::service_subject(name);
         if let Some(instances) = steps.copies {
             let publish = Publish {
@@ -319,12 +344,17 @@ impl Followed {
             };
             keep_refusal(findings, &subject, run.change_registry(publish.into()).await)?;
         }
-        self.send(run, name, steps.requests, &old, findings).await?;
+        findings.refused.extend(self.refusal.clone().map(|cause| (subject, cause)));
+        Ok(self.writes.pending().is_none().then_some(Batch { requests: steps.requests, old, before }))
+    }
+
+    /// Adds the refusals of the writes, and passes their failure on.
+    fn report(&self, name: &ServiceName, findings: &mut Findings) -> Result<(), Failure> {
+        findings.refused.extend(self.writes.refused.clone());
         for (address, cause) in self.plan.refusals() {
             findings.refused.insert(instance_subject(name, &address.ip, address.port), cause.to_owned());
         }
-        findings.refused.extend(self.refusal.clone().map(|cause| (subject, cause)));
-        Ok(())
+        self.writes.failure.clone().map_or(Ok(()), Err)
     }
 
     /// Remembers the answer of this round, and says whether the service needs an examination.
@@ -339,9 +369,15 @@ impl Followed {
             self.refusal = None;
             return false;
         };
-        turn.is_swept
-            || self.retry_time.is_some_and(|time| turn.list_time >= time)
-            || (is_changed && !is_familiar(state, name, overview))
+        if is_changed && !is_familiar(state, name, overview) {
+            if !turn.is_recovering || registry::service(state, name).is_none_or(|service| service.persistent) {
+                return true;
+            }
+            // A server that has just started is slow, so the new instances of an ephemeral service are copied first.
+            let latest = turn.list_time + SETTLE_MILLISECONDS;
+            self.retry_time = Some(self.retry_time.map_or(latest, |time| time.min(latest)));
+        }
+        turn.is_swept || self.retry_time.is_some_and(|time| turn.list_time >= time)
     }
 
     async fn examine(&mut self, run: &Run, name: &ServiceName, turn: Turn) -> Result<(), Failure> {
@@ -359,43 +395,24 @@ impl Followed {
         self.refusal = refusal(outcome)?;
         Ok(())
     }
+}
 
-    async fn send(
-        &mut self,
-        run: &Run,
-        name: &ServiceName,
-        requests: Vec<(Verb, Old)>,
-        old: &[Old],
-        findings: &mut Findings,
-    ) -> Result<(), Failure> {
-        let doubt_time = self.doubt_time.take().unwrap_or_else(|| now(run));
-        let may_doubt = self.plan.is_nacos && now(run) - doubt_time < SETTLE_MILLISECONDS;
-        for (verb, row) in requests {
-            let address = &row.instance.address;
-            // An HTTP client that has just moved back has replaced its copy, but the list does not show that yet.
-            if verb == Verb::Deregister && may_doubt && row.has_interval() {
-                let interval = run.quick.beat_milliseconds(name, address).await;
-                if matches!(interval, Ok(Some(interval)) if interval != INTERVAL_MILLISECONDS) {
-                    self.doubt_time = Some(doubt_time);
-                    self.plan.repeat_end(&row.instance, row.is_ephemeral);
-                    continue;
-                }
-            }
-            let cause = refusal(run.quick.send(verb, name, &row.instance, row.is_ephemeral).await)?;
-            self.plan.note_answer(now(run), verb, &row.instance, cause.clone());
-            let Some(cause) = cause else { continue };
-            findings.refused.insert(instance_subject(name, &address.ip, address.port), cause);
-            // A server answers 500 while the one that is responsible for the instance is down.
-            if verb == Verb::Deregister && old.iter().any(|listed| listed.instance.address == *address) {
-                self.plan.repeat_end(&row.instance, row.is_ephemeral);
-            }
-        }
+/// The first copy and the final comparison take the end of a round as proof that its writes are done.
+fn awaits_writes(run: &Run) -> bool {
+    run.is_finishing() || bridge::report(&run.shared.member.view()).is_none_or(|report| !report.is_copied)
+}
+
+/// A deposed leader has an old state, and would end the copies of living instances.
+pub(super) fn check_leader(run: &Run) -> Result<(), Failure> {
+    if run.shared.member.is_confirmed_leader() {
         Ok(())
+    } else {
+        Err(Failure::Broken("the leader has no quorum".to_owned()))
     }
 }
 
 /// The cause of a refusal. Any other failure is passed on.
-fn refusal<T>(outcome: Result<T, Failure>) -> Result<Option<String>, Failure> {
+pub(super) fn refusal<T>(outcome: Result<T, Failure>) -> Result<Option<String>, Failure> {
     match outcome {
         Err(Failure::Refused(cause)) => Ok(Some(cause)),
         other => other.map(|_| None),

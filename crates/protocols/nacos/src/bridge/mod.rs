@@ -17,6 +17,7 @@ mod services;
 #[cfg(test)]
 mod tests;
 mod watch;
+mod writes;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -53,6 +54,8 @@ const TAKEOVER_PAUSE: Duration = Duration::from_millis(100);
 const QUICK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Failures count as a broken bridge after this time.
 const TOLERANCE: Duration = Duration::from_secs(3);
+/// After an outage, the instances have the old servers to themselves for this time.
+const HEAD_START: Duration = Duration::from_secs(3);
 /// The leader repeats an unchanged report after this time. After four times as long, no leader runs the bridge.
 const REPORT_MILLISECONDS: u64 = 15_000;
 /// The services and the refusals that a report names.
@@ -198,6 +201,25 @@ impl Run {
                 let since = health.failing.take().map_or_else(Instant::now, |(since, _)| since);
                 health.failing = Some((since, failure.to_string()));
             }
+        }
+    }
+
+    fn is_finishing(&self) -> bool {
+        rows::bridge(&self.shared.member.view()).is_some_and(|row| row.finishing.is_some())
+    }
+
+    /// Delays the next round of a side that fails together with the instances. The first queries of a database slow a starting server down.
+    async fn yield_to_instances(&self, side: Side) {
+        let is_failing = |side: Side| self.lock_health()[side as usize].failing.is_some();
+        let started = Instant::now();
+        let mut end = started;
+        while is_failing(side) && !self.is_finishing() && started.elapsed() < instances::ROUND_MAX {
+            if is_failing(Side::Instances) {
+                end = Instant::now() + HEAD_START;
+            } else if Instant::now() >= end {
+                break;
+            }
+            tokio::time::sleep(PAUSE).await;
         }
     }
 

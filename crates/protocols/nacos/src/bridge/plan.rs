@@ -219,7 +219,7 @@ impl Plan {
         Plan { ensemble: ensemble_id.to_string(), ..Plan::default() }
     }
 
-    /// `now` is in milliseconds, and never falls. If the old servers miss a request, the caller goes on with the plan from before.
+    /// `now` is in milliseconds, and never falls. If the old servers miss a request, the caller uses [`Plan::undo_requests`].
     pub(super) fn step(&mut self, now: u64, here: &Here, old: &[Old]) -> Steps {
         let has_paused = now - std::mem::replace(&mut self.last_time, now) > PAUSE_MILLISECONDS;
         self.sent.retain(|_, sent| !has_paused || !matches!(sent, Sent::Registered(_)));
@@ -252,6 +252,24 @@ impl Plan {
         }
         self.note_loss(now, here, old);
         Steps { copies: self.copies(now, here, old), requests }
+    }
+
+    /// A step without requests, while those of the last one are `pending`.
+    pub(super) fn step_at_members(&mut self, now: u64, here: &Here, old: &[Old], pending: &[(Verb, Old)]) -> Steps {
+        // A copy whose deregistration still waits has not outlasted it.
+        for (_, row) in pending {
+            if let Some(Sent::Deregistered { time }) = self.sent.get_mut(&endpoint(&row.instance)) {
+                *time = now;
+            }
+        }
+        self.note_loss(now, here, old);
+        Steps { copies: self.copies(now, here, old), requests: Vec::new() }
+    }
+
+    /// Forgets the requests since `before`. The next step decides again.
+    pub(super) fn undo_requests(&mut self, before: &Plan) {
+        self.sent.clone_from(&before.sent);
+        self.last_time = before.last_time;
     }
 
     /// This copy was not deregistered. The next step decides again.

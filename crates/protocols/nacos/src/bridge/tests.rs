@@ -397,3 +397,17 @@ fn after_a_failure_each_copy_waits_for_its_client() {
     plan.step(TICK, &here, &[row(1), row(2)]);
     assert_eq!(plan.step(2 * TICK, &here, &[row(1)]).copies, Some(vec![instance(1)]), "it has returned and stopped");
 }
+
+#[test]
+fn a_service_with_a_pending_deregistration_gets_new_instances_but_not_its_own_copy() {
+    let mut plan = Plan::default();
+    let own = vec![(instance(1), Life::Connection)];
+    let (_, copy) = plan.step(0, &Here { own, copies: Vec::new() }, &[]).requests.remove(0);
+    let before = plan.clone();
+    let pending = plan.step(500, &Here::default(), std::slice::from_ref(&copy)).requests;
+    let old = [copy.clone(), row(2)];
+    let steps = plan.step_at_members(5000, &Here::default(), &old, &pending);
+    assert_eq!(steps, Steps { copies: Some(vec![instance(2)]), requests: Vec::new() });
+    plan.undo_requests(&before);
+    assert_eq!(plan.step(5500, &Here::default(), &old).requests, [(Verb::Deregister, copy)]);
+}

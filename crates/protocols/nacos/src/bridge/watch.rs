@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use tokio::task::JoinSet;
 
 use super::configs::present_md5;
-use super::data::{Round, is_mass_loss};
+use super::data::{CONCURRENT, Job, Round, is_mass_loss, together};
 use super::probes::{BetaProbe, other_details};
 use super::{PAUSE, Run, configs, keep_refusal};
 use crate::migration::answers::ListedConfig;
@@ -229,12 +229,17 @@ impl Watch {
         let remaining = if is_full { 0 } else { self.pass.len().saturating_sub(PASSED) };
         // Failed reads and running variants take turns of their own, so that a stopped beta does not wait for the pass.
         let mut urgent = Vec::new();
+        let mut jobs: Vec<Job<'_, ()>> = Vec::new();
         for (key, item) in &mut self.items {
             item.rest = item.rest.saturating_sub(1);
             // A forwarded change may have been stored after a newer copy.
             item.is_changed |= is_full || (item.refusal.is_none() && item.md5 != present_md5(run, key));
             if item.is_changed || self.pass[remaining..].contains(key) {
-                item.examine(run, key).await?;
+                jobs.push(Box::pin(item.examine(run, key)));
+                // Only a full round hurries, since an operator waits for it.
+                if !is_full || jobs.len() == CONCURRENT {
+                    together(std::mem::take(&mut jobs)).await?;
+                }
             } else if item.md5.is_none()
                 || !item.findings.refused.is_empty()
                 || !configs::present_variants(run, key).is_empty()
@@ -244,6 +249,7 @@ impl Watch {
             // Most items need no request, and a long list must not hold the thread.
             tokio::task::consume_budget().await;
         }
+        together(jobs).await?;
         if let Some(key) = round.turn.and_then(|turn| urgent.get(turn.checked_rem(urgent.len())?))
             && let Some(item) = self.items.get_mut(key)
         {

@@ -1,8 +1,8 @@
 //! `conclave import follow nacos` on real members, with a second cluster as the old servers.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpListener;
+use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use conclave_e2e::admin;
@@ -179,6 +179,10 @@ enum Stage {
     /// It demands no login.
     Open,
     First,
+    /// It answers no registration. A list that is requested while one hangs begins the next stage.
+    Hanging,
+    /// Its service has a new instance.
+    Deployed,
     /// It has a beta variant, labels and a user.
     Changed,
     /// One server lists the configuration, and another one lacks it.
@@ -193,7 +197,8 @@ fn answer_of_nacos(stage: Stage, target: &str) -> Option<Value> {
     let is_changed = stage >= Stage::Changed;
     // The password is U*U.
     let user = json!({"username": "app", "password": "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"});
-    let host = json!({"ip": "127.0.0.1", "port": if stage == Stage::WithoutDatabase { 2 } else { 1 },
+    let port = if matches!(stage, Stage::Deployed | Stage::WithoutDatabase) { 2 } else { 1 };
+    let host = json!({"ip": "127.0.0.1", "port": port,
         "clusterName": "DEFAULT", "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true});
     Some(match path {
         "ns/catalog/services" if has("=public") => page(&[json!({"name": "web", "groupName": "DEFAULT_GROUP"})]),
@@ -214,11 +219,17 @@ fn answer_of_nacos(stage: Stage, target: &str) -> Option<Value> {
     })
 }
 
+fn is_open(stream: &TcpStream) -> bool {
+    stream.set_nonblocking(true).is_ok()
+        && stream.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+}
+
 /// Serves until the test ends.
 fn stand_in(stage: Arc<Mutex<Stage>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
+        let mut hung: Option<TcpStream> = None;
         for mut stream in listener.incoming().flatten() {
             let mut reader = BufReader::new(&stream);
             let head: Vec<String> =
@@ -227,7 +238,14 @@ fn stand_in(stage: Arc<Mutex<Stage>>) -> String {
             let length = header("content-length: ").map_or(0, |length| length.parse().unwrap());
             let _ = reader.read_exact(&mut vec![0; length]);
             let target = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
+            if target.contains("withInstances=true") && hung.as_ref().is_some_and(is_open) {
+                *stage.lock().unwrap() = Stage::Deployed;
+            }
             let stage = *stage.lock().unwrap();
+            if matches!(stage, Stage::Hanging | Stage::Deployed) && target.ends_with("/ns/instance") {
+                hung = Some(stream);
+                continue;
+            }
             let (code, body) = match answer_of_nacos(stage, target) {
                 _ if target.ends_with("/login") => (200, json!({"accessToken": "token"}).to_string()),
                 _ if stage != Stage::Open && header("authorization: ").is_none() => (403, String::new()),
@@ -268,6 +286,20 @@ fn a_bridge_follows_users_and_betas_and_outlasts_the_database_of_the_old_servers
     new.wait_for_ports("web", &[2]);
     wait_for_words("the failure", status, &["is broken", "500"]);
     assert!(!well(&["log", "dump", "--json", "--data", text(&member.data)]).contains("only-the-old-servers-know-it"));
+}
+
+#[test]
+fn a_hung_write_does_not_hold_back_the_new_instance_of_another_service() {
+    let target = Ensemble::start_with(1, LOGINS).unwrap();
+    let stage = Arc::new(Mutex::new(Stage::Hanging));
+    let member = &target.members()[0];
+    let file = target.data().join("password");
+    let new = Side::of(member);
+    std::fs::write(&file, PASSWORD).unwrap();
+    well(&follow(member, &[&stand_in(stage), "--username", "boss", "--password-file", text(&file)]));
+    assert_eq!(new.ports("web"), [1]);
+    new.ask("POST", &format!("{INSTANCE}moved&port=7&ephemeral=false"));
+    wait_until("the new instance", || new.ports("web").contains(&2));
 }
 
 #[test]
