@@ -256,7 +256,9 @@ pub(crate) fn under_faults() -> anyhow::Result<()> {
     trial.fleet.settle()?;
     trial.wait_for_exact_lists(&old, Side::Old)?;
     trial.note("the old server is filled")?;
-    trial.cluster.follow(&trial.meter.address)?;
+    // The command begins with the same reads and checks as a dry run.
+    let mut follow = trial.cluster.import(&[trial.meter.address.as_str(), "--username", "nacos"]);
+    copy_all(follow.arg("--password-file").arg(trial.cluster.secrets.path().join("password")))?;
     trial.note("the bridge runs")?;
 
     let addresses: Vec<_> = trial.cluster.ensemble.members().iter().map(|member| member.nacos.clone()).collect();

@@ -15,7 +15,7 @@ use crate::clients::nacos_move::ring::CLIENTS;
 use crate::command_line::say;
 
 /// The pause between two samples of a side.
-pub(super) const PAUSE: Duration = Duration::from_millis(150);
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
 /// The longest time in which a side may lack a living instance.
 const LIMIT_MILLISECONDS: u64 = 2000;
 /// The number of gaps that are printed for each side.
@@ -47,13 +47,17 @@ pub(super) fn queried_ports(server: &Server) -> anyhow::Result<BTreeSet<u64>> {
     Ok(ports)
 }
 
-/// The same, from the catalog.
+/// The same, from the catalog. All namespaces are read at once, which keeps a sample short.
 pub(super) fn catalog_ports(server: &Server) -> anyhow::Result<BTreeSet<u64>> {
+    let route = "/v1/ns/catalog/services?withInstances=true&pageNo=1";
+    let paths = NAMESPACES.map(|namespace| format!("{route}&pageSize={SERVICES}&namespaceId={namespace}"));
+    let pages = std::thread::scope(|scope| {
+        let readers = paths.map(|path| scope.spawn(move || server.json(&path)));
+        readers.map(|reader| reader.join().ok())
+    });
     let mut ports = BTreeSet::new();
-    for namespace in NAMESPACES {
-        let page = server.json(&format!(
-            "/v1/ns/catalog/services?withInstances=true&pageNo=1&pageSize={SERVICES}&namespaceId={namespace}"
-        ))?;
+    for page in pages {
+        let page = page.context("a reader of the catalog has panicked")??;
         for entry in page.as_array().context("the catalog is no list")? {
             ports.extend(usable_ports(&entry["clusterMap"]["DEFAULT"]["hosts"]));
         }
