@@ -25,11 +25,11 @@ impl State {
 
     /// Whether a delta can be applied, without applying any of it.
     pub(crate) fn check_delta(&self, delta: &Delta<'_>) -> Result<(), Malformed> {
-        if delta.prepared_on() != self.revision {
-            return Err(Malformed::OtherRevision { prepared_on: delta.prepared_on(), revision: self.revision });
+        if delta.prepared_on() != self.revision() {
+            return Err(Malformed::OtherRevision { prepared_on: delta.prepared_on(), revision: self.revision() });
         }
-        let mut revision = self.revision + u64::from(delta.claims_revision());
-        let mut compacted = self.compacted;
+        let mut revision = self.revision() + u64::from(delta.claims_revision());
+        let mut compacted = self.shared_compaction_point();
         let mut own_points = [0; TableId::GROUPS];
         let mut has_placed = false;
         for (place, edit) in delta.edits().enumerate() {
@@ -39,12 +39,12 @@ impl State {
                 | Edit::DeleteMany { table, .. }
                 | Edit::Place { table, .. }
                 | Edit::Withdraw { table, .. }
-                    if self.catalog.position(table).is_none() =>
+                    if self.catalog().position(table).is_none() =>
                 {
                     return Err(Malformed::UnknownTable(table));
                 }
                 Edit::Put { table, .. } | Edit::Delete { table, .. } | Edit::DeleteMany { table, .. }
-                    if !delta.claims_revision() && self.catalog.is_versioned(table) =>
+                    if !delta.claims_revision() && self.catalog().is_versioned(table) =>
                 {
                     return Err(Malformed::Unclaimed);
                 }
@@ -65,7 +65,7 @@ impl State {
                 }
                 Edit::CompactTables { table, revision: requested } => {
                     let feed = self.find_feed(table).ok_or(Malformed::UnknownTable(table))?;
-                    let compacted = self.feeds[feed].compacted().max(compacted).max(own_points[table.group()]);
+                    let compacted = self.feeds()[feed].compacted().max(compacted).max(own_points[table.group()]);
                     if requested <= compacted || requested > revision {
                         return Err(Malformed::Compaction { requested, compacted, revision });
                     }
@@ -132,7 +132,7 @@ impl Applying {
             left -= 1;
         }
         self.edits = edits.mark();
-        let catalog = &state.catalog;
+        let catalog = state.catalog();
         self.pending.gather(|table| catalog.history(table));
         None
     }
@@ -182,7 +182,7 @@ impl State {
             Edit::CompactTables { table, revision } => self.edit_compact_tables(table, revision),
             Edit::Place { table, key, value, numbers } => self.edit_place(table, key, value, numbers),
             Edit::Withdraw { table, key } => self.edit_withdraw(table, key),
-            Edit::Advance { revision } => self.revision = revision,
+            Edit::Advance { revision } => self.edit_advance(revision),
         }
         None
     }

@@ -78,20 +78,7 @@ impl Branch {
         if !fits {
             return Err(Box::new(copy));
         }
-        // With its leases put back, the hash of the copy differs by the rows alone.
-        for &id in &named.leases {
-            match base.lease(id) {
-                Some(lease) => copy.set_lease(id, *lease),
-                None => drop(copy.edit_end_lease(id)),
-            }
-        }
-        state.hash.add_difference(base.hash, copy.hash);
-        for &table in &named.tables {
-            let position = state.position(table);
-            state.tables[position] = copy.tables[position].clone();
-            state.leases.take_index(&copy.leases, table);
-        }
-        state.revision = copy.revision;
+        state.take_tables(&base, &mut copy, &named.tables, &named.leases);
         for edit in delta.edits().map_while(Result::ok).filter(|edit| table_of(edit).is_none()) {
             // Only the edit itself is repeated. The rows that it deletes are gone from the tables already.
             state.edit(&mut Pending::default(), edit);
@@ -114,7 +101,9 @@ impl Named {
             named.tables.extend(table_of(&edit));
             match edit {
                 Edit::Revoke { lease } | Edit::DeleteAttached { lease, .. } => {
-                    named.tables.extend(base.leases.tables_of(lease).chain(state.leases.tables_of(lease)));
+                    named
+                        .tables
+                        .extend(base.lease_store().tables_of(lease).chain(state.lease_store().tables_of(lease)));
                     named.leases.insert(lease);
                 }
                 Edit::Grant { lease, .. } | Edit::Checkpoint { lease, .. } => drop(named.leases.insert(lease)),
@@ -133,23 +122,5 @@ fn table_of(edit: &Edit<'_>) -> Option<TableId> {
         | Edit::Place { table, .. }
         | Edit::Withdraw { table, .. } => Some(table),
         _ => None,
-    }
-}
-
-impl State {
-    /// A copy whose revision is at least `revision`. A delta that is prepared on it applies to this state once this one has
-    /// [advanced](crate::Transaction::advance) that far.
-    #[must_use]
-    pub fn at_revision(&self, revision: u64) -> State {
-        State { revision: self.revision.max(revision), ..self.clone() }
-    }
-
-    /// Whether a table surely has the same rows and the same past in both states.
-    fn has_same_table(&self, other: &State, table: TableId) -> bool {
-        let position = self.position(table);
-        let own = &self.tables[position];
-        let other = &other.tables[position];
-        let pasts = own.past.as_ref().zip(other.past.as_ref());
-        own.rows.is_unchanged(&other.rows) && pasts.is_none_or(|(own, other)| own.is_unchanged(other))
     }
 }

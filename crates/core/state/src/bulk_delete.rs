@@ -54,7 +54,7 @@ impl Bulk {
                 take(&mut || found.next().map(|(key, row)| cost(key, row)))
             }
             Bulk::Attached { lease, .. } => {
-                let mut found = state.leases.rows(*lease);
+                let mut found = state.lease_store().rows(*lease);
                 take(&mut || found.next().and_then(|(table, key)| Some(cost(key, state.get(table, key)?))))
             }
         })
@@ -82,7 +82,7 @@ impl State {
     pub fn unnamed_deletions(&self, delta: &[u8], most: u64) -> u64 {
         let Ok(delta) = Delta::decode(delta) else { return 0 };
         let deletions = delta.edits().map_while(Result::ok).filter_map(|edit| match edit {
-            Edit::DeleteMany { table, first, rows } if self.catalog.position(table).is_some() => {
+            Edit::DeleteMany { table, first, rows } if self.catalog().position(table).is_some() => {
                 Some(Bulk::Following { table, first: Key::from(first), rows })
             }
             Edit::DeleteAttached { lease, rows } => Some(Bulk::Attached { lease, rows }),

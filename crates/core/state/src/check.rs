@@ -13,16 +13,16 @@ impl State {
     /// If one of them does not hold.
     pub fn check(&self) {
         let compacted = self.compacted();
-        assert!(compacted <= self.revision, "compacted {compacted} ahead of revision {}", self.revision);
+        assert!(compacted <= self.revision(), "compacted {compacted} ahead of revision {}", self.revision());
         assert_eq!(self.hash(), self.recompute_hash(), "the running hash is not that of the rows and leases");
         self.check_rows();
-        self.feeds.iter().for_each(|feed| self.check_feed(feed));
+        self.feeds().iter().for_each(|feed| self.check_feed(feed));
     }
 
     /// Counters and the lease index follow from the rows.
     fn check_rows(&self) {
         let mut attached = 0;
-        for (spec, table) in self.specs().iter().zip(&self.tables) {
+        for (spec, table) in self.specs().iter().zip(self.tables()) {
             let mut bytes = 0;
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
@@ -30,32 +30,36 @@ impl State {
                 let created = row.created();
                 let modified = row.modified();
                 assert!(
-                    created <= modified && modified <= self.revision,
+                    created <= modified && modified <= self.revision(),
                     "a row of {} is of revisions {created} and {modified}, the state of {}",
                     spec.name,
-                    self.revision
+                    self.revision()
                 );
-                if self.leases.names(row.lease(), spec.id, key) {
+                if self.lease_store().names(row.lease(), spec.id, key) {
                     attached += 1;
                 }
             }
             assert_eq!(table.bytes, bytes, "the bytes of {} are miscounted", spec.name);
         }
-        assert_eq!(self.leases.attached_len(), attached, "the lease index and the rows that name a lease differ");
+        assert_eq!(
+            self.lease_store().attached_len(),
+            attached,
+            "the lease index and the rows that name a lease differ"
+        );
     }
 
     /// The feed ascends and ends at the newest revision, and each change's rows are of its revision.
     fn check_feed(&self, feed: &Feed) {
-        assert!(feed.compacted() >= self.compacted, "a protocol is behind the shared compaction point");
+        assert!(feed.compacted() >= self.shared_compaction_point(), "a protocol is behind the shared compaction point");
         assert_eq!(feed.revisions(), feed.count_above(feed.compacted()), "the revisions of a feed are miscounted");
         let mut last = 0;
         for change in feed.changes(0) {
             assert_eq!(change.table.group(), feed.table().group(), "a change is in the feed of another protocol");
             assert!(
-                last <= change.revision && change.revision <= self.revision,
+                last <= change.revision && change.revision <= self.revision(),
                 "revision {} of the feed follows {last}, the state is at {}",
                 change.revision,
-                self.revision
+                self.revision()
             );
             last = change.revision;
             if let Some(after) = &change.after {

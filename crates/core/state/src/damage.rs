@@ -2,7 +2,6 @@
 //!
 //! It does not know who watches.
 
-use crate::hash::KeyHash;
 use crate::row::{Header, Row};
 use crate::state::State;
 use crate::table::TableId;
@@ -21,7 +20,6 @@ impl State {
     /// Turns one bit of one row's value; says whether there is such a bit. Nothing else of the state follows, nobody
     /// is told, and the row's numbers stay as they were.
     pub fn damage(&mut self, table: TableId, key: &[u8], bit: usize, damage: Damage) -> bool {
-        let position = self.position(table);
         let Some(row) = self.get(table, key).cloned() else {
             return false;
         };
@@ -33,12 +31,10 @@ impl State {
         let header =
             Header { created: row.created(), modified: row.modified(), version: row.version(), lease: row.lease() };
         let wrong = Row::build(header, &[&value]);
-        if damage == Damage::Divergence {
-            let key_hash = KeyHash::new(table, key);
-            self.hash.subtract_row(key_hash, &row);
-            self.hash.add_row(key_hash, &wrong);
+        match damage {
+            Damage::Divergence => self.replace_row_and_hash(table, key, wrong),
+            Damage::Decay => self.replace_row(table, key, wrong),
         }
-        self.tables[position].rows.insert(key, wrong);
         true
     }
 }

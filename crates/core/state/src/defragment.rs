@@ -22,13 +22,12 @@ impl State {
     /// Copies the next rows of a pass, about `bytes` of them. False once the pass is over.
     pub fn defragment(&mut self, pass: &mut Defragmentation, bytes: usize) -> bool {
         let Some(table) = self.specs().get(pass.table).map(|spec| spec.id) else { return false };
-        let position = self.position(table);
         let compacted = self.compacted_of(table);
         let mut copies = Vec::new();
         let mut cost = 0;
         let after = pass.after.take();
         let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rows = self.tables[position].rows.range(from, Bound::Unbounded);
+        let mut rows = self.table(table).rows.range(from, Bound::Unbounded);
         while let Some((key, row)) = rows.next() {
             // The history shares a newer row, and would keep it beside its copy.
             if row.modified() < compacted {
@@ -42,7 +41,7 @@ impl State {
         }
         drop(rows);
         for (key, copy) in copies {
-            self.tables[position].rows.insert(&key, copy);
+            self.replace_row(table, &key, copy);
         }
         pass.table += usize::from(pass.after.is_none());
         true

@@ -29,7 +29,8 @@
 //!
 //! const ROWS: TableId = TableId(0x10);
 //! let specs = [TableSpec { id: ROWS, name: "rows", history: History::Kept }];
-//! let (mut leader, mut follower) = (State::new(&specs), State::new(&specs));
+//! let mut leader = State::new(&specs);
+//! let mut follower = State::new(&specs);
 //!
 //! let mut transaction = leader.begin(1_763_600_000_000);
 //! transaction.put(ROWS, b"key", b"value", LeaseId::NONE);
@@ -56,7 +57,6 @@ mod damage;
 mod decisions;
 mod defragment;
 mod delta;
-mod edit;
 mod feed;
 mod formats;
 mod hash;

@@ -86,38 +86,23 @@ impl Retained<'_> {
 impl State {
     /// Whether one protocol can be compacted alone. Until then, all protocols share one compaction point.
     pub fn has_separate_histories(&self) -> bool {
-        self.formats >= Formats::Fourth || self.own_points().next().is_some()
+        self.formats() >= Formats::Fourth || self.own_points().next().is_some()
     }
 
     /// The histories that can be compacted apart: one for each protocol, or one for all.
     pub fn histories(&self) -> impl Iterator<Item = Retained<'_>> {
         let together = if self.has_separate_histories() { 1 } else { usize::MAX };
-        self.feeds.chunks(together).map(|feeds| Retained { feeds, newest: self.revision })
-    }
-
-    /// The compaction point of a table's protocol: the oldest revision that can be read or watched from; 0 if there never was one.
-    pub fn compacted_of(&self, table: TableId) -> u64 {
-        self.feed(table).compacted()
-    }
-
-    /// The highest compaction point of any protocol. A protocol asks [`State::compacted_of`].
-    pub fn compacted(&self) -> u64 {
-        self.feeds.iter().map(Feed::compacted).fold(self.compacted, u64::max)
+        self.feeds().chunks(together).map(|feeds| Retained { feeds, newest: self.revision() })
     }
 
     /// [`Retained::bytes`] of all protocols.
     pub fn history_bytes(&self) -> u64 {
-        self.feeds.iter().map(Feed::weight).sum()
-    }
-
-    /// [`Retained::bytes`] of a table's protocol.
-    pub fn history_bytes_of(&self, table: TableId) -> u64 {
-        self.feed(table).weight()
+        self.feeds().iter().map(Feed::weight).sum()
     }
 
     /// [`Retained::revisions`] of all protocols.
     pub fn history_revisions(&self) -> usize {
-        self.feeds.iter().map(Feed::revisions).sum()
+        self.feeds().iter().map(Feed::revisions).sum()
     }
 
     /// What changed in all tables of this table's protocol from `from_revision` on, the newest revision included, in order.
@@ -135,7 +120,7 @@ impl State {
     /// # Errors
     /// If `from_revision` is below the compaction point of any protocol.
     pub fn changes(&self, from_revision: u64) -> Result<Changes<'_>, HistoryError> {
-        changes_in(&self.feeds, self.compacted(), from_revision)
+        changes_in(self.feeds(), self.compacted(), from_revision)
     }
 
     /// [`State::changes_of`], and below the compaction point as well, as long as nothing of it was given back. So a compaction
@@ -150,7 +135,7 @@ impl State {
     /// # Errors
     /// The revision was given back, an import has replaced the rows since, or the table keeps no old rows.
     pub fn get_left_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
-        let rows = &self.tables[self.position(table)];
+        let rows = &self.tables()[self.position(table)];
         if rows.past.as_ref().is_some_and(|past| past.replaced_at < revision) && self.has_changes_from(table, revision)
         {
             Ok(row_at(rows, key, revision))
@@ -166,59 +151,18 @@ impl State {
 
     /// Whether everything is given back that was compacted.
     pub fn is_reclaimed(&self) -> bool {
-        self.feeds.iter().all(Feed::is_reclaimed)
+        self.feeds().iter().all(Feed::is_reclaimed)
     }
 
     /// What it takes to give back all history that this state was ever given, in the unit of [`State::reclaim`]'s budget: only
     /// the difference of two of its values means anything.
     pub fn history_steps(&self) -> u64 {
-        self.feeds.iter().map(Feed::steps).sum()
-    }
-
-    /// Gives back memory of what was compacted: at most `budget` changes' worth of work. Returns how many
-    /// revisions wait to be reclaimed still. Changes nothing that anybody can see; when it is called may differ
-    /// between members.
-    pub fn reclaim(&mut self, mut budget: usize) -> usize {
-        let State { catalog, tables, feeds, .. } = self;
-        let mut waiting = 0;
-        // A member gives back memory after every turn, and most turns compact nothing.
-        for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
-            let used = feed.reclaim(budget, |revision, change| {
-                let position = catalog.position(change.table).expect("a change is of a declared table");
-                if let Some(past) = &mut tables[position].past {
-                    past.forget(change.key, change.before, change.after.is_none(), revision);
-                }
-            });
-            budget = budget.saturating_sub(used);
-            waiting += feed.reclaimable();
-        }
-        waiting
-    }
-
-    /// The protocols that are compacted beyond the shared point, in order, each with its point.
-    pub(crate) fn own_points(&self) -> impl Iterator<Item = (TableId, u64)> {
-        let points = self.feeds.iter().map(|feed| (feed.table(), feed.compacted()));
-        points.filter(|(_, point)| *point > self.compacted)
-    }
-
-    /// Where the feed of a table's protocol lies, if the protocol declared a table.
-    pub(crate) fn find_feed(&self, table: TableId) -> Option<usize> {
-        self.feeds.iter().position(|feed| feed.table().group() == table.group())
-    }
-
-    /// # Panics
-    /// If the protocol declared no table.
-    pub(crate) fn feed_position(&self, table: TableId) -> usize {
-        self.find_feed(table).unwrap_or_else(|| panic!("table {table} was not declared"))
+        self.feeds().iter().map(Feed::steps).sum()
     }
 
     /// The feed of a table's protocol, or none if the protocol declared no table.
     fn feeds_of(&self, table: TableId) -> &[Feed] {
-        self.find_feed(table).map_or(&[], |position| &self.feeds[position..=position])
-    }
-
-    pub(crate) fn feed(&self, table: TableId) -> &Feed {
-        &self.feeds[self.feed_position(table)]
+        self.find_feed(table).map_or(&[], |position| &self.feeds()[position..=position])
     }
 }
 

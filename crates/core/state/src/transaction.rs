@@ -59,9 +59,17 @@ pub struct Savepoint {
     postponed: bool,
 }
 
+impl State {
+    /// Starts the leader's side of a change. `time_milliseconds` is the leader's unix time and goes into the
+    /// delta.
+    pub fn begin(&mut self, time_milliseconds: u64) -> Transaction<'_> {
+        Transaction::new(self, time_milliseconds)
+    }
+}
+
 impl<'a> Transaction<'a> {
-    pub(crate) fn new(state: &'a mut State, time_milliseconds: u64) -> Transaction<'a> {
-        let prepared_on = state.revision;
+    fn new(state: &'a mut State, time_milliseconds: u64) -> Transaction<'a> {
+        let prepared_on = state.revision();
         Transaction {
             state,
             time_milliseconds,
@@ -137,7 +145,7 @@ impl<'a> Transaction<'a> {
             self.open();
             self.state.claim();
         }
-        self.state.revision
+        self.state.revision()
     }
 
     /// Puts a row: creates it, or replaces its value and its lease.
@@ -276,7 +284,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// As there.
     pub fn compact(&mut self, revision: u64) -> Result<(), HistoryError> {
-        self.open_to_compact(self.state.compacted, revision)?;
+        self.open_to_compact(self.state.shared_compaction_point(), revision)?;
         self.draft.compact(revision);
         self.state.edit_compact(revision);
         Ok(())
@@ -286,8 +294,8 @@ impl<'a> Transaction<'a> {
         if revision <= compacted {
             return Err(HistoryError::Compacted { compacted });
         }
-        if revision > self.state.revision {
-            return Err(HistoryError::Future { revision: self.state.revision });
+        if revision > self.state.revision() {
+            return Err(HistoryError::Future { revision: self.state.revision() });
         }
         self.open();
         Ok(())
@@ -331,7 +339,7 @@ impl<'a> Transaction<'a> {
         let claimed = self.claimed();
         self.state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
         // From here on there is nothing left that dropping could lose.
-        self.prepared_on = self.state.revision;
+        self.prepared_on = self.state.revision();
         self.is_marked = false;
         Some(Bytes::from(std::mem::take(&mut self.draft).finish(claimed)))
     }
@@ -354,7 +362,7 @@ impl<'a> Transaction<'a> {
     }
 
     fn claimed(&self) -> bool {
-        self.state.revision != self.prepared_on
+        self.state.revision() != self.prepared_on
     }
 
     fn wrote(&self) -> bool {
@@ -362,7 +370,7 @@ impl<'a> Transaction<'a> {
     }
 
     fn open(&mut self) {
-        self.draft.open(self.state.formats.delta_version(), self.prepared_on, self.time_milliseconds);
+        self.draft.open(self.state.formats().delta_version(), self.prepared_on, self.time_milliseconds);
     }
 }
 

@@ -10,9 +10,8 @@ use super::{
 };
 use crate::codec::Input;
 use crate::feed::{Change, ChangeKind, Pending};
-use crate::history::{OldVersions, Restored};
+use crate::history::Restored;
 use crate::key::Key;
-use crate::row::Row;
 use crate::state::State;
 use crate::table::TableId;
 
@@ -72,7 +71,7 @@ impl FeedReader {
         let time_milliseconds = input.integer()?;
         let missing = input.integer()?;
         require(self.last_revision.is_none_or(|last| last < revision), "its feed is not in order")?;
-        let readable = state.compacted..=state.revision;
+        let readable = state.shared_compaction_point()..=state.revision();
         require(readable.contains(&revision), "its feed has a revision that cannot be read")?;
         require(missing > 0, "its feed has a revision without changes")?;
         self.last_revision = Some(revision);
@@ -84,10 +83,10 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     let flags = input.byte()?;
     let table = TableId(input.byte()?);
     let key = input.counted()?;
-    let position = state.catalog.position(table).ok_or(BlockError::Table(table))?;
+    let position = state.catalog().position(table).ok_or(BlockError::Table(table))?;
     let compacted = state.compacted_of(table);
     require(revision >= compacted, "its feed has a change that is compacted")?;
-    let tables = &mut state.tables[position];
+    let tables = &state.tables()[position];
 
     let before_code = flags & !AFTER_BITS;
     let before = match (before_code, &tables.past) {
@@ -117,7 +116,7 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
         after.as_ref().is_none_or(|after| after.modified() == revision),
         "a change and its row are of different revisions",
     )?;
-    if let Some(past) = &mut tables.past {
+    if tables.past.is_some() {
         require(before.is_some() || after.is_some(), "a row was deleted that was not there")?;
         let filed_before = before.clone().filter(|_| before_code == BEFORE_HERE && revision > compacted);
         let filed_after = match (&after, after_code) {
@@ -125,18 +124,8 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
             (None, _) if revision > compacted => Restored::Tombstone,
             _ => Restored::Nothing,
         };
-        file(past, key, revision, filed_before, filed_after);
+        state.restore_versions(table, key, revision, filed_before, filed_after);
     }
     let kind = if after.is_some() { ChangeKind::Put } else { ChangeKind::Delete };
     Ok(Change { revision, table, kind, key: Key::from(key), before, after })
-}
-
-/// Files what a change at `revision` superseded, and what it left behind if that is not current any more.
-fn file(past: &mut OldVersions, key: &[u8], revision: u64, before: Option<Row>, after: Restored) {
-    if let Some(before) = before
-        && before.modified() < revision
-    {
-        past.restore(key, before.modified(), Restored::Version(before.clone()));
-    }
-    past.restore(key, revision, after);
 }

@@ -8,12 +8,10 @@ use super::feed::FeedReader;
 use super::parts::{Begin, End, TableClaim, history_code, read_leases, read_rows, require};
 use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
-use crate::hash::KeyHash;
 use crate::lease::LeaseId;
 use crate::row::Row;
-use crate::state::State;
-use crate::table::{TableId, TableSpec, weight};
-use crate::tree::Loader;
+use crate::state::{State, TableLoader};
+use crate::table::{TableId, TableSpec};
 
 /// A state in the making. Push the blocks in order, then finish.
 pub struct Restore {
@@ -22,16 +20,10 @@ pub struct Restore {
     section: u8,
     chain: Chain,
     tables: Vec<TableClaim>,
-    loading: Option<Loading>,
+    loading: Option<TableLoader>,
     last_lease: Option<LeaseId>,
     feed: FeedReader,
     written_hash: u128,
-}
-
-/// The table whose rows are being read.
-struct Loading {
-    position: usize,
-    rows: Loader<Row>,
 }
 
 impl Restore {
@@ -104,55 +96,42 @@ impl Restore {
     fn begin(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let Begin { revision, compacted, time_milliseconds, tables, own_points } = Begin::read(input)?;
         for table in &tables {
-            let position = self.state.catalog.position(table.id).ok_or(BlockError::Table(table.id))?;
-            if history_code(self.state.catalog.specs()[position].history) != table.history {
+            let position = self.state.catalog().position(table.id).ok_or(BlockError::Table(table.id))?;
+            if history_code(self.state.catalog().specs()[position].history) != table.history {
                 return Err(BlockError::Table(table.id));
             }
         }
-        self.state.feeds.iter_mut().for_each(|feed| feed.restored(compacted));
-        for (table, point) in own_points {
-            let position = self.state.find_feed(table).ok_or(BlockError::Table(table))?;
-            self.state.feeds[position].restored(point);
-        }
-        self.state.revision = revision;
-        self.state.compacted = compacted;
-        self.state.time_milliseconds = time_milliseconds;
+        self.state.restore_revisions(revision, compacted, &own_points, time_milliseconds).map_err(BlockError::Table)?;
         self.tables = tables;
         Ok(())
     }
 
     fn rows(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let id = TableId(input.byte()?);
-        let position = self.state.catalog.position(id).ok_or(BlockError::Table(id))?;
+        let position = self.state.catalog().position(id).ok_or(BlockError::Table(id))?;
         require(self.tables.iter().any(|claim| claim.id == id), "it has rows of a table it did not announce")?;
         match &self.loading {
-            Some(loading) if loading.position == position => {}
-            Some(loading) if loading.position > position => {
+            Some(loading) if loading.position() == position => {}
+            Some(loading) if loading.position() > position => {
                 return Err(BlockError::Inconsistent("its tables are not in order"));
             }
             _ => {
                 self.close_table();
-                self.loading = Some(Loading { position, rows: Loader::new() });
+                self.loading = Some(TableLoader::new(&self.state, id));
             }
         }
-        let newest = self.state.revision;
-        read_rows(input, |key, row| self.load(id, position, key, decode_row(row, newest)?))
+        let newest = self.state.revision();
+        read_rows(input, |key, row| self.load(key, decode_row(row, newest)?))
     }
 
-    fn load(&mut self, id: TableId, position: usize, key: &[u8], row: Row) -> Result<(), BlockError> {
+    fn load(&mut self, key: &[u8], row: Row) -> Result<(), BlockError> {
         let loading = self.loading.as_mut().expect("a table is open while its rows are read");
-        self.state.hash.add_row(KeyHash::new(id, key), &row);
-        self.state.tables[position].bytes += weight(key, &row);
-        let lease = row.lease();
-        let pushed = loading.rows.push(key, row);
-        pushed.map_err(|_| BlockError::Inconsistent("its keys are not in order"))?;
-        self.state.leases.reattach(LeaseId::NONE, lease, id, key);
-        Ok(())
+        self.state.restore_row(loading, key, row).map_err(|_| BlockError::Inconsistent("its keys are not in order"))
     }
 
     fn close_table(&mut self) {
-        if let Some(Loading { position, rows }) = self.loading.take() {
-            self.state.tables[position].rows = rows.finish();
+        if let Some(loading) = self.loading.take() {
+            self.state.restore_table(loading);
         }
     }
 
@@ -170,7 +149,7 @@ impl Restore {
         let End { hash, leases, changes } = End::read(input)?;
         self.written_hash = hash;
         require(self.feed.is_complete(), "a revision has fewer changes than it announced")?;
-        require(leases == self.state.leases.len() as u64, "leases are missing")?;
+        require(leases == self.state.lease_store().len() as u64, "leases are missing")?;
         require(changes == self.feed.changes(), "changes are missing")?;
         for claim in &self.tables {
             require(claim.rows == self.state.len(claim.id) as u64, "rows are missing")?;

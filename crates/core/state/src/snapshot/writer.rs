@@ -90,19 +90,21 @@ impl Blocks {
 
     fn begin(&mut self, block: &mut Vec<u8>) -> u8 {
         // A release without an optional table reads the snapshot as long as there is nothing in that table.
-        let tables = self.state.specs().iter().zip(&self.state.tables);
+        let tables = self.state.specs().iter().zip(self.state.tables());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
         let claim = |(spec, table): (&TableSpec, &Table)| TableClaim::new(spec, table.rows.len() as u64);
-        let State { revision, compacted, time_milliseconds, .. } = self.state;
+        let revision = self.state.revision();
+        let compacted = self.state.shared_compaction_point();
+        let time_milliseconds = self.state.time_milliseconds();
         let own_points = self.state.own_points().collect();
         let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(claim).collect(), own_points };
-        put_begin(block, self.state.formats, &begin);
+        put_begin(block, self.state.formats(), &begin);
         self.place = Place::Rows { position: 0, after: None };
         BEGIN
     }
 
     fn rows(&mut self, block: &mut Vec<u8>, position: usize, after: Option<&[u8]>) -> u8 {
-        let Some(table) = self.state.tables.get(position) else {
+        let Some(table) = self.state.tables().get(position) else {
             self.place = Place::Leases { after: None };
             return ROWS;
         };
@@ -112,7 +114,7 @@ impl Blocks {
         self.place = Place::Rows { position: position + 1, after: None };
         while let Some((key, row)) = rows.next() {
             if block.len() == HEADER_BYTES {
-                block.push(self.state.catalog.specs()[position].id.0);
+                block.push(self.state.catalog().specs()[position].id.0);
             }
             put_row(block, &mut last, key, row.encoded());
             if block.len() >= PAYLOAD_BYTES {
@@ -124,8 +126,8 @@ impl Blocks {
     }
 
     fn leases(&mut self, block: &mut Vec<u8>, after: Option<LeaseId>) -> u8 {
-        self.place = Place::Feed { revision: self.state.compacted, change: 0 };
-        for (id, lease) in self.state.leases.after(after) {
+        self.place = Place::Feed { revision: self.state.shared_compaction_point(), change: 0 };
+        for (id, lease) in self.state.lease_store().after(after) {
             put_lease(block, id, lease);
             if block.len() >= PAYLOAD_BYTES {
                 self.place = Place::Leases { after: Some(id) };
@@ -137,7 +139,7 @@ impl Blocks {
 
     fn feed(&mut self, block: &mut Vec<u8>, from_revision: u64, mut skipped: usize) -> u8 {
         self.place = Place::End;
-        let mut changes = Changes::new(&self.state.feeds, |feed| feed.compacted().max(from_revision));
+        let mut changes = Changes::new(self.state.feeds(), |feed| feed.compacted().max(from_revision));
         let mut written = 0;
         while let Some(summary) = changes.summary() {
             let revision = summary.revision;
@@ -187,8 +189,8 @@ impl Blocks {
     }
 
     fn end(&mut self, block: &mut Vec<u8>) -> u8 {
-        let changes = self.state.feeds.iter().map(Feed::count_changes).sum::<usize>() as u64;
-        put_end(block, &End { hash: self.state.hash(), leases: self.state.leases.len() as u64, changes });
+        let changes = self.state.feeds().iter().map(Feed::count_changes).sum::<usize>() as u64;
+        put_end(block, &End { hash: self.state.hash(), leases: self.state.lease_store().len() as u64, changes });
         END
     }
 }

@@ -130,5 +130,5 @@ fn the_changes_of_a_large_revision_are_given_back_in_bounded_steps() {
     }
     assert!(turns >= 2 * 2 * KEYS as usize / BUDGET - 4, "{turns} turns for two large revisions");
     assert_eq!(state.changes(4).unwrap().count(), 1);
-    assert_eq!(state.tables[state.position(ROWS)].past.as_ref().expect("it keeps history").len(), 0);
+    assert_eq!(state.tables()[state.position(ROWS)].past.as_ref().expect("it keeps history").len(), 0);
 }

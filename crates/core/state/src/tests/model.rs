@@ -256,7 +256,7 @@ impl Model {
             attached += found.len();
             assert_eq!(found, self.attached(id));
         }
-        assert_eq!(state.leases.attached_len(), attached);
+        assert_eq!(state.lease_store().attached_len(), attached);
     }
 }
 
@@ -301,8 +301,8 @@ pub(super) fn assert_same(left: &State, right: &State) {
     let mut right = right.clone();
     assert_eq!((left.reclaim(usize::MAX), right.reclaim(usize::MAX)), (0, 0));
     for (position, spec) in left.specs().iter().enumerate() {
-        assert_eq!(spec.history == History::Kept, left.tables[position].past.is_some());
-        let filed = |state: &State| state.tables[position].past.as_ref().map(OldVersions::dump);
+        assert_eq!(spec.history == History::Kept, left.tables()[position].past.is_some());
+        let filed = |state: &State| state.tables()[position].past.as_ref().map(OldVersions::dump);
         assert_eq!(filed(&left), filed(&right), "filed versions of {}", spec.name);
     }
 }

@@ -127,5 +127,5 @@ fn compacted_versions_are_not_taken_for_those_of_placed_rows() {
         assert_eq!([value(b"gone"), value(b"kept")], [None, Some(b"1".to_vec())]);
         state.reclaim(usize::MAX);
     }
-    assert_eq!(state.tables[state.position(KEPT)].past.as_ref().map(crate::history::OldVersions::len), Some(1));
+    assert_eq!(state.tables()[state.position(KEPT)].past.as_ref().map(crate::history::OldVersions::len), Some(1));
 }

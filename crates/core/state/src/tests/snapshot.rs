@@ -23,7 +23,8 @@ proptest! {
         bounds in bounds(),
         budget in 0..30_usize,
     ) {
-        let (mut state, mut model) = (State::new(&SPECS), Model::new());
+        let mut state = State::new(&SPECS);
+        let mut model = Model::new();
         for (time, operations) in before.iter().enumerate() {
             run(&mut state, &mut model, operations, 1_000 + time as u64);
         }
@@ -53,7 +54,8 @@ proptest! {
         at in any::<Index>(),
         bit in 0..8_u8,
     ) {
-        let (mut state, mut model) = (State::new(&SPECS), Model::new());
+        let mut state = State::new(&SPECS);
+        let mut model = Model::new();
         for operations in &before {
             run(&mut state, &mut model, operations, 5);
         }
@@ -83,7 +85,8 @@ proptest! {
         block in any::<Index>(),
         bends in proptest::collection::vec((any::<Index>(), any::<u8>()), 1..4),
     ) {
-        let (mut state, mut model) = (State::new(&SPECS), Model::new());
+        let mut state = State::new(&SPECS);
+        let mut model = Model::new();
         for operations in &before {
             run(&mut state, &mut model, operations, 5);
         }

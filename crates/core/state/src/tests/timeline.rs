@@ -17,7 +17,8 @@ proptest! {
         bounds in bounds(),
         budgets in proptest::collection::vec(0..4_usize, 25),
     ) {
-        let (mut leader, mut follower) = (State::new(&SPECS), State::new(&SPECS));
+        let mut leader = State::new(&SPECS);
+        let mut follower = State::new(&SPECS);
         let mut model = Model::new();
         for (time, operations) in transactions.iter().enumerate() {
             let before = leader.clone();
@@ -77,7 +78,7 @@ proptest! {
         assert_same(&state, &untouched);
         // What is current lies in the live tables: with nothing but the newest revision readable, nothing is filed.
         if state.compacted_of(KEPT) == state.revision() {
-            prop_assert!(state.tables.iter().flat_map(|table| &table.past).all(|past| past.len() == 0));
+            prop_assert!(state.tables().iter().flat_map(|table| &table.past).all(|past| past.len() == 0));
         }
     }
 }

@@ -6,12 +6,10 @@
 
 use super::Transaction;
 use crate::delta::{LAST_ADVANCE, MAX_LARGE_ROW_BYTES};
-use crate::hash::KeyHash;
 use crate::import::{ImportError, RowNumbers};
-use crate::lease::LeaseId;
-use crate::row::{Header, Row};
+use crate::row::Row;
 use crate::state::{FIRST_REVISION, State};
-use crate::table::{TableId, weight};
+use crate::table::TableId;
 
 impl Transaction<'_> {
     /// Puts a row with these numbers; says whether it was not there already. Its lease need not exist yet.
@@ -28,7 +26,7 @@ impl Transaction<'_> {
         value: &[u8],
         numbers: RowNumbers,
     ) -> Result<bool, ImportError> {
-        let numbers = self.state.placeable(table, key, value, numbers, self.state.revision)?;
+        let numbers = self.state.placeable(table, key, value, numbers, self.state.revision())?;
         let bytes = key.len() + value.len();
         if bytes > self.state.max_row_bytes() {
             return Err(ImportError::NeedsUpgrade(bytes));
@@ -68,11 +66,11 @@ impl Transaction<'_> {
         if revision > LAST_ADVANCE {
             return Err(ImportError::Revision { newest: revision, revision: LAST_ADVANCE });
         }
-        if revision > self.state.revision {
+        if revision > self.state.revision() {
             assert!(self.draft.is_empty(), "a transaction advances before it changes anything");
             if revision > self.revision() {
                 self.draft.advance(revision);
-                self.state.revision = revision;
+                self.state.edit_advance(revision);
             }
         }
         Ok(())
@@ -113,34 +111,5 @@ impl State {
             return Err(ImportError::TooLarge(bytes));
         }
         Ok(RowNumbers { created, modified, version, lease })
-    }
-
-    pub(crate) fn edit_place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
-        let RowNumbers { mut created, mut modified, version, lease } = numbers;
-        if !self.is_versioned(table) {
-            created = FIRST_REVISION;
-            modified = FIRST_REVISION;
-        }
-        self.edit_withdraw(table, key);
-        let row = Row::build(Header { created, modified, version, lease }, &[value]);
-        let position = self.position(table);
-        self.hash.add_row(KeyHash::new(table, key), &row);
-        self.leases.reattach(LeaseId::NONE, lease, table, key);
-        let rows = &mut self.tables[position];
-        rows.bytes += weight(key, &row);
-        rows.rows.insert(key, row);
-    }
-
-    pub(crate) fn edit_withdraw(&mut self, table: TableId, key: &[u8]) {
-        let position = self.position(table);
-        let compacted = (self.history_bytes_of(table) == 0).then(|| self.compacted_of(table));
-        let rows = &mut self.tables[position];
-        if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
-            past.set_aside(compacted);
-        }
-        let Some(before) = rows.rows.remove(key) else { return };
-        rows.bytes -= weight(key, &before);
-        self.hash.subtract_row(KeyHash::new(table, key), &before);
-        self.leases.reattach(before.lease(), LeaseId::NONE, table, key);
     }
 }

@@ -14,10 +14,12 @@ use std::ops::Bound;
 
 use crate::feed::{Change, ChangeKind, LONG_KEY_BYTES, Pending};
 use crate::hash::KeyHash;
+use crate::import::RowNumbers;
 use crate::key::Key;
 use crate::lease::{Lease, LeaseId};
+use crate::row::{Header, Row};
 use crate::state::{FIRST_REVISION, State};
-use crate::table::{History, TableId};
+use crate::table::{History, TableId, weight};
 
 impl State {
     /// Moves on to the next revision: what changes rows from here on happens there.
@@ -113,6 +115,43 @@ impl State {
         for key in keys {
             self.delete_key(pending, table, key);
         }
+    }
+
+    /// Stores an imported row with its own numbers. The feed and the history do not record it.
+    pub(crate) fn edit_place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
+        let RowNumbers { mut created, mut modified, version, lease } = numbers;
+        if !self.is_versioned(table) {
+            created = FIRST_REVISION;
+            modified = FIRST_REVISION;
+        }
+        self.edit_withdraw(table, key);
+        let row = Row::build(Header { created, modified, version, lease }, &[value]);
+        let position = self.position(table);
+        self.hash.add_row(KeyHash::new(table, key), &row);
+        self.leases.reattach(LeaseId::NONE, lease, table, key);
+        let rows = &mut self.tables[position];
+        rows.bytes += weight(key, &row);
+        rows.rows.insert(key, row);
+    }
+
+    /// Removes a row during an import. The feed and the history do not record the removal.
+    pub(crate) fn edit_withdraw(&mut self, table: TableId, key: &[u8]) {
+        let position = self.position(table);
+        let compacted = (self.history_bytes_of(table) == 0).then(|| self.compacted_of(table));
+        let rows = &mut self.tables[position];
+        if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
+            past.set_aside(compacted);
+        }
+        let Some(before) = rows.rows.remove(key) else { return };
+        rows.bytes -= weight(key, &before);
+        self.hash.subtract_row(KeyHash::new(table, key), &before);
+        self.leases.reattach(before.lease(), LeaseId::NONE, table, key);
+    }
+
+    /// Moves the transaction to a later revision. The caller has checked that no edit came before.
+    pub(crate) fn edit_advance(&mut self, revision: u64) {
+        assert!(self.revision < revision, "the revision only moves forward");
+        self.revision = revision;
     }
 
     /// Grants a lease. One that exists already is granted anew and keeps its rows.

@@ -7,10 +7,16 @@
 //! Reads never wait and see one revision of everything. The state does not know who reads, what rows mean, which
 //! entries of the log it covers, or what time it is.
 
+mod edit;
+mod maintenance;
+mod merge;
+mod restore;
+
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
+pub(crate) use self::restore::TableLoader;
 use crate::feed::Feed;
 use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
@@ -18,7 +24,6 @@ use crate::history::{self, HistoryError, RangeAt};
 use crate::lease::{Lease, LeaseId, LeaseIter, LeaseRows, Leases};
 use crate::row::Row;
 use crate::table::{Catalog, History, Table, TableId, TableSpec};
-use crate::transaction::Transaction;
 use crate::tree::{Range, Value};
 use crate::work;
 
@@ -28,20 +33,20 @@ pub(crate) const FIRST_REVISION: u64 = 1;
 /// All tables at one moment. See the module for what a clone costs.
 #[derive(Clone)]
 pub struct State {
-    pub(crate) catalog: Arc<Catalog>,
+    catalog: Arc<Catalog>,
     /// In the order of the catalog.
-    pub(crate) tables: Vec<Table>,
-    pub(crate) leases: Leases,
+    tables: Vec<Table>,
+    leases: Leases,
     /// One for each protocol, in the order of their tables.
-    pub(crate) feeds: Vec<Feed>,
-    pub(crate) revision: u64,
+    feeds: Vec<Feed>,
+    revision: u64,
     /// All protocols are compacted at least to here.
-    pub(crate) compacted: u64,
-    pub(crate) time_milliseconds: u64,
-    pub(crate) hash: RunningHash,
-    pub(crate) formats: Formats,
+    compacted: u64,
+    time_milliseconds: u64,
+    hash: RunningHash,
+    formats: Formats,
     /// Whether all members have each of [`TableId::LATE`].
-    pub(crate) is_enabled: [bool; TableId::LATE.len()],
+    is_enabled: [bool; TableId::LATE.len()],
 }
 
 impl State {
@@ -368,10 +373,64 @@ impl State {
         self.leases.row_count(id)
     }
 
-    /// Starts the leader's side of a change. `time_milliseconds` is the leader's unix time and goes into the
-    /// delta.
-    pub fn begin(&mut self, time_milliseconds: u64) -> Transaction<'_> {
-        Transaction::new(self, time_milliseconds)
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    /// All tables, in the order of [`State::specs`].
+    pub(crate) fn tables(&self) -> &[Table] {
+        &self.tables
+    }
+
+    /// All leases, with the index of their rows.
+    pub(crate) fn lease_store(&self) -> &Leases {
+        &self.leases
+    }
+
+    /// One feed for each protocol, in the order of their tables.
+    pub(crate) fn feeds(&self) -> &[Feed] {
+        &self.feeds
+    }
+
+    /// The revision up to which all protocols are compacted.
+    pub(crate) fn shared_compaction_point(&self) -> u64 {
+        self.compacted
+    }
+
+    /// The compaction point of a table's protocol: the oldest revision that can be read or watched from; 0 if there never was one.
+    pub fn compacted_of(&self, table: TableId) -> u64 {
+        self.feed(table).compacted()
+    }
+
+    /// The highest compaction point of any protocol. A protocol asks [`State::compacted_of`].
+    pub fn compacted(&self) -> u64 {
+        self.feeds.iter().map(Feed::compacted).fold(self.compacted, u64::max)
+    }
+
+    /// [`Retained::bytes`] of a table's protocol.
+    pub fn history_bytes_of(&self, table: TableId) -> u64 {
+        self.feed(table).weight()
+    }
+
+    /// The protocols that are compacted beyond the shared point, in order, each with its point.
+    pub(crate) fn own_points(&self) -> impl Iterator<Item = (TableId, u64)> {
+        let points = self.feeds.iter().map(|feed| (feed.table(), feed.compacted()));
+        points.filter(|(_, point)| *point > self.compacted)
+    }
+
+    /// Where the feed of a table's protocol lies, if the protocol declared a table.
+    pub(crate) fn find_feed(&self, table: TableId) -> Option<usize> {
+        self.feeds.iter().position(|feed| feed.table().group() == table.group())
+    }
+
+    /// # Panics
+    /// If the protocol declared no table.
+    fn feed_position(&self, table: TableId) -> usize {
+        self.find_feed(table).unwrap_or_else(|| panic!("table {table} was not declared"))
+    }
+
+    pub(crate) fn feed(&self, table: TableId) -> &Feed {
+        &self.feeds[self.feed_position(table)]
     }
 
     /// Where a table lies in `tables`.
@@ -392,7 +451,7 @@ impl State {
         self.leases.tables_of(lease).any(|table| self.is_versioned(table))
     }
 
-    fn table(&self, table: TableId) -> &Table {
+    pub(crate) fn table(&self, table: TableId) -> &Table {
         &self.tables[self.position(table)]
     }
 

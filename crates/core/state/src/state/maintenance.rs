@@ -1,0 +1,45 @@
+//! Local changes that no delta carries: freeing compacted history, moving rows in memory, and injecting faults.
+
+use super::State;
+use crate::row::Row;
+use crate::table::TableId;
+
+impl State {
+    /// Gives back memory of what was compacted: at most `budget` changes' worth of work. Returns how many
+    /// revisions wait to be reclaimed still. Changes nothing that anybody can see; when it is called may differ
+    /// between members.
+    pub fn reclaim(&mut self, mut budget: usize) -> usize {
+        let State { catalog, tables, feeds, .. } = self;
+        let mut waiting = 0;
+        // A member gives back memory after every turn, and most turns compact nothing.
+        for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
+            let used = feed.reclaim(budget, |revision, change| {
+                let position = catalog.position(change.table).expect("a change is of a declared table");
+                if let Some(past) = &mut tables[position].past {
+                    past.forget(change.key, change.before, change.after.is_none(), revision);
+                }
+            });
+            budget = budget.saturating_sub(used);
+            waiting += feed.reclaimable();
+        }
+        waiting
+    }
+
+    /// Swaps a live row for one with the same header and length, so that byte counts and the lease index stay valid.
+    /// The running hash stays valid only if the value is the same too.
+    pub(crate) fn replace_row(&mut self, table: TableId, key: &[u8], row: Row) {
+        let position = self.position(table);
+        let replaced = self.tables[position].rows.insert(key, row);
+        assert!(replaced.is_some(), "only a live row is replaced");
+    }
+
+    /// Like [`State::replace_row`], but updates the running hash for the new value.
+    #[cfg(debug_assertions)]
+    pub(crate) fn replace_row_and_hash(&mut self, table: TableId, key: &[u8], row: Row) {
+        let key_hash = crate::hash::KeyHash::new(table, key);
+        let before = self.table(table).rows.get(key).cloned().expect("only a live row is replaced");
+        self.hash.subtract_row(key_hash, &before);
+        self.hash.add_row(key_hash, &row);
+        self.replace_row(table, key, row);
+    }
+}

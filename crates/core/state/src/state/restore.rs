@@ -1,0 +1,82 @@
+//! Filling an empty state from a snapshot. `snapshot::reader` decodes and validates the blocks, and calls these methods.
+
+use super::State;
+use crate::hash::KeyHash;
+use crate::history::Restored;
+use crate::lease::LeaseId;
+use crate::row::Row;
+use crate::table::{TableId, weight};
+use crate::tree::{Loader, OutOfOrder};
+
+/// Collects the rows of one table, in key order.
+pub(crate) struct TableLoader {
+    table: TableId,
+    position: usize,
+    rows: Loader<Row>,
+}
+
+impl TableLoader {
+    pub(crate) fn new(state: &State, table: TableId) -> TableLoader {
+        TableLoader { table, position: state.position(table), rows: Loader::new() }
+    }
+
+    /// The table's index in the catalog.
+    pub(crate) fn position(&self) -> usize {
+        self.position
+    }
+}
+
+impl State {
+    /// Sets the revision, all compaction points and the time. The error is a table of an unknown protocol.
+    pub(crate) fn restore_revisions(
+        &mut self,
+        revision: u64,
+        compacted: u64,
+        own_points: &[(TableId, u64)],
+        time_milliseconds: u64,
+    ) -> Result<(), TableId> {
+        self.feeds.iter_mut().for_each(|feed| feed.restored(compacted));
+        for &(table, point) in own_points {
+            let position = self.find_feed(table).ok_or(table)?;
+            self.feeds[position].restored(point);
+        }
+        self.revision = revision;
+        self.compacted = compacted;
+        self.time_milliseconds = time_milliseconds;
+        Ok(())
+    }
+
+    /// Adds a row to the loader, the running hash, the byte count and the lease index. An error makes the state unusable.
+    pub(crate) fn restore_row(&mut self, loader: &mut TableLoader, key: &[u8], row: Row) -> Result<(), OutOfOrder> {
+        self.hash.add_row(KeyHash::new(loader.table, key), &row);
+        self.tables[loader.position].bytes += weight(key, &row);
+        let lease = row.lease();
+        loader.rows.push(key, row)?;
+        self.leases.reattach(LeaseId::NONE, lease, loader.table, key);
+        Ok(())
+    }
+
+    /// Makes the loader's rows readable.
+    pub(crate) fn restore_table(&mut self, loader: TableLoader) {
+        self.tables[loader.position].rows = loader.rows.finish();
+    }
+
+    /// Adds the versions before and after a change at `revision` to the table's history, if the table keeps one.
+    pub(crate) fn restore_versions(
+        &mut self,
+        table: TableId,
+        key: &[u8],
+        revision: u64,
+        before: Option<Row>,
+        after: Restored,
+    ) {
+        let position = self.position(table);
+        let Some(past) = &mut self.tables[position].past else { return };
+        if let Some(before) = before
+            && before.modified() < revision
+        {
+            past.restore(key, before.modified(), Restored::Version(before));
+        }
+        past.restore(key, revision, after);
+    }
+}
