@@ -1,4 +1,4 @@
-//! Applying a delta from the leader: validated as a whole, then applied as a whole.
+//! Applying a delta from the leader. The whole delta is validated first, so an invalid one changes nothing.
 
 use crate::bulk_delete::Bulk;
 use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::table::TableId;
 
 impl State {
-    /// Puts one encoded delta, as the leader's [`crate::Transaction::finish`] gave it. All or nothing.
+    /// Applies one encoded delta from the leader's [`crate::Transaction::finish`], completely or not at all.
     ///
     /// # Errors
     /// If the bytes are not a delta for this state. Nothing has changed then.
@@ -32,7 +32,7 @@ impl State {
         let mut compacted = self.shared_compaction_point();
         let mut own_points = [0; TableId::GROUPS];
         let mut has_placed = false;
-        for (place, edit) in delta.edits().enumerate() {
+        for (index, edit) in delta.edits().enumerate() {
             match edit? {
                 Edit::Put { table, .. }
                 | Edit::Delete { table, .. }
@@ -76,7 +76,7 @@ impl State {
                     has_placed = true;
                 }
                 Edit::Advance { revision: requested } => {
-                    if !delta.claims_revision() || place > 0 || requested <= revision || requested > LAST_ADVANCE {
+                    if !delta.claims_revision() || index > 0 || requested <= revision || requested > LAST_ADVANCE {
                         return Err(Malformed::Advance { requested, revision });
                     }
                     revision = requested;
@@ -88,8 +88,8 @@ impl State {
     }
 }
 
-/// A delta that is applied in parts. The state that it is applied to holds half a step until it is through, so nobody else may
-/// see that one.
+/// The progress of a delta that is applied in parts. Until the last part, the state holds half a transaction and must
+/// stay hidden from readers.
 pub(crate) struct Applying {
     edits: EditsMark,
     bulk: Option<Bulk>,
@@ -110,7 +110,8 @@ impl Applying {
         Ok(Applying { edits: delta.edits().mark(), bulk: None, pending: Pending::default(), time_milliseconds })
     }
 
-    /// Goes on with so many edits and deleted rows. Once it is through it gives how many more there might have been.
+    /// Applies edits and bulk deletions that cost about `most` short rows. Returns the unused budget once the delta is
+    /// complete, and `None` before.
     #[inline]
     pub(crate) fn go_on(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let left = self.edit(state, delta, most)?;
@@ -118,7 +119,7 @@ impl Applying {
         Some(left)
     }
 
-    /// The same, but the changes do not enter the feed before [`Applying::seal`].
+    /// Like [`Applying::go_on`], but the changes enter the feed only with [`Applying::seal`].
     pub(crate) fn edit(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let mut left = most;
         let mut edits = Edits::go_on(delta, self.edits);
@@ -161,7 +162,7 @@ impl Applying {
 }
 
 impl State {
-    /// Makes one edit. Gives the rows that it deletes without naming them: they are to be deleted next.
+    /// Applies one edit. For a bulk deletion it returns the affected rows, which the caller must delete next.
     pub(crate) fn edit(&mut self, pending: &mut Pending, edit: Edit<'_>) -> Option<Bulk> {
         match edit {
             Edit::Put { table, key, value, lease } => self.edit_put(pending, table, key, &[value], lease),

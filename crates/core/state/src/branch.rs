@@ -1,7 +1,7 @@
-//! A long delta that is applied beside the state, while other tables go on changing.
+//! Branches: a slow delta is applied to a copy of the state, while other tables keep changing in the original.
 //!
-//! A branch applies the delta to a copy, a bounded part at a time. Merging then takes over the tables that the delta changed, which
-//! costs a few pointers. Invariant: **a merge gives the state that [`State::apply`] gives, or it changes nothing.** It decides nothing.
+//! A branch applies a bounded part of the delta at a time. The merge then takes over the changed tables, which costs a
+//! few pointers. Invariant: **a merge gives the same state as [`State::apply`], or changes nothing.**
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ impl Branch {
     /// Begins to apply a delta that was prepared on this state, or on [a later revision](State::at_revision) of it.
     ///
     /// # Errors
-    /// It is no delta for that state.
+    /// The delta is malformed, or does not fit that state.
     pub fn new(state: &State, delta: Bytes) -> Result<Branch, Malformed> {
         let mut copy = state.at_revision(Delta::decode(&delta)?.prepared_on());
         let applying = Applying::begin(&mut copy, &delta)?;
@@ -47,7 +47,7 @@ impl Branch {
         &self.delta
     }
 
-    /// Goes on with at most so many changes. Says whether the branch is ready to be merged.
+    /// Applies at most `most` further changes. Returns whether the branch is ready to be merged.
     pub fn go_on(&mut self, most: u64) -> bool {
         self.is_whole = self.is_whole || self.applying.edit(&mut self.copy, &self.delta, most).is_some();
         self.is_whole
@@ -61,11 +61,11 @@ impl Branch {
     /// Applies the delta to `state` by taking over the tables of the copy.
     ///
     /// # Errors
-    /// The delta does not fit `state`, or one of its tables or leases changed since the copy was taken. `state` is unchanged. The error
-    /// is the copy, whose memory takes long to free.
+    /// The delta does not fit `state`, or one of its tables or leases changed since the copy was taken. `state` is
+    /// unchanged. The error is the copy, whose memory takes long to free.
     ///
     /// # Panics
-    /// If the branch is not whole.
+    /// If the delta is not completely applied to the copy.
     pub fn merge(self, state: &mut State) -> Result<(), Box<State>> {
         assert!(self.is_whole, "a branch is merged only once it is whole");
         let Branch { delta, base, mut copy, applying, .. } = self;
@@ -94,7 +94,8 @@ impl Branch {
 }
 
 impl Named {
-    /// The end of a lease also names the tables that hold its rows in either state.
+    /// Collects the tables and leases of a delta. Deleting a lease's rows affects each table that holds such rows in
+    /// either state.
     fn by(delta: &Delta<'_>, base: &State, state: &State) -> Named {
         let mut named = Named::default();
         for edit in delta.edits().map_while(Result::ok) {

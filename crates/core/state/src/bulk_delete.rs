@@ -1,5 +1,6 @@
-//! Deletions of rows that a delta does not name: a range, or the rows of a lease. Their cost is counted in short rows, so that a part
-//! of long rows takes no longer than a part of short ones. It deletes nothing.
+//! The cost of bulk deletions: edits that delete a range or the rows of a lease without listing the keys.
+//!
+//! The unit of cost is the deletion of one short row. Long rows cost more, so parts of equal cost take similar time.
 
 use std::ops::Bound;
 
@@ -14,7 +15,7 @@ use crate::work;
 /// Bytes of keys and values that are hashed and copied in the time of deleting a short row.
 const BYTES_PER_ROW: u64 = 4096;
 
-/// Rows that are being deleted without being named, and how many are left.
+/// A bulk deletion, with the number of rows that remain.
 pub(crate) enum Bulk {
     Following { table: TableId, first: Key, rows: u64 },
     Attached { lease: LeaseId, rows: u64 },
@@ -33,7 +34,7 @@ impl Bulk {
         *rows
     }
 
-    /// The next rows, up to the one with which they cost `most`.
+    /// The next rows to delete, up to the first row that brings their cost to `most`.
     pub(crate) fn part(&self, state: &State, most: u64) -> Part {
         let rows = self.rows();
         if rows.saturating_add(state.bytes() / BYTES_PER_ROW) < most {
@@ -71,14 +72,14 @@ fn cost(key: &[u8], row: &Row) -> u64 {
 }
 
 impl State {
-    /// The cost of freeing what only an earlier state holds, in short rows.
+    /// The cost of freeing the memory that only `earlier` holds, in short rows.
     pub fn freeing_cost(&self, earlier: &State) -> u64 {
         let changes = self.history_steps().saturating_sub(earlier.history_steps());
         changes.saturating_add(earlier.bytes().saturating_sub(self.bytes()) / BYTES_PER_ROW)
     }
 
-    /// The cost of the rows that a delta deletes without naming them, which make a short delta slow to apply. A short row costs 1.
-    /// The rows are those of this state. Counting stops above `most`.
+    /// The cost of the rows that a delta deletes without naming them, which make a short delta slow to apply. A short
+    /// row costs 1. The rows are those of this state. Counting stops above `most`.
     pub fn unnamed_deletions(&self, delta: &[u8], most: u64) -> u64 {
         let Ok(delta) = Delta::decode(delta) else { return 0 };
         let deletions = delta.edits().map_while(Result::ok).filter_map(|edit| match edit {

@@ -1,6 +1,4 @@
 //! Invariants of the state, asserted by a full scan: for tests and the simulator, after any step.
-//!
-//! It changes nothing and decides nothing.
 
 use crate::feed::Feed;
 use crate::state::State;

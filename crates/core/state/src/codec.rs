@@ -1,8 +1,8 @@
-//! The few shapes of bytes that deltas and snapshots are made of: variable-length integers and counted slices.
+//! The encoding primitives of deltas and snapshots: variable-length integers and counted (length-prefixed) slices.
 //!
 //! Reading borrows from the input and allocates nothing. Integers have one encoding each, the shortest.
 
-/// The most bytes of an integer.
+/// The maximum length of an encoded integer.
 const INTEGER_BYTES: usize = 10;
 
 /// Why bytes could not be read.
@@ -14,7 +14,7 @@ pub(crate) enum DecodeError {
     Integer,
 }
 
-/// What is left of an input.
+/// The unread part of an input.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Input<'a>(&'a [u8]);
 
@@ -74,7 +74,7 @@ impl<'a> Input<'a> {
         Err(if self.0.len() < INTEGER_BYTES { DecodeError::Truncated } else { DecodeError::Integer })
     }
 
-    /// A length and so many bytes.
+    /// Reads a length, and then a slice of that length.
     #[inline]
     pub(crate) fn counted(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = self.integer()?;

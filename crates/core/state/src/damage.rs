@@ -1,24 +1,22 @@
 //! Fault injection, in debug builds only: proves that the hash check finds a state that differs.
-//!
-//! It does not know who watches.
 
 use crate::row::{Header, Row};
 use crate::state::State;
 use crate::table::TableId;
 
-/// How a row goes wrong.
+/// The kind of fault to inject into a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// As if this member had applied something else than the others: the running hash differs from theirs at once.
+    /// The member applied a different change than its peers. Its running hash differs from theirs at once.
     Divergence,
-    /// As if memory had failed: the running hash knows nothing of it until the row is next written or everything
-    /// is read again ([`State::recompute_hash`]).
+    /// Memory failed. The running hash shows the fault only after the row's next write. [`State::recompute_hash`] finds
+    /// it at once.
     Decay,
 }
 
 impl State {
-    /// Turns one bit of one row's value; says whether there is such a bit. Nothing else of the state follows, nobody
-    /// is told, and the row's numbers stay as they were.
+    /// Flips one bit of a row's value, and returns whether that bit exists. The row's header and the feed stay
+    /// unchanged.
     pub fn damage(&mut self, table: TableId, key: &[u8], bit: usize, damage: Damage) -> bool {
         let Some(row) = self.get(table, key).cloned() else {
             return false;

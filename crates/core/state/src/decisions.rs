@@ -1,8 +1,8 @@
-//! Decision tables: two bounded queues of records for each protocol, beside its data. It does not know what a record says.
+//! Decision tables: two bounded queues of opaque records for each protocol, which explain its decisions to operators.
 //!
 //! Every [group](TableId::group) has one such table, which no protocol declares. So a record never conflicts with the
-//! [branch](crate::Branch) of another protocol, and never evicts another protocol's records. The table is unversioned, and
-//! [`State::bytes`] leaves it out: a record claims no revision, enters no feed and counts for no quota.
+//! [branch](crate::Branch) of another protocol, and never evicts another protocol's records. The table is unversioned,
+//! and [`State::bytes`] leaves it out: a record claims no revision, enters no feed and counts for no quota.
 //!
 //! ```text
 //! key   byte queue: 0 notable, 1 routine; u64 sequence number, big-endian, which both queues share
@@ -68,8 +68,8 @@ impl State {
 }
 
 impl Transaction<'_> {
-    /// Appends a record for a table's protocol, and evicts the oldest ones beyond the limit. Before [`Formats::Fifth`] it does nothing,
-    /// because older members lack the table.
+    /// Appends a record for a table's protocol, and evicts the oldest ones beyond the limit. Before [`Formats::Fifth`]
+    /// it does nothing, because older members lack the table.
     ///
     /// # Panics
     /// If the protocol declared no table.

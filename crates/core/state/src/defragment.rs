@@ -1,7 +1,7 @@
-//! Defragmentation: copies old rows to new places in memory. It changes nothing that anybody can see, and may not know when it is due.
+//! Defragmentation: copies old rows to new addresses in memory. Readers see no change.
 //!
-//! The allocator has pages for each size, and one live row keeps a whole page. If the sizes of values change over time, a few old
-//! rows keep many pages. Their copies fill few pages, and the others are freed.
+//! The allocator has pages for each size, and one live row keeps a whole page. If the sizes of values change over time,
+//! a few old rows keep many pages. Their copies fill few pages, and the others are freed.
 
 use std::ops::Bound;
 
@@ -10,11 +10,11 @@ use crate::{Row, State};
 /// A row counts for at least this many bytes of a step.
 const ROW_COST: usize = 256;
 
-/// The place that a pass over all tables has reached.
+/// The progress of a pass over all tables.
 #[derive(Clone, Debug, Default)]
 pub struct Defragmentation {
     table: usize,
-    /// The key that was looked at last.
+    /// The last key visited.
     after: Option<Vec<u8>>,
 }
 

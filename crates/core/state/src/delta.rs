@@ -1,12 +1,22 @@
-//! Deltas: what one transaction did, in bytes. They are the commands of the replicated log.
+//! Deltas: the encoded row changes of one transaction. They are the commands of the replicated log.
+//!
+//! Followers must reach the leader's state without running protocol code. So the log carries the result of a request: a
+//! list of *edits*. The rule: **a delta applies only at the revision on which it was prepared, completely or not at
+//! all.**
+//!
+//! For example, a client asks at revision 7 to set `a` to 2 if it is 1. The leader compares, and writes the delta "on
+//! revision 7, claim a revision, put `a` = 2". To *claim* a revision is to raise it by one. A follower at revision 7
+//! applies the put and reaches 8. A state at any other revision rejects the delta.
+//!
+//! # Format
 //!
 //! ```text
-//! byte      format version: 2 and 3 have the same layout (see `formats`); 1 lacks deletions of many; 4 has placed rows;
-//!           5 compacts one protocol; 6 has the layout of 5
+//! byte      format version: 1 lacks bulk deletions; 2 and 3 have the same layout (see `formats`);
+//!           4 has placed rows; 5 compacts one protocol; 6 has the layout of 5
 //! byte      flags: bit 0, the transaction claimed a revision
 //! u32       number of edits, little-endian
-//! integer   the revision the state must be at before
-//! integer   the leader's unix time in milliseconds
+//! integer   the revision on which the delta was prepared
+//! integer   the leader's Unix time in milliseconds
 //! then      the edits, each a kind and its fields:
 //!             1 put              table, key, value
 //!             2 put attached     table, lease, key, value
@@ -15,23 +25,23 @@
 //!             5 checkpoint       lease, remaining
 //!             6 revoke           lease; the rows that are attached to it are deleted with it
 //!             7 compact          revision: all protocols
-//!             8 delete many      table, key of the first row, number of rows: it and those that follow it
-//!             9 delete attached  lease, number of rows: the first of those that are attached to it
-//!            10 place            table, lease, created, modified, version, key, value: a row with the numbers of another system
+//!             8 delete many      table, key of the first row, number of consecutive rows
+//!             9 delete attached  lease, number of its rows, from the first
+//!            10 place            table, lease, created, modified, version, key, value: an imported row
 //!            11 withdraw         table, key: deletes a row as if it had never been placed
-//!            12 advance          revision: the one that the transaction has; it is the first edit
+//!            12 advance          the transaction's revision; only valid as the first edit
 //!            13 compact tables   table, revision: the protocol of this table
 //! ```
 //!
 //! Only a delta with an edit of kind 10 to 12 has version 4, and only one with kind 13 has version 5.
 //!
-//! Tables, kinds and owners are bytes, leases eight bytes little-endian, keys and values counted slices, the rest
-//! variable-length integers. What a table derives (created, modified, version) is not in the delta, and neither are the keys of
-//! rows that go together: whoever applies it finds them where the leader found them. So however many rows a delta deletes, it is
-//! small.
+//! Tables, kinds and owners are single bytes. Leases are eight bytes, little-endian. Keys and values are
+//! length-prefixed, and all other numbers are variable-length integers.
 //!
-//! Decoding borrows and allocates nothing. It does not know which tables exist or what edits do: see
-//! [`crate::State::apply`].
+//! A put omits the numbers that the table derives: created, modified and version. A bulk deletion omits the keys,
+//! because each member finds the same rows as the leader. So it is small for any number of rows.
+//!
+//! Decoding borrows from the input and allocates nothing. [`crate::State::apply`] checks the edits against the state.
 
 use crate::codec::{DecodeError, Input, put_counted, put_integer};
 use crate::import::{ImportError, RowNumbers};
@@ -45,17 +55,17 @@ const VERSION_AT: usize = 0;
 const FLAGS_AT: usize = 1;
 const COUNT_AT: usize = 2;
 
-/// The most bytes a key and its value may have together in all formats. Most protocols set far smaller limits of their own.
+/// The size limit of a key and its value together that all formats support. Most protocols set far smaller limits.
 pub const MAX_ROW_BYTES: usize = 16 << 20;
 
-/// The same from [`crate::Formats::Third`] on, see [`crate::State::max_row_bytes`]. Such a row fits into a message between members,
-/// and two of them fit into a block of a snapshot.
+/// The row size limit from [`crate::Formats::Third`] on: see [`crate::State::max_row_bytes`]. One such row fits into a
+/// message between members, and two fit into a snapshot block.
 pub const MAX_LARGE_ROW_BYTES: usize = 63 << 20;
 
-/// The last revision to which a delta can advance, so that there are always enough behind it.
+/// The highest revision to which a delta can advance. It leaves enough revisions for later writes.
 pub(crate) const LAST_ADVANCE: u64 = 1 << 62;
 
-/// Most deltas put one row or two; this spares them growing.
+/// The initial capacity of a delta. Most deltas put one or two rows, and need no reallocation.
 const SMALL_DELTA_BYTES: usize = 256;
 
 const PUT: u8 = 1;
@@ -72,19 +82,19 @@ const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
 const COMPACT_TABLES: u8 = 13;
 
-/// The version of deltas with placed rows. They are written only where all members have a table that is as new.
+/// The version of deltas with placed (imported) rows. Imports start only once all members support this version.
 const PLACING_VERSION: u8 = 4;
 
 /// The version of deltas that compact one protocol: see [`crate::Formats::Fourth`].
 const COMPACT_TABLES_VERSION: u8 = 5;
 
-/// Why a delta was not applied. Nothing of it was.
+/// The reason why a delta was rejected. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// It ends inside a field.
+    /// The delta ends inside a field.
     #[error("the delta ends inside a field")]
     Truncated,
-    /// Bytes follow its last edit.
+    /// Bytes follow the last edit.
     #[error("{0} bytes follow the delta's last edit")]
     Trailing(usize),
     /// An integer is not in its shortest form or has more than 64 bits.
@@ -102,7 +112,7 @@ pub enum Malformed {
     /// A row of a table this program does not know.
     #[error("the delta changes table {0}, which this program does not know")]
     UnknownTable(TableId),
-    /// A lease under the number that means none.
+    /// An edit names [`LeaseId::NONE`] where it needs a lease.
     #[error("the delta names lease 0, which means none")]
     NoLease,
     /// A row above [`MAX_LARGE_ROW_BYTES`].
@@ -111,20 +121,20 @@ pub enum Malformed {
     /// A row of a versioned table is changed without a revision.
     #[error("the delta changes a versioned row but claims no revision")]
     Unclaimed,
-    /// It was prepared on another state than this one.
+    /// The delta was prepared on a different revision.
     #[error("the delta was prepared on revision {prepared_on}, this state is at {revision}")]
     OtherRevision {
-        /// The revision it was prepared on.
+        /// The revision on which the delta was prepared.
         prepared_on: u64,
         /// The revision this state is at.
         revision: u64,
     },
-    /// A compaction that is no progress or ahead of time.
+    /// A compaction names a revision that is already compacted, or in the future.
     #[error("the delta compacts revision {requested}, allowed are those above {compacted} up to {revision}")]
     Compaction {
-        /// The revision it names.
+        /// The requested compaction point.
         requested: u64,
-        /// The compaction point before it.
+        /// The current compaction point.
         compacted: u64,
         /// The newest revision.
         revision: u64,
@@ -132,21 +142,21 @@ pub enum Malformed {
     /// A row whose numbers contradict each other, or the revision of the state.
     #[error("the delta places a row that is no row: {0}")]
     Placed(#[from] ImportError),
-    /// A step forward without a revision of its own, to none that is newer, or behind other edits.
+    /// An advance claims no revision, is out of range, or is not the first edit.
     #[error(
         "the delta advances to revision {requested}: allowed are those above {revision} up to {LAST_ADVANCE}, as its first edit"
     )]
     Advance {
-        /// The revision it names.
+        /// The requested revision.
         requested: u64,
-        /// The revision before it.
+        /// The revision before the advance.
         revision: u64,
     },
 }
 
 impl From<DecodeError> for Malformed {
-    fn from(broken: DecodeError) -> Malformed {
-        match broken {
+    fn from(error: DecodeError) -> Malformed {
+        match error {
             DecodeError::Truncated => Malformed::Truncated,
             DecodeError::Integer => Malformed::Integer,
         }
@@ -161,13 +171,13 @@ pub enum Edit<'a> {
     Put { table: TableId, key: &'a [u8], value: &'a [u8], lease: LeaseId },
     /// Delete a row.
     Delete { table: TableId, key: &'a [u8] },
-    /// Delete so many rows that follow each other, the one with this key first.
+    /// Delete `rows` consecutive rows, starting at the key `first`.
     DeleteMany { table: TableId, first: &'a [u8], rows: u64 },
-    /// Delete the first so many rows of those that are attached to a lease.
+    /// Delete the first `rows` rows that are attached to a lease.
     DeleteAttached { lease: LeaseId, rows: u64 },
     /// Grant a lease.
     Grant { lease: LeaseId, ttl_milliseconds: u64, owner: u8 },
-    /// Note what is left of a lease.
+    /// Record the remaining TTL of a lease.
     Checkpoint { lease: LeaseId, remaining_milliseconds: u64 },
     /// End a lease, and delete the rows that are attached to it.
     Revoke { lease: LeaseId },
@@ -175,16 +185,15 @@ pub enum Edit<'a> {
     Compact { revision: u64 },
     /// Move the compaction point of this table's protocol.
     CompactTables { table: TableId, revision: u64 },
-    /// Put a row that has its numbers from another system.
+    /// Store an imported row with the revisions and the version that it had in another system.
     Place { table: TableId, key: &'a [u8], value: &'a [u8], numbers: RowNumbers },
-    /// Delete a row that was placed.
+    /// Remove a row during an import, without a trace in the feed or the history.
     Withdraw { table: TableId, key: &'a [u8] },
     /// Move on to a later revision than the next one.
     Advance { revision: u64 },
 }
 
-/// An encoded delta whose head was read. The edits follow on demand, for whoever has to know what a delta does
-/// beside applying it: which leases it grants, for example.
+/// An encoded delta with a decoded header. Edits are decoded on demand, for example to find the granted leases.
 #[derive(Clone, Copy)]
 pub struct Delta<'a> {
     claims_revision: bool,
@@ -194,10 +203,10 @@ pub struct Delta<'a> {
 }
 
 impl<'a> Delta<'a> {
-    /// Reads the head.
+    /// Decodes the header.
     ///
     /// # Errors
-    /// If the head is not one of a known format version.
+    /// If the header is malformed, or has an unknown format version.
     #[inline]
     pub fn decode(bytes: &'a [u8]) -> Result<Delta<'a>, Malformed> {
         let mut input = Input::new(bytes);
@@ -216,22 +225,22 @@ impl<'a> Delta<'a> {
         Ok(Delta { claims_revision, prepared_on, time_milliseconds, edits: Edits { left, input } })
     }
 
-    /// Whether applying it moves the revision on by one.
+    /// Whether the delta raises the revision.
     pub fn claims_revision(&self) -> bool {
         self.claims_revision
     }
 
-    /// The revision of the state it was prepared on.
+    /// The revision on which the delta was prepared.
     pub fn prepared_on(&self) -> u64 {
         self.prepared_on
     }
 
-    /// The leader's unix time when it was prepared.
+    /// The leader's Unix time when it prepared the delta.
     pub fn time_milliseconds(&self) -> u64 {
         self.time_milliseconds
     }
 
-    /// What it does, in order. Ends after the first error.
+    /// The edits, in order. The iterator ends after the first error.
     pub fn edits(&self) -> Edits<'a> {
         self.edits
     }
@@ -244,7 +253,7 @@ pub struct Edits<'a> {
     input: Input<'a>,
 }
 
-/// How far the edits of a delta were read, to go on from there.
+/// A saved read position in the edits of a delta.
 #[derive(Clone, Copy)]
 pub(crate) struct EditsMark {
     left: u32,
@@ -256,7 +265,7 @@ impl<'a> Edits<'a> {
         EditsMark { left: self.left, bytes_left: self.input.len() }
     }
 
-    /// Goes on reading the delta that the mark is of.
+    /// Resumes reading at `mark`, which must come from the same delta.
     pub(crate) fn go_on(delta: &'a [u8], mark: EditsMark) -> Edits<'a> {
         Edits { left: mark.left, input: Input::new(&delta[delta.len() - mark.bytes_left..]) }
     }
@@ -327,14 +336,14 @@ fn decode_lease(input: &mut Input<'_>) -> Result<LeaseId, Malformed> {
     }
 }
 
-/// A delta in the making. Nothing is allocated before the first edit.
+/// Encodes a delta, edit by edit. Nothing is allocated before the first edit.
 #[derive(Default)]
 pub(crate) struct DeltaBuilder {
     bytes: Vec<u8>,
     edits: u32,
 }
 
-/// How far a draft had come, to cut it back to.
+/// A saved length of a [`DeltaBuilder`], for a rollback.
 #[derive(Clone, Copy)]
 pub(crate) struct BuilderMark {
     bytes: usize,
@@ -342,14 +351,14 @@ pub(crate) struct BuilderMark {
 }
 
 impl DeltaBuilder {
-    /// Makes room for a first row of this size, so that the draft need not grow for it.
+    /// Reserves room for a first row of this size, to avoid a reallocation.
     pub(crate) fn reserve_first(&mut self, row_bytes: usize) {
         if self.edits == 0 {
             self.bytes.reserve(SMALL_DELTA_BYTES.max(row_bytes + SMALL_DELTA_BYTES / 2));
         }
     }
 
-    /// Writes the head if it is not there yet.
+    /// Writes the header, unless it is already written.
     pub(crate) fn open(&mut self, version: u8, prepared_on: u64, time_milliseconds: u64) {
         if self.bytes.is_empty() {
             self.bytes.reserve(SMALL_DELTA_BYTES);
@@ -455,9 +464,9 @@ impl DeltaBuilder {
         &mut self.bytes
     }
 
-    /// Completes the head.
+    /// Completes the header, and returns the encoded delta.
     pub(crate) fn finish(mut self, claims_revision: bool) -> Vec<u8> {
-        assert!(!self.bytes.is_empty(), "only an opened draft is finished");
+        assert!(!self.bytes.is_empty(), "only an opened delta is finished");
         if claims_revision {
             self.bytes[FLAGS_AT] |= FLAG_CLAIMS_REVISION;
         }

@@ -1,12 +1,23 @@
-//! The change feed of one protocol: what happened at each revision, in order, until compaction.
+//! The change feed of one protocol: the row changes of each revision, in order, until they are compacted.
 //!
-//! One entry per revision holds its changes in the order in which they were made, the leader's time, and the
-//! weight of everything before it, so that "how much would compacting here free" is a subtraction.
+//! A watch may start at an old revision, and must then get every change since. The tables cannot list these changes
+//! without a scan. So the feed keeps one *entry* for each revision that changed a row of the protocol. The rule: **the
+//! feed is complete from the compaction point on, including that revision.**
 //!
-//! The feed also drives forgetting. Once the compaction point reaches a revision, what that revision's changes
-//! superseded can be read by nobody, and the changes name it exactly: reclaiming walks the feed from its old end
-//! and scans nothing. The revision of the compaction point itself stays in the feed, since a subscriber may still
-//! start there; only what lies below is dropped.
+//! The feed also drives *reclaiming*, which frees compacted history. Once a revision is compacted, the row versions
+//! that it replaced are unreadable, and its changes name exactly those versions. For example:
+//!
+//! ```text
+//! revision 5   put a = 1
+//! revision 6   put a = 2, was 1
+//! revision 7   delete a, was 2
+//! ```
+//!
+//! After a compaction at 6, reclaiming drops entry 5, and removes `a = 1` from the table's history. Entry 6 stays,
+//! because a watch may start there.
+//!
+//! The *weight* of a change estimates its memory in bytes. Each entry stores the cumulative weight, so one subtraction
+//! gives the gain of a compaction.
 
 mod changes;
 mod entries;
@@ -29,12 +40,12 @@ use crate::key::Key;
 use crate::row::Row;
 use crate::table::{History, TableId};
 
-/// What one remembered change costs beside its key and row: its place in the feed and in the history, and the
-/// headers of their allocations. A figure for deciding, equal on all members, not a measurement.
+/// The memory of one change besides its key and row: feed entry, history entry and allocation headers. It is a fixed
+/// estimate, so that all members compute the same weight.
 const CHANGE_OVERHEAD_BYTES: u64 = 224;
 
-/// Changes that lie side by side. Nearly every revision has fewer; one that has more keeps them in parts, which are added and
-/// freed one after the other.
+/// The number of changes in one part of an entry. Nearly every revision has fewer. A larger revision is built and freed
+/// one part at a time.
 const PART_CHANGES: usize = 4096;
 
 /// Whether a row was put or deleted.
@@ -49,11 +60,11 @@ pub enum ChangeKind {
 /// One change of one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The revision at which it happened. All changes of a revision come from one transaction.
+    /// The revision of the change. All changes of a revision come from one transaction.
     pub revision: u64,
     /// The table.
     pub table: TableId,
-    /// What happened.
+    /// Put or delete.
     pub kind: ChangeKind,
     /// The row's key.
     pub key: Key,
@@ -64,7 +75,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// What remembering it costs, by its table's history.
+    /// The estimated bytes that this change keeps in memory, in a table with this history mode.
     fn weight(&self, history: History) -> u64 {
         let row = match history {
             History::Kept => &self.before,
@@ -75,24 +86,24 @@ impl Change {
     }
 }
 
-/// What happened at one revision.
+/// The changes of one revision.
 #[derive(Clone)]
 pub(crate) struct FeedEntry {
-    /// The leader's unix time, in milliseconds.
+    /// The leader's Unix time, in milliseconds.
     time_milliseconds: u64,
     /// The weight of all changes up to and including this revision, since this feed began.
     weight_through: u64,
-    /// Its first changes: [`PART_CHANGES`] of them if there are more.
+    /// The first part, with up to [`PART_CHANGES`] changes.
     first: Packed,
-    /// The other parts; all but the last have as many.
+    /// The further parts. All but the last are full.
     others: Option<Arc<Vec<Packed>>>,
 }
 
-/// A moment where it lies: see [`FeedEntry`] for its numbers.
+/// A borrowed [`FeedEntry`], in an open or a sealed page.
 #[derive(Clone, Copy)]
 pub(crate) enum EntryRef<'a> {
     Open(&'a FeedEntry),
-    /// With its place in the page.
+    /// The page, and the entry's index in it.
     Sealed(&'a SealedPage, usize),
 }
 
@@ -100,14 +111,14 @@ impl<'a> EntryRef<'a> {
     pub(crate) fn time_milliseconds(self) -> u64 {
         match self {
             EntryRef::Open(entry) => entry.time_milliseconds,
-            EntryRef::Sealed(page, place) => page.time_milliseconds(place),
+            EntryRef::Sealed(page, index) => page.time_milliseconds(index),
         }
     }
 
     fn weight_through(self) -> u64 {
         match self {
             EntryRef::Open(entry) => entry.weight_through,
-            EntryRef::Sealed(page, place) => page.weight_through(place),
+            EntryRef::Sealed(page, index) => page.weight_through(index),
         }
     }
 
@@ -116,15 +127,15 @@ impl<'a> EntryRef<'a> {
         self.first().len() + self.others().iter().map(Packed::len).sum::<usize>()
     }
 
-    /// Its changes, without so many of the first ones.
+    /// The entry's changes, starting at `index`.
     #[inline]
-    pub(crate) fn changes_from(self, place: usize) -> EntryChanges<'a> {
+    pub(crate) fn changes_from(self, index: usize) -> EntryChanges<'a> {
         let mut changes = EntryChanges { part: self.first(), others: self.others().iter() };
-        let parts = if self.others().is_empty() { 0 } else { place / PART_CHANGES };
+        let parts = if self.others().is_empty() { 0 } else { index / PART_CHANGES };
         if let Some(skipped) = parts.checked_sub(1) {
             changes.part = changes.others.nth(skipped).map(Packed::unpack).unwrap_or_default();
         }
-        for _ in parts * PART_CHANGES..place {
+        for _ in parts * PART_CHANGES..index {
             changes.next();
         }
         changes
@@ -133,11 +144,11 @@ impl<'a> EntryRef<'a> {
     fn to_entry(self) -> FeedEntry {
         match self {
             EntryRef::Open(entry) => entry.clone(),
-            EntryRef::Sealed(page, place) => page.to_entry(place),
+            EntryRef::Sealed(page, index) => page.to_entry(index),
         }
     }
 
-    /// The same with only the first `parts` of its other parts.
+    /// A copy of the entry that keeps only the first `parts` of its further parts.
     fn with_others(self, parts: usize) -> FeedEntry {
         let others = (parts > 0).then(|| Arc::new(self.others()[..parts].to_vec()));
         FeedEntry { others, ..self.to_entry() }
@@ -147,7 +158,7 @@ impl<'a> EntryRef<'a> {
     fn first(self) -> Unpacking<'a> {
         match self {
             EntryRef::Open(entry) => entry.first.unpack(),
-            EntryRef::Sealed(page, place) => page.unpack(place),
+            EntryRef::Sealed(page, index) => page.unpack(index),
         }
     }
 
@@ -172,7 +183,6 @@ impl EntryChanges<'_> {
         self.part.is_done() && self.others.len() == 0
     }
 
-    /// The next change.
     #[inline]
     pub(crate) fn next(&mut self) -> Option<ChangeRef<'_>> {
         while self.part.is_done() {
@@ -182,32 +192,32 @@ impl EntryChanges<'_> {
     }
 }
 
-/// How far forgetting has come. It differs between members and is part of no hash and no snapshot.
+/// The progress of reclaiming. It differs between members, so hashes and snapshots leave it out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Progress {
-    /// What changes up to this revision superseded is forgotten.
+    /// The row versions replaced up to this revision are freed.
     revision: u64,
-    /// So many changes of the following moment are done as well.
+    /// The number of changes of the next entry that are also done.
     changes: usize,
 }
 
-/// Every remembered revision that changed a row. Clone is two pointers.
+/// The entries of all retained revisions that changed a row. A clone copies two pointers.
 #[derive(Clone)]
 pub(crate) struct Feed {
     /// The first number that the protocol's tables can have.
     table: TableId,
-    moments: FeedEntries,
+    entries: FeedEntries,
     /// The revision that was pushed last.
     newest: Option<u64>,
     /// The compaction point.
     compacted: u64,
-    /// How many moments lie above it.
+    /// The number of entries above the compaction point.
     revisions: usize,
     weight: u64,
     weight_compacted: u64,
     /// The weight of the revision at the compaction point.
     weight_at_point: u64,
-    /// Changes and revisions that were ever pushed.
+    /// See [`Feed::steps`].
     steps: u64,
     progress: Progress,
 }
@@ -217,7 +227,7 @@ impl Feed {
     pub(crate) fn new(table: TableId) -> Feed {
         Feed {
             table: TableId::first_of_group(table.group()),
-            moments: FeedEntries::default(),
+            entries: FeedEntries::default(),
             newest: None,
             compacted: 0,
             revisions: 0,
@@ -254,7 +264,7 @@ impl Feed {
             self.weight_at_point = weight;
         }
         self.steps += changes.len() as u64 + 1;
-        // Each of them is gone over twice: what it superseded is forgotten, and then it is freed.
+        // Reclaiming visits each change of a full part twice: to free the replaced version, and to free the change.
         self.steps += parts.iter().map(|part| 2 * part.len() as u64).sum::<u64>();
         let mut parts = parts.into_iter();
         let (first, others) = match parts.next() {
@@ -265,10 +275,10 @@ impl Feed {
                 (first, (!others.is_empty()).then(|| Arc::new(others)))
             }
         };
-        let moment = FeedEntry { time_milliseconds, weight_through: self.weight, first, others };
+        let entry = FeedEntry { time_milliseconds, weight_through: self.weight, first, others };
         let before = self.newest.replace(revision);
         assert!(before < self.newest, "revision {revision} follows revision {before:?} in the feed");
-        self.moments.push(revision, moment);
+        self.entries.push(revision, entry);
     }
 
     /// Changes from `revision` on, in order.
@@ -278,44 +288,44 @@ impl Feed {
 
     /// How many changes there are from the compaction point on.
     pub(crate) fn count_changes(&self) -> usize {
-        let mut moments = self.moments.iter_from(self.compacted);
-        std::iter::from_fn(|| moments.read().map(|(_, moment)| moment.len())).sum()
+        let mut entries = self.entries.iter_from(self.compacted);
+        std::iter::from_fn(|| entries.read().map(|(_, entry)| entry.len())).sum()
     }
 
-    /// The oldest remembered revision at or above `revision`.
+    /// The oldest entry at or above `revision`.
     pub(crate) fn first_from(&self, revision: u64) -> Option<(u64, EntryRef<'_>)> {
-        self.moments.iter_from(revision).next()
+        self.entries.iter_from(revision).next()
     }
 
-    /// The newest remembered revision at or below `revision`.
+    /// The newest entry at or below `revision`.
     pub(crate) fn last_through(&self, revision: u64) -> Option<(u64, EntryRef<'_>)> {
-        self.moments.last_through(revision)
+        self.entries.last_through(revision)
     }
 
     /// The long key under which a row was put, if the feed still has that change.
     pub(crate) fn long_key_of(&self, row: &Row) -> Option<Key> {
-        let (_, EntryRef::Open(moment)) = self.last_through(row.modified())? else { return None };
-        moment.first.long_key_of(row)
+        let (_, EntryRef::Open(entry)) = self.last_through(row.modified())? else { return None };
+        entry.first.long_key_of(row)
     }
 
     /// How many revisions above `revision` changed a row.
     pub(crate) fn count_above(&self, revision: u64) -> usize {
-        self.moments.count_above(revision)
+        self.entries.count_above(revision)
     }
 
-    /// What is remembered above the compaction point.
+    /// The weight of the entries above the compaction point.
     pub(crate) fn weight(&self) -> u64 {
         self.weight - self.weight_compacted
     }
 
-    /// What is remembered at the compaction point itself.
+    /// The weight of the entry at the compaction point.
     pub(crate) fn weight_at_point(&self) -> u64 {
         self.weight_at_point
     }
 
-    /// What would be remembered if `revision` were the compaction point.
+    /// The weight that a compaction at `revision` would leave.
     pub(crate) fn weight_above(&self, revision: u64) -> u64 {
-        let through = self.last_through(revision).map_or(self.weight_compacted, |(_, moment)| moment.weight_through());
+        let through = self.last_through(revision).map_or(self.weight_compacted, |(_, entry)| entry.weight_through());
         self.weight - through.max(self.weight_compacted)
     }
 
@@ -329,28 +339,28 @@ impl Feed {
         }
     }
 
-    /// Takes the next step of forgetting: hands at most `budget` changes at or below the compaction point to `forget`, and
-    /// drops what lies below it. Returns how much of the budget was used; less than `budget` only when all is done.
+    /// Reclaims one step: passes at most `budget` changes at or below the compaction point to `forget`, and drops
+    /// entries below that point. Returns the budget used, which is less than `budget` only if no work remains.
     pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &ChangeRef<'_>)) -> usize {
         let compacted = self.compacted;
         let mut used = 0;
         let mut dropped = 0;
         let mut shortened = None;
-        let mut moments = self.moments.iter_from(0);
+        let mut entries = self.entries.iter_from(0);
         while used < budget {
-            let Some((revision, moment)) = moments.next().filter(|&(revision, _)| revision <= compacted) else {
+            let Some((revision, entry)) = entries.next().filter(|&(revision, _)| revision <= compacted) else {
                 self.progress = Progress { revision: compacted, changes: 0 };
                 break;
             };
             if revision > self.progress.revision {
-                let here = (moment.len() - self.progress.changes).min(budget - used);
-                let mut changes = moment.changes_from(self.progress.changes);
+                let here = (entry.len() - self.progress.changes).min(budget - used);
+                let mut changes = entry.changes_from(self.progress.changes);
                 for _ in 0..here {
                     forget(revision, &changes.next().expect("no more are taken than there are"));
                 }
                 used += here;
                 self.progress.changes += here;
-                if self.progress.changes < moment.len() {
+                if self.progress.changes < entry.len() {
                     break;
                 }
                 self.progress = Progress { revision, changes: 0 };
@@ -358,43 +368,43 @@ impl Feed {
             if revision == compacted {
                 break;
             }
-            // The other parts go first, from the last one, and at least one of them.
-            let parts = moment.others().len();
+            // Free the further parts first, from the last one. Each step frees at least one, to make progress.
+            let parts = entry.others().len();
             let freed = parts.min((budget - used).div_ceil(PART_CHANGES).max(1));
             used += freed * PART_CHANGES;
             if freed > 0 && used >= budget {
-                shortened = Some(moment.with_others(parts - freed));
+                shortened = Some(entry.with_others(parts - freed));
                 break;
             }
             dropped += 1;
             used += 1;
         }
-        self.moments.drop_oldest(dropped, shortened);
+        self.entries.drop_oldest(dropped, shortened);
         used
     }
 
-    /// What it takes to forget all that was ever pushed, as [`Feed::reclaim`] counts it.
+    /// The total cost of reclaiming all entries ever pushed, in the unit of the budget of [`Feed::reclaim`].
     pub(crate) fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// Whether every revision from this one on is still here, whatever was compacted.
+    /// Whether the feed still has all entries from `revision` on, even if some are compacted.
     pub(crate) fn is_whole_from(&self, revision: u64) -> bool {
         revision >= self.compacted || revision > self.progress.revision
     }
 
-    /// Whether nothing waits to be forgotten. Takes no look at the feed itself.
+    /// Whether reclaiming has reached the compaction point. Reads no entry.
     pub(crate) fn is_reclaimed(&self) -> bool {
         self.progress == Progress { revision: self.compacted, changes: 0 }
     }
 
-    /// How many revisions wait to be forgotten.
+    /// The number of revisions that wait to be reclaimed.
     pub(crate) fn reclaimable(&self) -> usize {
         let has_point = self.first_from(self.compacted).is_some_and(|(revision, _)| revision == self.compacted);
-        self.moments.count_below(self.compacted) + usize::from(has_point && self.progress.revision < self.compacted)
+        self.entries.count_below(self.compacted) + usize::from(has_point && self.progress.revision < self.compacted)
     }
 
-    /// A restored state has forgotten everything at or below its compaction point.
+    /// Sets the compaction point of a restored feed. A snapshot holds no compacted versions, so none need reclaiming.
     pub(crate) fn restored(&mut self, compacted: u64) {
         self.progress = Progress { revision: compacted, changes: 0 };
         self.compact(compacted);

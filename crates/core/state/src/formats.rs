@@ -1,24 +1,24 @@
-//! The formats in which deltas and snapshots are written. Every format that ever was is read. It does not know when members may
-//! use a newer one.
+//! The format levels for writing deltas and snapshots. The member chooses the level; all levels can always be read.
 
 /// The formats in which deltas and snapshots are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Formats {
-    /// Those that every release reads: version 2 of deltas and version 1 of snapshots.
+    /// Version 2 of deltas and version 1 of snapshots, which every release reads.
     #[default]
     First,
-    /// Version 3 of deltas and version 2 of snapshots. Their layouts are the same. A release that knows only the first ones
-    /// refuses them, and so does not misread what else such data may hold.
+    /// Version 3 of deltas and version 2 of snapshots, with unchanged layouts. Older releases refuse these versions, so
+    /// they cannot misread newer contents.
     Second,
     /// The same versions, with rows up to [`crate::MAX_LARGE_ROW_BYTES`]. Older releases refuse such a row in a delta.
     Third,
-    /// The same, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version 3 while the
-    /// compaction points differ.
+    /// The same, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version 3
+    /// while the compaction points differ.
     Fourth,
-    /// The same versions, with rows in [decision tables](crate::TableId::decision_table). Older releases refuse these tables.
+    /// The same versions, with rows in [decision tables](crate::TableId::decision_table). Older releases refuse these
+    /// tables.
     Fifth,
-    /// Version 6 of deltas and version 4 of snapshots, with the layouts of 5 and 3. Protocols may write the rows that came with peer
-    /// protocol 9. Older releases cannot read these, and refuse a backup by its versions.
+    /// Version 6 of deltas and version 4 of snapshots, with the layouts of 5 and 3. Protocols may write the rows that
+    /// came with peer protocol 9. Older releases cannot read these, and refuse a backup by its versions.
     Sixth,
 }
 

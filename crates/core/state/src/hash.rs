@@ -1,17 +1,14 @@
-//! The running hash: one 128-bit number over everything that is alive, kept up to date change by change.
+//! The running hash: a 128-bit digest of all live rows and leases, updated with each change.
 //!
-//! Each row contributes the XXH3-128 of (table, hash of its key, hash of its row), and the contributions are *added*
-//! modulo 2^128. Addition commutes and can be taken back by subtraction, so the sum depends on which rows are
-//! alive and not on the order in which they came or what was there before: a put costs one subtraction and one
-//! addition, and a scan from scratch gives the same number.
+//! Each row contributes the XXH3-128 of (table, hash of its key, hash of its row). The contributions are *added* modulo
+//! 2^128, so the sum depends only on the live rows, not on their order or history. A put costs one subtraction and one
+//! addition, and a full scan gives the same number.
 //!
-//! Why it is sound for its purpose: the mix binds table, key, header and value into one contribution before the
-//! sum, with lengths fixed by hashing the parts first, so bytes cannot move between key and row or between rows
-//! unnoticed. Two states that differ by accident have sums that differ by a combination of unrelated 128-bit
-//! numbers, which is zero with a chance of about 2^-128. It is no defence against somebody who searches for
-//! collisions: members guard against their own faults with it, not against each other.
+//! Key and row are hashed separately first, so bytes cannot move between them unnoticed. Two states that differ by
+//! accident have the same sum with a probability of about 2^-128. The hash detects faults; it does not resist an
+//! attacker who searches for collisions.
 //!
-//! It knows nothing of history or of the feed, which are functions of the same changes.
+//! The hash does not cover the history and the feed, which follow from the same changes.
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -22,10 +19,10 @@ use crate::table::TableId;
 /// Leases are hashed as if they were rows of this table, which no protocol can declare.
 const LEASES: TableId = TableId(0x00);
 
-/// The same for the compaction points of single protocols.
+/// The reserved table under which the compaction points of single protocols are hashed.
 const POINTS: TableId = TableId(0x01);
 
-/// The sum over everything that is alive.
+/// The sum of the hashes of all live rows and leases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RunningHash(u128);
 
@@ -55,7 +52,7 @@ impl RunningHash {
         self.add_encoded(key, row.encoded());
     }
 
-    /// A row as it is encoded, of which nobody makes one.
+    /// Adds an encoded row, without building a [`Row`].
     pub(crate) fn add_encoded(&mut self, key: KeyHash, row: &[u8]) {
         self.0 = self.0.wrapping_add(key.with(row));
     }
@@ -72,13 +69,13 @@ impl RunningHash {
         self.0 = self.0.wrapping_sub(lease_contribution(id, lease));
     }
 
-    /// Adds what led from `before` to `after`.
+    /// Adds `after - before`.
     pub(crate) fn add_difference(&mut self, before: RunningHash, after: RunningHash) {
         self.0 = self.0.wrapping_add(after.0.wrapping_sub(before.0));
     }
 
-    /// The sum with the points of the protocols that are compacted beyond the shared point. Without any, it is the same as in
-    /// releases that have only the shared point.
+    /// The sum with the points of the protocols that are compacted beyond the shared point. Without any, it is the same
+    /// as in releases that have only the shared point.
     pub(crate) fn with_points(self, points: impl Iterator<Item = (TableId, u64)>) -> RunningHash {
         let contributions = points.map(|(table, point)| KeyHash::new(POINTS, &[table.0]).with(&point.to_le_bytes()));
         RunningHash(contributions.fold(self.0, u128::wrapping_add))

@@ -1,14 +1,13 @@
-//! The past of one table: superseded versions, readable at the revisions at which they were current.
+//! The history of one table: superseded row versions, for reads at old revisions.
 //!
-//! A version is filed under (key, revision at which it became current); the value is the row, or `None` where the
-//! key was deleted. What is current lies in the live tree and not here, except that a deletion has no live row and
-//! so is filed at once. A read at revision `r` takes the live row if it is not younger than `r`, and otherwise the
-//! newest filed version that is not younger.
+//! A version is *filed* (stored) under its key and the revision that wrote it. A deletion is filed at once, as a
+//! tombstone (`None`). Live rows stay in the table. A read at revision `r` takes the live row if it was written at or
+//! before `r`. Otherwise it takes the newest filed version at or before `r`.
 //!
-//! Filed keys order as (key, revision): the key's bytes with every `00` written as `00 ff`, then `00 00`, then the
-//! revision in eight bytes, big-endian. Keys with common beginnings keep them in common, which the tree stores once.
+//! Filed keys sort by (key, revision). They consist of the key with each `00` written as `00 ff`, then `00 00`, then
+//! the revision in eight big-endian bytes. This preserves common prefixes, which the tree stores once.
 //!
-//! It does not know when something may be forgotten: the feed does, and says so change by change.
+//! After a compaction, the feed names the versions to remove.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -17,7 +16,7 @@ use crate::row::Row;
 use crate::table::Table;
 use crate::tree::{Range, Tree, Value};
 
-/// Why a read of the past is refused.
+/// The reason why a revision cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     /// The revision is below the compaction point.
@@ -26,7 +25,7 @@ pub enum HistoryError {
         /// The oldest revision that can still be read.
         compacted: u64,
     },
-    /// The revision is yet to come.
+    /// The revision is in the future.
     #[error("the requested revision is in the future: the newest revision is {revision}")]
     Future {
         /// The newest revision.
@@ -40,23 +39,25 @@ pub(crate) struct OldVersions {
     filed: Tree<Option<Row>>,
     /// The newest revision at which a key was deleted.
     last_deletion: u64,
-    /// Compacted versions of rows that placed rows have replaced. No read sees them, and they wait to be forgotten.
+    /// Compacted versions from before an import. Reads ignore them, and they wait to be reclaimed.
     set_aside: Tree<Option<Row>>,
     /// The revision up to which versions were set aside.
     set_aside_until: u64,
-    /// The compaction point at which rows were last placed or withdrawn. The rows that were current up to there are unknown.
+    /// The compaction point at which rows were last placed or withdrawn. The rows that were current up to there are
+    /// unknown.
     pub(crate) replaced_at: u64,
 }
 
 impl OldVersions {
-    /// Files what a put at `revision` superseded. A version that was current at no revision's end is not filed.
+    /// Files the row that a put at `revision` replaced. A row of the same revision is skipped, since no read can see
+    /// it.
     pub(crate) fn superseded_by_put(&mut self, key: &[u8], before: Option<&Row>, revision: u64) {
         match before {
             Some(before) if before.modified() < revision => {
                 self.file(key, before.modified(), Some(before.clone()));
             }
             Some(_) => {}
-            // The key may have been deleted earlier in this same revision; at its end it lives.
+            // If this revision deleted the key earlier, the put cancels that tombstone.
             None if self.last_deletion == revision => {
                 self.filed.remove(&filed_key(key, revision));
             }
@@ -64,7 +65,7 @@ impl OldVersions {
         }
     }
 
-    /// Files what a deletion at `revision` superseded, and the deletion itself.
+    /// Files the row that was deleted at `revision`, and a tombstone.
     pub(crate) fn superseded_by_delete(&mut self, key: &[u8], before: &Row, revision: u64) {
         let mut filed = filed_key(key, before.modified());
         if before.modified() < revision {
@@ -80,8 +81,8 @@ impl OldVersions {
         self.filed.insert(&filed_key(key, revision), version);
     }
 
-    /// Hides all versions, which must be compacted up to `revision`. Placed rows have revisions of another history, so a read would
-    /// take these versions for theirs.
+    /// Hides all versions, which must be compacted up to `revision`. Placed rows have revisions of another history, so
+    /// a read would take these versions for theirs.
     pub(crate) fn set_aside(&mut self, revision: u64) {
         self.replaced_at = revision;
         if !self.filed.is_empty() {
@@ -90,7 +91,8 @@ impl OldVersions {
         }
     }
 
-    /// Forgets what the change at `revision` superseded, once nobody may read below that revision any more.
+    /// Removes the version that the change at `revision` superseded, and its tombstone. That revision must be
+    /// compacted.
     pub(crate) fn forget(&mut self, key: &[u8], before: Option<&Row>, deleted: bool, revision: u64) {
         let filed = if revision <= self.set_aside_until { &mut self.set_aside } else { &mut self.filed };
         if let Some(before) = before
@@ -100,14 +102,15 @@ impl OldVersions {
         }
         if deleted {
             let tombstone = filed_key(key, revision);
-            // The key may have come back in the same revision; then this is a version, and not ours to forget.
+            // If the same revision put the key again, this entry is a row version and must stay.
             if matches!(filed.get(&tombstone), Some(None)) {
                 filed.remove(&tombstone);
             }
         }
     }
 
-    /// Files what a snapshot tells of a key at the end of `revision`, in place of what it told before.
+    /// Sets a key's version at `revision` from a snapshot. A later change of the same revision overrides an earlier
+    /// one.
     pub(crate) fn restore(&mut self, key: &[u8], revision: u64, version: Restored) {
         match version {
             Restored::Version(row) => self.file(key, revision, Some(row)),
@@ -118,12 +121,12 @@ impl OldVersions {
         }
     }
 
-    /// Whether both surely hold the same versions.
+    /// Whether both histories are known to hold the same versions.
     pub(crate) fn is_unchanged(&self, other: &OldVersions) -> bool {
         self.filed.is_unchanged(&other.filed)
     }
 
-    /// The version that was current at `revision`, the live row left aside.
+    /// The filed version that was current at `revision`. Ignores the live row.
     pub(crate) fn at(&self, key: &[u8], revision: u64) -> Option<&Row> {
         let first = filed_key(key, 0);
         let last = filed_key(key, revision);
@@ -131,7 +134,7 @@ impl OldVersions {
         version.as_ref()
     }
 
-    /// The same with the revision of its change. A deletion has no row.
+    /// Like [`OldVersions::at`], but also returns the version's revision. A deletion has no row.
     pub(crate) fn version_at(&self, key: &[u8], revision: u64) -> Option<(u64, Option<&Row>)> {
         let first = filed_key(key, 0);
         let last = filed_key(key, revision);
@@ -145,7 +148,7 @@ impl OldVersions {
         OldVersionKeys::new(self, Bound::Included(from), Bound::Unbounded).next
     }
 
-    /// How many versions are filed of keys between two bounds.
+    /// The number of filed versions of the keys between two bounds.
     pub(crate) fn count(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
         let (from, to) = filed_bounds(from, to);
         self.filed.count(as_slice(&from), as_slice(&to))
@@ -157,7 +160,7 @@ impl OldVersions {
         self.filed.len() + self.set_aside.len()
     }
 
-    /// All that is filed, in order.
+    /// All filed versions, in order.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> Vec<(Vec<u8>, Option<Row>)> {
         let mut filed = self.filed.iter();
@@ -169,13 +172,13 @@ impl OldVersions {
     }
 }
 
-/// What a snapshot tells of a key at the end of a revision.
+/// A key's version at the end of a revision, according to a snapshot.
 pub(crate) enum Restored {
     /// A version that was superseded since.
     Version(Row),
-    /// Its deletion.
+    /// The key was deleted.
     Tombstone,
-    /// Nothing to file: the version is current, or the deletion is forgotten.
+    /// Nothing to file: the version is live, or the deletion is compacted.
     Nothing,
 }
 
@@ -203,7 +206,7 @@ struct Peeked<'a, V> {
     next: Option<(Vec<u8>, &'a V)>,
 }
 
-/// Walks the distinct keys of a past.
+/// Walks the distinct keys that have filed versions.
 struct OldVersionKeys<'a> {
     past: &'a OldVersions,
     filed: Range<'a, Option<Row>>,
@@ -218,7 +221,7 @@ impl<'a> RangeAt<'a> {
         RangeAt { revision, live, past, key: Vec::new() }
     }
 
-    /// The next key that lived at the revision, and its row as it was.
+    /// The next key that existed at the revision, with its row at that revision.
     #[expect(clippy::should_implement_trait, reason = "a lending cursor cannot be an Iterator")]
     pub fn next(&mut self) -> Option<(&[u8], &'a Row)> {
         loop {
@@ -249,7 +252,7 @@ impl<'a> RangeAt<'a> {
 }
 
 impl<'a, V: Value> Peeked<'a, V> {
-    /// Gives what was next and looks one further.
+    /// Returns the peeked entry, and peeks at the next one.
     fn advance(&mut self) -> Option<(Vec<u8>, &'a V)> {
         let next = self.range.next().map(|(key, value)| (key.to_vec(), value));
         std::mem::replace(&mut self.next, next)
@@ -266,7 +269,7 @@ impl<'a> OldVersionKeys<'a> {
         OldVersionKeys { past, filed, next }
     }
 
-    /// Gives the key that was next and looks for the one behind all of its versions.
+    /// Returns the peeked key, and skips its versions to peek at the next key.
     fn advance(&mut self) -> Option<Vec<u8>> {
         let key = self.next.take()?;
         self.filed.seek(&filed_key(&key, u64::MAX));
@@ -294,7 +297,7 @@ fn as_slice(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
     bound.as_ref().map(Vec::as_slice)
 }
 
-/// What a filed key ends with.
+/// The length of the revision at the end of a filed key.
 const REVISION_BYTES: usize = 8;
 
 /// (key, revision) in bytes that sort as the pair does.

@@ -1,5 +1,4 @@
-//! Rows that another system made: they keep their numbers, so that its clients find what they remember. It does not know where the rows
-//! come from.
+//! Rows imported from another system. They keep their revisions and versions, which that system's clients remember.
 
 use crate::delta::{MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES};
 use crate::lease::LeaseId;
@@ -7,25 +6,24 @@ use crate::row::{Header, Row};
 use crate::state::FIRST_REVISION;
 use crate::table::{History, TableSpec};
 
-/// The numbers that a row keeps.
+/// The header of an imported row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowNumbers {
-    /// The revision at which its key came into being; at least 1.
+    /// The revision that created the key; at least 1.
     pub created: u64,
-    /// The revision of its newest version.
+    /// The revision of the last put.
     pub modified: u64,
-    /// How many times the key was put since it came into being; at least 1.
+    /// The number of puts since the key was created; at least 1.
     pub version: u64,
-    /// The lease that it is attached to, or [`LeaseId::NONE`].
+    /// The row's lease, or [`LeaseId::NONE`].
     pub lease: LeaseId,
 }
 
 impl RowNumbers {
-    /// The row of a key in this table, with these numbers. The value is the concatenation of `value`. In a table whose changes are no
-    /// revisions, the revisions do not matter.
+    /// Builds a row with these numbers and the concatenation of `value`. An unversioned table ignores the revisions.
     ///
     /// # Errors
-    /// It cannot be a row.
+    /// The numbers contradict each other, or the row is too large.
     pub fn row(self, table: &TableSpec, key: &[u8], value: &[&[u8]]) -> Result<Row, ImportError> {
         let RowNumbers { mut created, mut modified, version, lease } = self;
         if table.history == History::Unversioned {
@@ -43,7 +41,7 @@ impl RowNumbers {
     }
 }
 
-/// Why a row or a lease is not taken.
+/// The reason why a row or a lease cannot be imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
     /// The numbers of a row contradict each other.
@@ -51,28 +49,28 @@ pub enum ImportError {
         "created at revision {created}, modified at {modified}, version {version}: the numbers contradict each other"
     )]
     Numbers {
-        /// The revision at which its key came into being.
+        /// The revision that created the key.
         created: u64,
-        /// The revision of its newest version.
+        /// The revision of the last put.
         modified: u64,
-        /// Its version.
+        /// The row's version.
         version: u64,
     },
-    /// A row is larger than any row may be.
+    /// A row exceeds [`MAX_LARGE_ROW_BYTES`].
     #[error("key and value have {0} bytes, the limit is {MAX_LARGE_ROW_BYTES}")]
     TooLarge(usize),
     /// A row is larger than the formats in use allow.
     #[error("key and value have {0} bytes, the limit is {MAX_ROW_BYTES} until `conclave upgrade finish`")]
     NeedsUpgrade(usize),
-    /// There is a lease with this ID, or it is the ID that means none.
+    /// The lease ID is in use, or is [`LeaseId::NONE`].
     #[error("lease ID {0:?} is taken")]
     LeaseTaken(LeaseId),
-    /// Rows are newer than the whole.
+    /// A row is newer than the state that is to hold it.
     #[error("the newest row is from revision {newest}, after {revision}")]
     Revision {
-        /// That of the newest row.
+        /// The revision of the newest row.
         newest: u64,
-        /// That of the whole.
+        /// The highest revision allowed.
         revision: u64,
     },
 }

@@ -1,5 +1,5 @@
-//! Incremental application of large deltas: a bounded part at a time, on a copy of the state that stays invisible until it is
-//! complete. The caller does other work between the steps. It decides nothing.
+//! Incremental application of large deltas: a bounded part at a time, on a copy of the state. The copy stays invisible
+//! until it is complete. The caller does other work between the steps.
 
 use std::collections::VecDeque;
 
@@ -10,14 +10,14 @@ use crate::branch::Branch;
 use crate::delta::Malformed;
 use crate::state::State;
 
-/// A state on its way to what some deltas make of it.
+/// A copy of a state to which deltas are applied in steps.
 pub struct IncrementalApply {
     state: State,
-    /// Those that are not through, in order.
+    /// The unfinished deltas, in order.
     deltas: VecDeque<Bytes>,
-    /// How far the first of them is, if it was begun.
+    /// The progress of the first delta, once it has started.
     applying: Option<Applying>,
-    /// One of the deltas, which was begun earlier.
+    /// A branch that has already started on one of the deltas.
     branch: Option<Branch>,
 }
 
@@ -27,15 +27,15 @@ impl IncrementalApply {
         IncrementalApply { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None, branch: None }
     }
 
-    /// Spares the work that a branch has done on one of the deltas. If the branch does not fit, the delta is applied as usual.
+    /// Reuses the work of a branch on one of the deltas. If the branch cannot be merged, the delta is applied as usual.
     pub fn go_on_from(&mut self, branch: Branch) {
         self.branch = Some(branch);
     }
 
-    /// Goes on with so many changes. Says whether all deltas are through.
+    /// Applies about `most` further changes. Returns whether all deltas are applied.
     ///
     /// # Errors
-    /// One of them is not a delta for this state. Then there is no way to go on.
+    /// A delta is malformed, or does not fit the state. The caller cannot continue then.
     pub fn go_on(&mut self, most: u64) -> Result<bool, Malformed> {
         let mut left = most;
         while let Some(delta) = self.deltas.front() {
@@ -63,7 +63,7 @@ impl IncrementalApply {
         Ok(true)
     }
 
-    /// The state as it is by now, to damage it on purpose.
+    /// The unfinished state, for fault injection.
     #[cfg(debug_assertions)]
     pub fn state_mut(&mut self) -> &mut State {
         &mut self.state
@@ -72,7 +72,7 @@ impl IncrementalApply {
     /// The state after all deltas.
     ///
     /// # Panics
-    /// If they are not through.
+    /// If a delta is not completely applied.
     pub fn finish(self) -> State {
         assert!(self.deltas.is_empty(), "a state is shown only once it is whole");
         self.state

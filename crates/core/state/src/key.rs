@@ -1,6 +1,4 @@
-//! A key that is shared by everybody who was told of a change to it.
-//!
-//! It knows no table and no order beyond that of its bytes.
+//! The owned key of a change, which is cheap to clone for each watcher.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -10,10 +8,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// Keys up to this length need no allocation. Every member builds a key for each change, and drops most of them at once.
+/// Keys up to this length need no allocation. Every member builds a key for each change, and drops most of them at
+/// once.
 const INLINE_BYTES: usize = 38;
 
-/// A key with a life of its own. Clone allocates nothing; it dereferences to its bytes.
+/// An owned key that dereferences to its bytes. A clone allocates nothing.
 #[derive(Clone)]
 pub struct Key(Storage);
 

@@ -1,11 +1,10 @@
-//! Leases: a life span, an owner, and the rows that go when it ends.
+//! Leases: each has a TTL, an owner, and attached rows that are deleted when it ends.
 //!
-//! Ordered trees: leases by id, and for each table an index (lease, key) of attached rows. The index holds exactly one
-//! entry for every live row whose header names a lease, whether or not that lease exists, so it is a function of
-//! the rows and is rebuilt from them.
+//! One tree holds the leases by ID. Each table has an index of (lease, key), with exactly one entry for every live row
+//! that names a lease, even a missing lease. So a restore can rebuild the index from the rows.
 //!
-//! It knows no clock: deadlines live in the leader's memory, and running out is a change like any other. Which ids
-//! and spans are allowed, and what a lease stands for, is the protocols' business.
+//! Deadlines exist only in the leader's memory, and an expiry arrives here as an ordinary delta. Protocols choose the
+//! IDs, the TTLs and the meaning of their leases.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +20,7 @@ use crate::tree::{Range, Tree, Value};
 pub struct LeaseId(pub i64);
 
 impl LeaseId {
-    /// No lease: what a row says that is attached to none. No lease can be granted under it.
+    /// The lease ID of a row without a lease. It cannot be granted.
     pub const NONE: LeaseId = LeaseId(0);
 
     /// Eight bytes that sort as the numbers do, negative ones first.
@@ -40,24 +39,23 @@ impl fmt::Display for LeaseId {
     }
 }
 
-/// What a lease takes, with what a leader remembers of it. A figure for deciding, equal on all members, not a measurement.
+/// The memory of one lease, including the leader's bookkeeping. It is a fixed estimate, equal on all members.
 pub(crate) const LEASE_BYTES: u64 = 128;
 
-/// What is known of a lease.
+/// The replicated part of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// The span it was granted, in milliseconds. A new leader counts on from `remaining_milliseconds`.
+    /// The granted TTL. A new leader counts down from `remaining_milliseconds` instead.
     pub ttl_milliseconds: u64,
-    /// What of the span was left at the last checkpoint, in milliseconds; the whole span if there was none since
-    /// the grant.
+    /// The remaining TTL at the last checkpoint, or the full TTL if there was none since the grant.
     pub remaining_milliseconds: u64,
-    /// The protocol it belongs to.
+    /// The protocol that owns the lease.
     pub owner: u8,
 }
 
 impl Value for Lease {}
 
-/// Every lease and what is attached to it. Clone is a few pointers.
+/// All leases, and the index of their rows. A clone copies a few pointers.
 #[derive(Clone, Default)]
 pub(crate) struct Leases {
     /// How many leases each owner has.
@@ -114,7 +112,7 @@ impl Leases {
         self.by_id.len()
     }
 
-    /// What all leases take, without the rows that are attached to them.
+    /// The estimated memory of all leases, without their rows.
     pub(crate) fn bytes(&self) -> u64 {
         self.by_id.len() as u64 * LEASE_BYTES
     }
@@ -123,7 +121,7 @@ impl Leases {
         LeaseIter { range: self.by_id.iter() }
     }
 
-    /// Leases whose ids are above `id`, in order.
+    /// Leases whose IDs are above `id`, in order.
     pub(crate) fn after(&self, id: Option<LeaseId>) -> LeaseIter<'_> {
         let range = match id {
             Some(id) => self.by_id.range(Bound::Excluded(&id.to_key()), Bound::Unbounded),
@@ -132,7 +130,7 @@ impl Leases {
         LeaseIter { range }
     }
 
-    /// Moves a row's place in the index from one lease to another; either may be [`LeaseId::NONE`].
+    /// Moves a row's index entry from one lease to another. Either may be [`LeaseId::NONE`].
     pub(crate) fn reattach(&mut self, from: LeaseId, to: LeaseId, table: TableId, key: &[u8]) {
         if from == to {
             return;
@@ -162,12 +160,12 @@ impl Leases {
         self.attached.iter().map(|(_, index)| index.count_prefix(&id.to_key())).sum()
     }
 
-    /// The tables of which a row is attached to a lease.
+    /// The tables that hold rows of a lease.
     pub(crate) fn tables_of(&self, id: LeaseId) -> impl Iterator<Item = TableId> {
         self.attached.iter().filter(move |(_, index)| index.count_prefix(&id.to_key()) > 0).map(|(table, _)| *table)
     }
 
-    /// Whether the index knows this row of this lease.
+    /// Whether the index lists this row under this lease.
     pub(crate) fn names(&self, id: LeaseId, table: TableId, key: &[u8]) -> bool {
         id != LeaseId::NONE && self.index(table).is_some_and(|index| index.contains(&attached_key(id, key)))
     }
@@ -200,7 +198,7 @@ fn attached_key(id: LeaseId, key: &[u8]) -> Vec<u8> {
     [&id.to_key(), key].concat()
 }
 
-/// Leases in order of their ids.
+/// Leases in order of their IDs.
 pub struct LeaseIter<'a> {
     range: Range<'a, Lease>,
 }

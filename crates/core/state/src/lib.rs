@@ -1,29 +1,32 @@
-//! Timeline tables: ordered maps with revisions, history, leases, a change feed and a running hash.
+//! The replicated state: ordered tables with revisions, history, leases, a change feed and a running hash.
 //!
-//! # What it is
-//! A [`State`] is a value: a few tables of rows in persistent radix trees ([`tree`]). The leader changes it with a
-//! [`Transaction`], which yields an encoded delta; everybody else puts that delta with [`State::apply`]. Both run the
-//! same function for each change, so both end equal, and [`State::hash`] shows it.
+//! All members must hold the same rows. Yet the leader works ahead of the commit and may have to discard that work,
+//! while readers need a stable view. Two rules solve this:
 //!
-//! - A **row** carries the revisions of its birth and of its last change, its version, its lease and a value.
-//! - A **revision** counts transactions that changed rows. Tables with [`History::Kept`] can be read at every
-//!   revision from the compaction point on; the **feed** ([`State::changes_of`]) tells what happened since any of them.
-//!   The revision is shared. Each protocol has its own compaction point and feed.
-//! - A **lease** is a life span with rows attached to it. Its deadline is somebody else's business.
-//! - A **decision table** ([`State::decisions`]) holds a protocol's newest records, beside its data.
+//! 1. **A [`State`] is a value.** Its tables are persistent radix trees ([`tree`]), so a clone copies a few pointers.
+//!    Readers hold clones, and a rollback returns to one.
+//! 2. **Replicated changes are deltas.** The leader writes through a [`Transaction`], which yields a [`Delta`].
+//!    Followers pass it to [`State::apply`]. Both run the same function for each edit, so [`State::hash`] stays equal.
+//!
+//! # Terms
+//! - A **row** has a value, a version, a lease, and the revisions of its creation and of its last put.
+//! - The **revision** counts the transactions that changed versioned rows. All protocols share it.
+//! - A protocol's **compaction point** is the oldest revision at which its tables with [`History::Kept`] can be read.
+//! - A protocol's **feed** ([`State::changes_of`]) lists its changes from the compaction point on.
+//! - A **lease** has a TTL and attached rows. The leader tracks its deadline outside this crate.
+//! - A **decision table** ([`State::decisions`]) records a protocol's newest decisions for operators.
 //! - A **snapshot** ([`snapshot`]) is the whole state in checksummed blocks.
-//! - The **interest index** ([`interest`]) answers who wants to hear of a key.
+//! - The **interest index** ([`interest`]) finds the watchers of a key.
 //!
-//! # What it does not know
-//! No protocol, no network, no file, no thread, no clock and no random number: whatever is chosen is chosen outside
-//! and written into the delta. Nothing here waits. It does not know of the log, of terms or of indexes either; who
-//! applies deltas remembers how far he is.
+//! # Forbidden dependencies
+//! This crate uses no protocol, network, file, thread, clock or random number. The leader chooses times and IDs, and
+//! writes them into the delta. The caller tracks the log, its terms and the applied index.
 //!
-//! # What it takes from outside
-//! Deltas and snapshots may be any bytes: the answer is an error, never a panic and never memory beyond the
-//! input's own size. Table numbers in calls, on the other hand, are part of the program, and a wrong one panics.
+//! # Untrusted input
+//! Deltas and snapshots may be any bytes. Invalid input gives an error, never a panic, and a false length allocates
+//! nothing. Table numbers in calls are part of the program, so a wrong one panics.
 //!
-//! # In use
+//! # Example
 //! ```
 //! use conclave_state::{History, LeaseId, State, TableId, TableSpec};
 //!
@@ -44,7 +47,7 @@
 //! ```
 //!
 //! # Caveats
-//! - The running hash tells accidents apart, not forgeries.
+//! - The running hash detects accidents, not forgeries.
 //! - Counting rows at an old revision takes time in proportion to the changes since then.
 
 mod apply;

@@ -1,9 +1,9 @@
-//! Retention of history: its size, the choice of a compaction point, and the reclaiming of its memory.
+//! Retention of history: its size, the choice of a compaction point, and access to the retained changes.
 //!
-//! Each protocol has a feed and a compaction point of its own. Any of its tables names it: see [`TableId::group`].
+//! Each protocol has its own feed and compaction point. Any of its tables identifies it: see [`TableId::group`].
 //!
-//! Cutting is a logged edit, effective at once and equal everywhere. Giving memory back is each member's own affair
-//! and shows nowhere. Neither is decided here: the owner asks, proposes and calls.
+//! A compaction is a replicated edit, which takes effect at once. Each member *reclaims* (frees) the memory later, at
+//! its own pace. The caller decides when to do either.
 
 use std::slice;
 
@@ -17,7 +17,7 @@ use crate::table::TableId;
 /// The history above the compaction point: that of one protocol, or of all together.
 #[derive(Clone, Copy)]
 pub struct Retained<'a> {
-    /// At least one.
+    /// Never empty.
     feeds: &'a [Feed],
     newest: u64,
 }
@@ -28,12 +28,13 @@ impl Retained<'_> {
         self.feeds[0].table()
     }
 
-    /// What a compaction at the present revision would free. An estimate, but the same on all members.
+    /// The bytes that a compaction at the current revision would free. An estimate, but the same on all members.
     pub fn bytes(&self) -> u64 {
         self.feeds.iter().map(Feed::weight).sum()
     }
 
-    /// The changes of the compaction point itself, beside [`Retained::bytes`]. They stay, because a watch may start there.
+    /// The changes of the compaction point itself, beside [`Retained::bytes`]. They stay, because a watch may start
+    /// there.
     pub fn bytes_at_point(&self) -> u64 {
         self.feeds.iter().map(Feed::weight_at_point).sum()
     }
@@ -43,7 +44,7 @@ impl Retained<'_> {
         self.feeds.iter().map(Feed::revisions).sum()
     }
 
-    /// The smallest revision whose compaction leaves at most these bytes and revisions: the compaction point if that is so already.
+    /// The smallest revision whose compaction leaves at most `bytes` and `revisions`. It may be the current point.
     pub fn revision_leaving(&self, bytes: u64, revisions: usize) -> u64 {
         self.first_revision_where(|revision| {
             let above = |feed: &Feed| feed.count_above(revision.max(feed.compacted()));
@@ -52,22 +53,22 @@ impl Retained<'_> {
         })
     }
 
-    /// The newest revision that was written before `time_milliseconds`, if it is above the compaction point: what
-    /// to compact so that younger history stays. Where leaders' clocks disagreed, one of those near to it.
+    /// The newest revision written before `time_milliseconds`, if it is above the compaction point. A compaction there
+    /// keeps all younger history. The result is approximate if the clocks of leaders disagreed.
     pub fn revision_before(&self, time_milliseconds: u64) -> Option<u64> {
         let of_feed = |feed: &Feed| {
             let first_kept = self.first_revision_where(|revision| {
                 let next = feed.first_from(revision + 1);
-                next.is_none_or(|(_, moment)| moment.time_milliseconds() >= time_milliseconds)
+                next.is_none_or(|(_, entry)| entry.time_milliseconds() >= time_milliseconds)
             });
-            let (revision, moment) = feed.last_through(first_kept)?;
-            (revision > feed.compacted() && moment.time_milliseconds() < time_milliseconds).then_some(revision)
+            let (revision, entry) = feed.last_through(first_kept)?;
+            (revision > feed.compacted() && entry.time_milliseconds() < time_milliseconds).then_some(revision)
         };
         self.feeds.iter().filter(|feed| feed.revisions() > 0).filter_map(of_feed).max()
     }
 
-    /// The smallest revision from the compaction point to the newest for which `holds`, given that it holds for all
-    /// above it. The newest if it holds for none.
+    /// Finds by binary search the first revision, from the compaction point on, for which the monotonic `holds` is
+    /// true. Returns the newest revision if there is none.
     fn first_revision_where(&self, holds: impl Fn(u64) -> bool) -> u64 {
         let mut low = self.feeds.iter().map(Feed::compacted).min().unwrap_or_default();
         let mut high = self.newest;
@@ -105,17 +106,16 @@ impl State {
         self.feeds().iter().map(Feed::revisions).sum()
     }
 
-    /// What changed in all tables of this table's protocol from `from_revision` on, the newest revision included, in order.
+    /// The changes in all tables of this table's protocol from `from_revision` on, in order.
     ///
     /// # Errors
-    /// If `from_revision` is below the protocol's compaction point: a part of what is asked for is gone. A revision above the
-    /// newest gives nothing, and no error.
+    /// If `from_revision` is below the protocol's compaction point. A future revision gives no changes and no error.
     pub fn changes_of(&self, table: TableId, from_revision: u64) -> Result<Changes<'_>, HistoryError> {
         let feed = self.feed(table);
         changes_in(slice::from_ref(feed), feed.compacted(), from_revision)
     }
 
-    /// What changed in all protocols. A protocol asks [`State::changes_of`].
+    /// The changes of all protocols. A protocol uses [`State::changes_of`] instead.
     ///
     /// # Errors
     /// If `from_revision` is below the compaction point of any protocol.
@@ -123,9 +123,9 @@ impl State {
         changes_in(self.feeds(), self.compacted(), from_revision)
     }
 
-    /// [`State::changes_of`], and below the compaction point as well, as long as nothing of it was given back. So a compaction
-    /// does not make a follower of the changes lose its place. How much is left differs between members. A protocol without
-    /// declared tables has no changes.
+    /// Like [`State::changes_of`], but includes compacted changes that are not reclaimed yet. So a compaction does not
+    /// cut off a running watch. Members differ in how much they have reclaimed. A protocol without tables has no
+    /// changes.
     pub fn changes_left_of(&self, table: TableId, from_revision: u64) -> Option<Changes<'_>> {
         self.has_changes_from(table, from_revision).then(|| Changes::new(self.feeds_of(table), |_| from_revision))
     }
@@ -133,7 +133,7 @@ impl State {
     /// [`State::get_at`] for each revision whose changes are [left](State::changes_left_of).
     ///
     /// # Errors
-    /// The revision was given back, an import has replaced the rows since, or the table keeps no old rows.
+    /// The revision is reclaimed, an import has replaced the rows since, or the table keeps no old rows.
     pub fn get_left_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
         let rows = &self.tables()[self.position(table)];
         if rows.past.as_ref().is_some_and(|past| past.replaced_at < revision) && self.has_changes_from(table, revision)
@@ -149,13 +149,13 @@ impl State {
         self.feeds_of(table).iter().all(|feed| feed.is_whole_from(from_revision))
     }
 
-    /// Whether everything is given back that was compacted.
+    /// Whether all compacted history is freed.
     pub fn is_reclaimed(&self) -> bool {
         self.feeds().iter().all(Feed::is_reclaimed)
     }
 
-    /// What it takes to give back all history that this state was ever given, in the unit of [`State::reclaim`]'s budget: only
-    /// the difference of two of its values means anything.
+    /// The cumulative cost of reclaiming all history, in the unit of the budget of [`State::reclaim`]. Only the
+    /// difference between two values is meaningful.
     pub fn history_steps(&self) -> u64 {
         self.feeds().iter().map(Feed::steps).sum()
     }

@@ -9,10 +9,10 @@
 //! then      the value, to the end
 //! ```
 //!
-//! A new row without a lease at a revision below 2^24 so costs five bytes beside its value and those of [`Shared`], and every row has
-//! exactly one encoding: equal bytes and equal rows are the same thing, which the running hash relies on.
+//! So a new row without a lease, at a revision below 2^24, has a header of at most five bytes, plus that of [`Shared`].
+//! Every row has exactly one encoding, which the running hash relies on.
 //!
-//! It does not know its own key or table, and never changes once it is made.
+//! A row is immutable, and does not contain its key or table.
 
 use std::fmt;
 use std::iter;
@@ -28,7 +28,7 @@ const COPIED_VALUE_BYTES: usize = 256;
 /// The two bytes that say how wide the four numbers are.
 const SHAPE_BYTES: usize = 2;
 
-/// Lines of the cache that are fetched at once when a row is found: all of a row with a value of 100 bytes.
+/// The cache lines to prefetch when a row is found. They cover a row with a value of 100 bytes.
 const FETCHED_LINES: usize = 3;
 
 /// One version of one record. Clone is a reference count.
@@ -38,11 +38,11 @@ pub struct Row(Shared);
 /// The numbers of a row's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// Revision at which the key came into being; at least 1.
+    /// The revision that created the key; at least 1.
     pub(crate) created: u64,
     /// Revision of this version; never below `created`.
     pub(crate) modified: u64,
-    /// How many times the key was put since it came into being, this one included; at least 1.
+    /// The number of puts since the key was created; at least 1.
     pub(crate) version: u64,
     /// The lease this row is attached to, or [`LeaseId::NONE`].
     pub(crate) lease: LeaseId,
@@ -65,7 +65,7 @@ impl Value for Row {
 }
 
 impl Row {
-    /// Lays a row out. The value is the concatenation of `parts`.
+    /// Encodes a row. The value is the concatenation of `parts`.
     pub(crate) fn build(header: Header, parts: &[&[u8]]) -> Row {
         assert!(header.version >= 1, "a row's first version is 1");
         assert!(header.created <= header.modified, "a row cannot be older than its key");
@@ -77,15 +77,14 @@ impl Row {
         head[1] = shape(widths[2], widths[3]);
         let mut end = SHAPE_BYTES;
         for (number, width) in numbers.into_iter().zip(widths) {
-            // A whole word needs no call. The next number overwrites what is too much.
+            // Copying all eight bytes avoids a call of `memcpy`. The next number overwrites the excess.
             head[end..end + size_of::<u64>()].copy_from_slice(&number.to_le_bytes());
             end += width;
         }
         Row(Shared::concat(iter::once(&head[..end]).chain(parts.iter().copied())))
     }
 
-    /// Takes bytes that [`Row::encoded`] gave. `None` unless they are exactly what such a row has, and leave room for a next
-    /// version.
+    /// Decodes the bytes of [`Row::encoded`]. Returns `None` if they are not canonical, or the version cannot grow.
     pub fn from_encoded(bytes: &[u8]) -> Option<Row> {
         let &[first, second, ..] = bytes else {
             return None;
@@ -101,7 +100,7 @@ impl Row {
         (shortest && in_range).then_some(row)
     }
 
-    /// Revision at which the key came into being. Deleting a key and putting it again starts anew.
+    /// The revision that created the key. A put after a deletion creates the key again.
     #[inline]
     pub fn created(&self) -> u64 {
         self.number(0)
@@ -113,7 +112,7 @@ impl Row {
         self.number(0) + self.number(1)
     }
 
-    /// How many times the key was put since it came into being: 1 at creation.
+    /// The number of puts since the key was created: 1 at creation.
     #[inline]
     pub fn version(&self) -> u64 {
         self.number(2) + 1
@@ -131,8 +130,8 @@ impl Row {
         &self.0[self.value_start()..]
     }
 
-    /// The value as a buffer of its own life: long values share this row's memory, short ones are copied
-    /// (both cost one small allocation, but a copy does not keep the row alive).
+    /// The value as an owned buffer. Long values share this row's memory, and short ones are copied. Both cost one
+    /// small allocation, but a copy does not keep the row alive.
     pub fn value_bytes(&self) -> Bytes {
         let start = self.value_start();
         if self.0.len() - start <= COPIED_VALUE_BYTES {
@@ -141,7 +140,7 @@ impl Row {
         Bytes::from_owner(self.clone()).slice(start..)
     }
 
-    /// The whole row, header and value: what snapshots hold and the running hash covers.
+    /// The header and the value, as snapshots store them and the running hash covers them.
     #[inline]
     pub fn encoded(&self) -> &[u8] {
         &self.0
@@ -158,7 +157,7 @@ impl Row {
         self.0.is(&other.0)
     }
 
-    /// Asks for the header and the reference count to be brought from memory, and waits for nothing.
+    /// Prefetches the header and the reference count.
     pub(crate) fn fetch_header(&self) {
         self.0.fetch_lines(1);
     }

@@ -1,7 +1,6 @@
-//! Tables: what a protocol declares, and the rows of one table with what is kept of its past.
+//! Tables: their declarations, and the live rows and history of one table.
 //!
-//! A table knows its own rows and bytes. It knows nothing of leases, of the feed or of the running hash: those
-//! belong to the state, which tells them about every row that a table puts or deletes.
+//! A table counts its own bytes. The state updates the leases, the feed and the running hash after each put or delete.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,8 +36,8 @@ impl TableId {
         TableId(u8::try_from(group << 4).expect("a group has four bits"))
     }
 
-    /// The table in which this table's group keeps its [decisions](crate::State::decisions): the last number of the group. No protocol
-    /// declares it.
+    /// The table in which this table's group keeps its [decisions](crate::State::decisions): the last number of the
+    /// group. No protocol declares it.
     #[must_use]
     pub fn decision_table(self) -> TableId {
         TableId(self.0 | 0x0f)
@@ -58,7 +57,8 @@ impl TableId {
         !matches!(self.0, 0x10..=0x12 | 0x20..=0x25 | 0x60..=0x6e | 0x70..=0x7e)
     }
 
-    /// Optional tables that joined a protocol in use. Its requests do not wait for them, but ask [`State::may_write`](crate::State::may_write).
+    /// Optional tables that were added to an existing protocol. Its requests do not wait until all members have them,
+    /// but check [`State::may_write`](crate::State::may_write).
     pub const LATE: [TableId; 2] = [TableId(0xd5), TableId(0xd6)];
 }
 
@@ -68,30 +68,30 @@ impl fmt::Display for TableId {
     }
 }
 
-/// What of a table's past is kept, until compaction.
+/// The history that a table keeps until compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// Old rows are readable at old revisions, and changes tell the row before and the row after.
+    /// Rows are readable at old revisions. Changes carry the old and the new row.
     Kept,
-    /// Only the feed remembers: changes tell what happened and the row after it. No reads at old revisions.
+    /// Only the feed is kept, and its changes carry only the new row. Old revisions cannot be read.
     EventsOnly,
-    /// Nothing: a change of a row is no revision, and enters no feed. For settings beside the data, whose change no
-    /// reader of the data is to notice.
+    /// No history: a change takes no revision and enters no feed. This suits settings that readers of the data must not
+    /// notice.
     Unversioned,
 }
 
-/// What a protocol says of a table.
+/// A protocol's declaration of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableSpec {
-    /// Its number, at least [`TableId::FIRST`], unique among all tables.
+    /// The table's unique number, at least [`TableId::FIRST`].
     pub id: TableId,
-    /// Its name, for people.
+    /// The table's name in messages.
     pub name: &'static str,
-    /// What of its past is kept.
+    /// The history that the table keeps.
     pub history: History,
 }
 
-/// Every declared table, and where in the state it lies. Never changes once it is made.
+/// The immutable list of all tables, with the index of each in the state.
 #[derive(Debug)]
 pub(crate) struct Catalog {
     specs: Vec<TableSpec>,
@@ -133,13 +133,13 @@ impl Catalog {
         self.positions[usize::from(id.0)].map(usize::from)
     }
 
-    /// What is kept of a declared table's past.
+    /// The history mode of a declared table.
     pub(crate) fn history(&self, id: TableId) -> History {
         let position = self.position(id).expect("a change is of a declared table");
         self.specs[position].history
     }
 
-    /// Whether a change of a declared table's rows is a revision.
+    /// Whether a change of a declared table's rows needs a revision.
     pub(crate) fn is_versioned(&self, id: TableId) -> bool {
         self.history(id) != History::Unversioned
     }
@@ -149,13 +149,13 @@ impl Catalog {
 #[derive(Clone)]
 pub(crate) struct Table {
     pub(crate) rows: Tree<Row>,
-    /// `None` for tables of which only events are kept.
+    /// The superseded versions. Only tables with [`History::Kept`] have them.
     pub(crate) past: Option<OldVersions>,
-    /// Keys and encoded rows, live ones only.
+    /// The size of all live keys and encoded rows.
     pub(crate) bytes: u64,
 }
 
-/// A row that took the place of another.
+/// The old and the new row of a put.
 pub(crate) struct Replaced {
     pub(crate) before: Option<Row>,
     pub(crate) after: Row,
@@ -203,7 +203,7 @@ impl Table {
     }
 }
 
-/// What a live row counts towards the quota.
+/// The bytes that a live row counts towards the quota.
 pub(crate) fn weight(key: &[u8], row: &Row) -> u64 {
     (key.len() + row.encoded().len()) as u64
 }

@@ -1,13 +1,11 @@
 //! Transactions of the leader: every write goes into the state and into the delta in one step.
 //!
-//! A transaction reads its own writes and has at most one revision, claimed by its first change of a versioned row. Rolling back to
-//! a savepoint puts an earlier clone of the state back and cuts the delta: there is no undo code. A transaction that
-//! wrote must be finished, since its delta is the only way for other members to learn of it.
+//! A transaction reads its own writes and has at most one revision, claimed by its first change of a versioned row.
+//! Rolling back to a savepoint puts an earlier clone of the state back and cuts the delta: there is no undo code. A
+//! transaction that wrote must be finished, since its delta is the only way for other members to learn of it.
 //!
-//! Deleting very many rows takes long, so a leader may let that be postponed ([`Transaction::postpone_above`]): the delta says it,
-//! the state does not show it, and who leads applies the delta by and by, as everybody else does.
-//!
-//! It has no clock of its own, decides nothing, and knows no limits but those of the encoding.
+//! A large deletion takes long, so the leader may *postpone* it ([`Transaction::postpone_above`]). The deletion then
+//! enters only the delta, and the leader applies that delta in steps, like a follower.
 
 mod placing;
 
@@ -27,15 +25,15 @@ use crate::state::State;
 use crate::table::TableId;
 use crate::work::{self, Work};
 
-/// One change in the making, of any number of rows.
+/// An atomic change of any number of rows and leases.
 #[must_use = "a transaction that wrote must be finished"]
 pub struct Transaction<'a> {
     state: &'a mut State,
     time_milliseconds: u64,
     prepared_on: u64,
-    draft: DeltaBuilder,
+    delta: DeltaBuilder,
     pending: Pending,
-    /// Rows that are deleted at once, where more may be postponed.
+    /// The cost, in short rows, above which a deletion may be postponed.
     deleted_at_once: usize,
     /// The transaction reads no row that it deletes from here on.
     may_postpone: bool,
@@ -50,18 +48,17 @@ pub struct Transaction<'a> {
     pub(crate) decision_records: usize,
 }
 
-/// A transaction as it was at one point, to go back to. Holding one makes later writes copy what they touch.
+/// A point to which a transaction can roll back. While it exists, writes copy the tree nodes that they change.
 pub struct Savepoint {
     state: State,
     prepared_on: u64,
-    draft: BuilderMark,
+    delta: BuilderMark,
     changes: usize,
     postponed: bool,
 }
 
 impl State {
-    /// Starts the leader's side of a change. `time_milliseconds` is the leader's unix time and goes into the
-    /// delta.
+    /// Starts a transaction on the leader. `time_milliseconds` is the leader's Unix time, and goes into the delta.
     pub fn begin(&mut self, time_milliseconds: u64) -> Transaction<'_> {
         Transaction::new(self, time_milliseconds)
     }
@@ -74,7 +71,7 @@ impl<'a> Transaction<'a> {
             state,
             time_milliseconds,
             prepared_on,
-            draft: DeltaBuilder::default(),
+            delta: DeltaBuilder::default(),
             pending: Pending::default(),
             deleted_at_once: usize::MAX,
             may_postpone: false,
@@ -86,7 +83,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// What was read and written since the transaction began.
+    /// The reads and writes since the transaction began.
     pub fn work(&self) -> Work {
         Work::since(self.began)
     }
@@ -102,18 +99,19 @@ impl<'a> Transaction<'a> {
         work.cost() >= self.budget.0 || work.bytes_written >= self.budget.1
     }
 
-    /// Lets deletions be postponed that cost more than so many short rows, after [`Transaction::allow_postponing`].
+    /// Postpones deletions that cost more than `rows` short rows, once [`Transaction::allow_postponing`] was called.
     pub fn postpone_above(&mut self, rows: usize) {
         self.deleted_at_once = rows;
     }
 
-    /// Promises that this transaction does not look at any row that it deletes from here on, nor puts one with such a key.
+    /// Promises that this transaction does not look at any row that it deletes from here on, nor puts one with such a
+    /// key.
     pub fn allow_postponing(&mut self) {
         self.may_postpone = true;
     }
 
-    /// Whether the delta will say more than the state shows. Then the state after this transaction is of no use: it is the one
-    /// before, with the delta applied.
+    /// Whether the delta holds a deletion that the state lacks. If so, the caller must discard this state, and apply
+    /// the delta to the state from before the transaction.
     pub fn is_postponed(&self) -> bool {
         self.postponed
     }
@@ -133,13 +131,12 @@ impl<'a> Transaction<'a> {
         self.state
     }
 
-    /// The leader's unix time that the delta carries.
+    /// The leader's Unix time that the delta carries.
     pub fn time_milliseconds(&self) -> u64 {
         self.time_milliseconds
     }
 
-    /// The revision of this transaction. Asking for it claims it: the delta then moves the revision on by one even
-    /// if no row changes.
+    /// Claims and returns the transaction's revision. The delta then raises the revision even if no row changes.
     pub fn revision(&mut self) -> u64 {
         if !self.claimed() {
             self.open();
@@ -156,7 +153,7 @@ impl<'a> Transaction<'a> {
         self.put_parts(table, key, &[value], lease);
     }
 
-    /// [`Transaction::put`] of a value that lies in several pieces.
+    /// Like [`Transaction::put`], with the concatenation of `value` as the value.
     ///
     /// # Panics
     /// As [`Transaction::put`].
@@ -169,13 +166,13 @@ impl<'a> Transaction<'a> {
             "a row is attached to lease {lease}, which does not exist"
         );
         work::write(1, bytes);
-        self.draft.reserve_first(bytes);
+        self.delta.reserve_first(bytes);
         self.open_for(table);
-        self.draft.put(table, key, value, lease);
+        self.delta.put(table, key, value, lease);
         self.state.edit_put(&mut self.pending, table, key, value, lease);
     }
 
-    /// Deletes a row; says whether it was there. Nothing is written if it was not.
+    /// Deletes a row. Returns whether it was there. Nothing is written if it was not.
     ///
     /// # Panics
     /// If the table was not declared.
@@ -185,12 +182,12 @@ impl<'a> Transaction<'a> {
         }
         work::write(1, key.len());
         self.open_for(table);
-        self.draft.delete(table, key);
+        self.delta.delete(table, key);
         self.state.edit_delete(&mut self.pending, table, key);
         true
     }
 
-    /// Deletes all rows between two bounds; says how many there were. Nothing is written if there were none.
+    /// Deletes all rows between two bounds. Returns how many there were. Nothing is written if there were none.
     ///
     /// # Panics
     /// If the table was not declared.
@@ -203,14 +200,14 @@ impl<'a> Transaction<'a> {
             return 1;
         }
         self.open_for(table);
-        self.draft.delete_many(table, &first, rows as u64);
+        self.delta.delete_many(table, &first, rows as u64);
         if !self.postpones(&Bulk::Following { table, first: first.clone(), rows: rows as u64 }) {
             self.state.edit_delete_many(&mut self.pending, table, &first, rows as u64);
         }
         rows
     }
 
-    /// Grants a lease. One that exists already is granted anew and keeps its rows.
+    /// Grants a lease. An existing lease is replaced, and keeps its rows.
     ///
     /// # Panics
     /// If the lease is [`LeaseId::NONE`].
@@ -218,17 +215,17 @@ impl<'a> Transaction<'a> {
         assert_ne!(lease, LeaseId::NONE, "lease 0 means none");
         work::write(1, 0);
         self.open();
-        self.draft.grant(lease, ttl_milliseconds, owner);
+        self.delta.grant(lease, ttl_milliseconds, owner);
         self.state.edit_grant(lease, ttl_milliseconds, owner);
     }
 
-    /// Notes what is left of a lease, for a leader to come; says whether the lease exists.
+    /// Records the remaining TTL of a lease for the next leader. Returns whether the lease exists.
     pub fn checkpoint(&mut self, lease: LeaseId, remaining_milliseconds: u64) -> bool {
         if self.state.lease(lease).is_none() {
             return false;
         }
         self.open();
-        self.draft.checkpoint(lease, remaining_milliseconds);
+        self.delta.checkpoint(lease, remaining_milliseconds);
         self.state.edit_checkpoint(lease, remaining_milliseconds);
         true
     }
@@ -240,31 +237,32 @@ impl<'a> Transaction<'a> {
             return;
         }
         self.open_for_rows_of(lease);
-        self.draft.delete_attached(lease, rows as u64);
+        self.delta.delete_attached(lease, rows as u64);
         if !self.postpones(&Bulk::Attached { lease, rows: rows as u64 }) {
             self.state.edit_delete_attached(&mut self.pending, lease, rows as u64);
         }
     }
 
-    /// Ends a lease; says whether it existed. Rows still attached to it are deleted first, ordered by table and
+    /// Ends a lease. Returns whether it existed. Rows still attached to it are deleted first, ordered by table and
     /// key, as changes like any other.
     pub fn revoke(&mut self, lease: LeaseId) -> bool {
         if self.state.lease(lease).is_none() {
             return false;
         }
         self.open_for_rows_of(lease);
-        self.draft.revoke(lease);
+        self.delta.revoke(lease);
         if !self.postpones(&Bulk::Attached { lease, rows: self.state.lease_row_count(lease) as u64 }) {
             self.state.edit_revoke(&mut self.pending, lease);
         }
         true
     }
 
-    /// Moves the compaction point of a table's protocol to `revision`: reads there and above still work, those below do not any
-    /// more. Until the state [has separate histories](State::has_separate_histories), it moves that of all protocols.
+    /// Moves the compaction point of a table's protocol to `revision`: reads there and above still work, those below do
+    /// not any more. Until the state [has separate histories](State::has_separate_histories), it moves that of all
+    /// protocols.
     ///
     /// # Errors
-    /// `Compacted` if the compaction point is there or above already; `Future` if the revision is yet to come.
+    /// `Compacted` if the compaction point is there or above already; `Future` if the revision is in the future.
     /// Nothing is written then.
     ///
     /// # Panics
@@ -274,7 +272,7 @@ impl<'a> Transaction<'a> {
             return self.compact(revision);
         }
         self.open_to_compact(self.state.compacted_of(table), revision)?;
-        self.draft.compact_tables(table, revision);
+        self.delta.compact_tables(table, revision);
         self.state.edit_compact_tables(table, revision);
         Ok(())
     }
@@ -282,10 +280,10 @@ impl<'a> Transaction<'a> {
     /// Moves the compaction point of all protocols. A protocol calls [`Transaction::compact_tables`].
     ///
     /// # Errors
-    /// As there.
+    /// As [`Transaction::compact_tables`].
     pub fn compact(&mut self, revision: u64) -> Result<(), HistoryError> {
         self.open_to_compact(self.state.shared_compaction_point(), revision)?;
-        self.draft.compact(revision);
+        self.delta.compact(revision);
         self.state.edit_compact(revision);
         Ok(())
     }
@@ -301,31 +299,31 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// This point, to roll back to.
+    /// Saves the current point for [`Transaction::rollback`].
     pub fn savepoint(&self) -> Savepoint {
         Savepoint {
             state: self.state.clone(),
             prepared_on: self.prepared_on,
-            draft: self.draft.mark(),
+            delta: self.delta.mark(),
             changes: self.pending.changes.len(),
             postponed: self.postponed,
         }
     }
 
-    /// Takes back everything since `savepoint`, the claim of a revision included.
+    /// Undoes all writes since `savepoint`, including the claim of a revision.
     ///
     /// # Panics
     /// If the savepoint is of another transaction, or of a point that was itself rolled back.
     pub fn rollback(&mut self, savepoint: &Savepoint) {
         assert_eq!(savepoint.prepared_on, self.prepared_on, "a savepoint of another transaction");
-        self.draft.cut(savepoint.draft);
+        self.delta.cut(savepoint.delta);
         self.pending.changes.truncate(savepoint.changes);
         self.postponed = savepoint.postponed;
         self.state.clone_from(&savepoint.state);
     }
 
-    /// Has the transaction give a delta although it may change nothing: from there on the log holds the newer format, and a
-    /// release that does not know it refuses the log.
+    /// Forces a delta even if nothing changes. This puts the current format version into the log, so that older
+    /// releases refuse the log.
     pub fn mark(&mut self) {
         self.open();
         self.is_marked = true;
@@ -338,13 +336,13 @@ impl<'a> Transaction<'a> {
         }
         let claimed = self.claimed();
         self.state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
-        // From here on there is nothing left that dropping could lose.
+        // Reset the fields that `drop` checks for unfinished writes.
         self.prepared_on = self.state.revision();
         self.is_marked = false;
-        Some(Bytes::from(std::mem::take(&mut self.draft).finish(claimed)))
+        Some(Bytes::from(std::mem::take(&mut self.delta).finish(claimed)))
     }
 
-    /// Rows change at a revision of their own, except where a table is unversioned.
+    /// Starts the delta, and claims a revision if the table is versioned.
     fn open_for(&mut self, table: TableId) {
         if self.state.is_versioned(table) {
             self.revision();
@@ -366,16 +364,15 @@ impl<'a> Transaction<'a> {
     }
 
     fn wrote(&self) -> bool {
-        self.claimed() || self.is_marked || !self.draft.is_empty()
+        self.claimed() || self.is_marked || !self.delta.is_empty()
     }
 
     fn open(&mut self) {
-        self.draft.open(self.state.formats().delta_version(), self.prepared_on, self.time_milliseconds);
+        self.delta.open(self.state.formats().delta_version(), self.prepared_on, self.time_milliseconds);
     }
 }
 
-/// A transaction that wrote and is dropped would leave a change in the leader's state that no other member ever
-/// hears of.
+/// Panics on unfinished writes, which would stay in the leader's state and never reach the other members.
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
         assert!(!self.wrote() || thread::panicking(), "a transaction wrote and was dropped without being finished");

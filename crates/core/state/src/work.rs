@@ -1,7 +1,7 @@
 //! Counted work: the rows and bytes that a thread reads and writes, and a limit at which it is interrupted.
 //!
-//! Readers hold a plain `&State`, and cursors outlive the call that made them. So the counts belong to the thread. They depend on the
-//! state and the calls alone, and a test can assert them. It does not know what the work is for.
+//! The counters are thread-local, because readers hold a plain `&State` and cursors outlive their call. The counts
+//! depend only on the state and the calls, so a test can assert them.
 
 use std::cell::Cell;
 use std::panic::resume_unwind;
@@ -11,7 +11,7 @@ const WRITE_COST: u64 = 4;
 /// Bytes that can be copied or decoded in the time of reading a row.
 const BYTES_PER_COST: u64 = 256;
 
-/// What was read and written.
+/// Counts of reads and writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Work {
     /// Rows, leases and versions that were looked up or visited.
@@ -84,8 +84,8 @@ impl Work {
         self.rows_read + self.rows_written * WRITE_COST + (self.bytes_read + self.bytes_written) / BYTES_PER_COST
     }
 
-    /// Runs `work`, and unwinds with [`OverBudget`] once it costs more than `cost`. The caller catches that, and drops each state
-    /// that `work` was changing.
+    /// Runs `work`, and unwinds with [`OverBudget`] once it costs more than `cost`. The caller catches that, and drops
+    /// each state that `work` was changing.
     pub fn limited<T>(cost: u64, work: impl FnOnce() -> T) -> T {
         struct Restore(Option<(u64, Work)>);
         impl Drop for Restore {

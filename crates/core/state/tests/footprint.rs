@@ -1,5 +1,5 @@
-//! Memory of new keys, with their history. The test is a program of its own, because it measures the whole process. It uses the
-//! allocator of the server, whose size classes are part of the result.
+//! Memory of new keys, with their history. The test is a program of its own, because it measures the whole process. It
+//! uses the allocator of the server, whose size classes are part of the result.
 
 use conclave_state::{History, LeaseId, State, TableId, TableSpec};
 
@@ -11,15 +11,15 @@ const SPECS: [TableSpec; 1] = [TableSpec { id: TABLE, name: "rows", history: His
 const KEYS: usize = 200_000;
 const VALUE: [u8; 100] = [7; 100];
 
-/// Pages of memory that this process uses, in bytes.
+/// The resident memory of this process, in bytes.
 fn used() -> usize {
-    let statistics = std::fs::read_to_string("/proc/self/statm").expect("the kernel tells");
+    let statistics = std::fs::read_to_string("/proc/self/statm").expect("statm is readable");
     let pages: usize = statistics.split_whitespace().nth(1).and_then(|pages| pages.parse().ok()).expect("a number");
     pages * 4096
 }
 
-/// Adds keys of 18 bytes in order, `in_each` to a transaction, while a reader holds the state before it. Gives the growth of the
-/// process in bytes per key.
+/// Adds keys of 18 bytes in order, `in_each` to a transaction, while a reader holds the state before it. Gives the
+/// growth of the process in bytes per key.
 fn grown(state: &mut State, prefix: &str, in_each: usize) -> usize {
     let before = used();
     for first in (0..KEYS).step_by(in_each) {

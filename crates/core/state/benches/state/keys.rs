@@ -1,14 +1,13 @@
-//! The keys that are measured with: the same ones in every run, in an order that memory likes.
+//! The benchmark's keys, which are the same in every run.
 //!
-//! Knows no map. Keys lie one behind the other in the order in which they are used, so that a figure shows what a map
-//! costs and not what fetching its argument does.
+//! Keys are stored contiguously in the order of their use, so that loading them does not distort the measurement.
 
 use test_kit::Random;
 
 /// Keys in the order of their use.
 pub(crate) struct Keys {
     bytes: Vec<u8>,
-    /// Where each key ends; it begins where the one before it does.
+    /// The end offset of each key, which is also the start of the next.
     ends: Vec<usize>,
 }
 
@@ -31,7 +30,7 @@ impl Keys {
         &self.bytes[start..self.ends[index]]
     }
 
-    /// All of them in order of their use.
+    /// All keys, in the order of their use.
     pub(crate) fn all(&self) -> Vec<&[u8]> {
         (0..self.len()).map(|index| self.get(index)).collect()
     }

@@ -19,9 +19,9 @@ pub(crate) fn row(number: usize) -> Row {
 
 /// A map from keys to rows.
 pub(crate) trait Map: Default {
-    /// Gives a key a row that may have one already, as whoever has borrowed the key does it best.
+    /// Inserts or replaces a row, by the map's fastest method for a borrowed key.
     fn put(&mut self, key: &[u8], row: Row);
-    /// The same for a key that has none.
+    /// Inserts a row for an absent key.
     fn add(&mut self, key: &[u8], row: Row) {
         self.put(key, row);
     }

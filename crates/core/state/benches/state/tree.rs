@@ -1,8 +1,7 @@
 //! The tree beside `BTreeMap` (which has no snapshots) and `imbl::OrdMap` (which has), in one run.
 //!
-//! The maps take turns, slice of the keys by slice, so that what else the machine does meets all of them. A ratio is the
-//! median of those of the slices; above 1 the tree is faster. Times are what the thread had of a processor, so that waiting
-//! for one does not count.
+//! The maps alternate after each slice of the keys, so that other load affects them equally. A ratio is the median over
+//! the slices; above 1 the tree is faster. Times are the thread's CPU time.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -17,9 +16,9 @@ use crate::maps::{Key, Map, Row, row};
 
 /// How many writes go between two published roots.
 const BATCH: usize = 256;
-/// In how many slices a figure is measured.
+/// The number of slices in one measurement.
 const SLICES: usize = 24;
-/// How many keys a figure is measured with at most, where it is not all of them.
+/// The maximum number of keys in a sampled measurement.
 const SAMPLE: usize = 200_000;
 
 /// One map, its last published root, and how long each slice of the present figure took.
@@ -94,14 +93,14 @@ impl<M: Map> Contender<M> {
     }
 }
 
-/// The three, which take turns: `B` and `I` are how `BTreeMap` and `imbl::OrdMap` own their keys.
+/// The three maps. `B` and `I` are the key types of `BTreeMap` and `imbl::OrdMap`.
 struct Contest<B: Key, I: Key> {
     tree: Contender<Tree<Row>>,
     standard: Contender<BTreeMap<B, Row>>,
     imbl: Contender<imbl::OrdMap<I, Row>>,
 }
 
-/// Lets each contender do the same with each slice of the items, and prints what came out.
+/// Runs the same work on each map for each slice of the items, and prints the result.
 macro_rules! figure {
     ($contest:ident, $name:literal, $items:expr, |$one:ident, $slice:ident| $work:expr) => {{
         let items = $items;
@@ -119,12 +118,12 @@ macro_rules! figure {
                 $work;
             }
         }
-        $contest.tell($name);
+        $contest.report($name);
     }};
 }
 
 impl<B: Key, I: Key> Contest<B, I> {
-    fn tell(&mut self, name: &str) {
+    fn report(&mut self, name: &str) {
         let tree = std::mem::take(&mut self.tree.nanoseconds);
         let standard = std::mem::take(&mut self.standard.nanoseconds);
         let imbl = std::mem::take(&mut self.imbl.nanoseconds);
@@ -152,8 +151,8 @@ pub(crate) fn compare(shape: &str, keys: &Keys) {
     contest::<Vec<u8>, Vec<u8>>(keys);
 }
 
-/// The same, with the keys owned as is best for each of the other maps: without a capacity, and for the one that clones
-/// them with its nodes by reference count.
+/// Like [`compare`], with the best key types: boxed for `BTreeMap`, and reference-counted for `imbl`, which clones
+/// keys.
 pub(crate) fn compare_lean(shape: &str, keys: &Keys) {
     println!(
         "\n{} keys {shape}, {BATCH} writes to a published root, Box<[u8]> in BTreeMap, Arc<[u8]> in imbl",
@@ -184,7 +183,7 @@ fn contest<B: Key, I: Key>(keys: &Keys) {
     alone(keys, &sorted, tree);
 }
 
-/// Memory, and what only the tree can do.
+/// Measures memory, and the operations that only the tree has.
 fn alone(keys: &Keys, sorted: &[&[u8]], mut tree: Tree<Row>) {
     let count = keys.len() as f64;
     let nodes = tree.footprint() as f64 / count;
@@ -223,14 +222,14 @@ fn alone(keys: &Keys, sorted: &[&[u8]], mut tree: Tree<Row>) {
         differing / 1000.0
     );
     drop(old);
-    // As when a state was replaced as a whole: the core thread has let go of it before a thread that has the time does.
+    // When a state is replaced, the core thread drops its clone first, and a background thread drops the last one.
     let elsewhere = tree.clone();
     let letting_go = timed(1, || drop(tree));
     let dropping = std::thread::spawn(|| timed(1, || drop(elsewhere))).join().expect("dropping does not panic");
     println!("letting go of a root: {letting_go:.0} ns; dropping the last one, elsewhere: {:.0} ms", dropping / 1e6);
 }
 
-/// Nanoseconds that this thread had of a processor so far.
+/// The CPU time of this thread, in nanoseconds.
 fn processor_time() -> f64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as f64 * 1e9 + time.tv_nsec as f64

@@ -1,7 +1,6 @@
-//! Watchers: how many deliveries a second one core makes before anything is encoded, and what a watcher weighs.
+//! Watchers: deliveries per second on one core, without encoding, and memory per watcher.
 //!
-//! Measured is what the state does for them: finding who is interested in a change, and giving each their own handle of
-//! it, in a queue for each connection.
+//! A delivery finds a subscriber of a change, and puts a clone of the change into its connection's queue.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -15,7 +14,8 @@ const TABLE: TableId = TableId(0x10);
 type Subscriber = (u64, u64);
 /// How many watches there are on one connection.
 const WATCHES_PER_CONNECTION: u64 = 100;
-/// So many watchers are weighed at least, for the system counts memory in large steps: in as many alike indexes as that takes.
+/// The minimum number of watchers for measuring memory, which the system counts coarsely. The index is repeated to
+/// reach it.
 const WEIGHED: usize = 1_000_000;
 /// How many deliveries are measured.
 const DELIVERIES: usize = 2_000_000;
@@ -72,11 +72,11 @@ fn run(name: &str, watchers: usize, keys: usize, interest: &dyn Fn(usize) -> Int
         f64::from(events) / seconds,
         delivered as f64 / seconds
     );
-    // Never given back: what the next one weighs is seen only in memory that nobody had before.
+    // Leak the memory, because the next measurement would reuse it and see no growth.
     std::mem::forget((alike, state));
 }
 
-/// Gives a change to everybody who is interested, gathered by connection; says how many that are.
+/// Queues a change for all its subscribers, by connection. Returns their number.
 fn deliver(index: &InterestIndex<Subscriber>, change: &Change) -> usize {
     let mut due: BTreeMap<u64, Vec<(u64, Change)>> = BTreeMap::new();
     index.matching(change.table, &change.key, |&(connection, watch)| {
@@ -88,7 +88,7 @@ fn deliver(index: &InterestIndex<Subscriber>, change: &Change) -> usize {
 /// Bytes of memory that this process has.
 fn resident() -> usize {
     const PAGE: usize = 4096;
-    let text = std::fs::read_to_string("/proc/self/statm").expect("the kernel tells it");
+    let text = std::fs::read_to_string("/proc/self/statm").expect("statm is readable");
     let pages = text.split(' ').nth(1).and_then(|pages| pages.parse::<usize>().ok());
     pages.expect("the second number is pages") * PAGE
 }

@@ -1,20 +1,20 @@
-//! Reading one feed, or several side by side. It does not know what may be read.
+//! Reading the changes of one feed, or of several feeds merged by revision.
 
 use super::entries::Ascending;
 use super::{Change, ChangeRef, EntryChanges, EntryRef, Feed};
 use crate::table::TableId;
 
-/// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in the order
-/// of their tables.
+/// Changes in the order in which they happened. Where one revision changed several protocols, they follow each other in
+/// the order of their tables.
 pub struct Changes<'a> {
     first: Option<Cursor<'a>>,
-    /// Apart from the first, so that reading one feed allocates no list.
+    /// Separate from `first`, so that reading a single feed allocates no list.
     others: Vec<Cursor<'a>>,
 }
 
-/// A place in one feed.
+/// A read position in one feed.
 struct Cursor<'a> {
-    moments: Ascending<'a>,
+    entries: Ascending<'a>,
     /// The revision of the current changes.
     at: Option<(u64, EntryRef<'a>)>,
     current: EntryChanges<'a>,
@@ -24,15 +24,15 @@ impl<'a> Cursor<'a> {
     /// The revision of the next change.
     fn peek(&mut self) -> Option<(u64, EntryRef<'a>)> {
         while self.current.is_done() {
-            let (revision, moment) = self.moments.read()?;
-            self.at = Some((revision, moment));
-            self.current = moment.changes_from(0);
+            let (revision, entry) = self.entries.read()?;
+            self.at = Some((revision, entry));
+            self.current = entry.changes_from(0);
         }
         self.at
     }
 }
 
-/// What all feeds tell of one revision.
+/// The time and the number of changes of one revision, over all feeds.
 pub(crate) struct Summary {
     pub(crate) revision: u64,
     pub(crate) time_milliseconds: u64,
@@ -40,10 +40,10 @@ pub(crate) struct Summary {
 }
 
 impl<'a> Changes<'a> {
-    /// The changes of these feeds, each from the revision on that `from` gives for it.
+    /// Reads each of `feeds`, starting at the revision that `from` returns for it.
     pub(crate) fn new(feeds: &'a [Feed], from: impl Fn(&Feed) -> u64) -> Changes<'a> {
         let mut cursors = feeds.iter().map(|feed| Cursor {
-            moments: feed.moments.iter_from(from(feed)),
+            entries: feed.entries.iter_from(from(feed)),
             at: None,
             current: EntryChanges::default(),
         });
@@ -57,7 +57,7 @@ impl<'a> Changes<'a> {
         std::iter::from_fn(move || self.look().map(|(_, change)| change.table))
     }
 
-    /// The next change and its revision, to look at until the next call. Unlike `next`, it does not copy the key.
+    /// The next change and its revision, borrowed until the next call. Unlike `next`, this does not copy the key.
     pub fn look(&mut self) -> Option<(u64, ChangeRef<'_>)> {
         if self.others.is_empty() {
             let cursor = self.first.as_mut()?;
@@ -71,17 +71,17 @@ impl<'a> Changes<'a> {
     /// The next revision. None of its changes may have been read.
     pub(crate) fn summary(&mut self) -> Option<Summary> {
         let (revision, first) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
-        let moments = self.cursors().filter_map(Cursor::peek).filter(|(at, _)| *at == revision);
-        let changes = moments.map(|(_, moment)| moment.len()).sum();
+        let entries = self.cursors().filter_map(Cursor::peek).filter(|(at, _)| *at == revision);
+        let changes = entries.map(|(_, entry)| entry.len()).sum();
         Some(Summary { revision, time_milliseconds: first.time_milliseconds(), changes })
     }
 
     /// Leaves out the first changes of the next revision, without reading them. None of its changes may have been read.
     pub(crate) fn skip_within(&mut self, revision: u64, mut changes: usize) {
         for cursor in self.cursors() {
-            let Some((_, moment)) = cursor.peek().filter(|(at, _)| *at == revision) else { continue };
-            let Some(left) = changes.checked_sub(moment.len()) else {
-                cursor.current = moment.changes_from(changes);
+            let Some((_, entry)) = cursor.peek().filter(|(at, _)| *at == revision) else { continue };
+            let Some(left) = changes.checked_sub(entry.len()) else {
+                cursor.current = entry.changes_from(changes);
                 return;
             };
             cursor.current = EntryChanges::default();

@@ -1,5 +1,5 @@
-//! The changes of a revision as the feed keeps them: side by side, in few bytes. Most changes are never read again, so a reader
-//! builds each one anew.
+//! The compact encoding of one revision's changes in the feed. Most changes are never read again, so readers decode
+//! them on demand. The encoded bytes are called the *text*:
 //!
 //! ```text
 //! integer   number of changes
@@ -11,8 +11,8 @@
 //!   counted   the rest of the key
 //! ```
 //!
-//! The rows and the long keys stand beside this text, in the same order. Rows are shared with the tables, and long keys with readers
-//! and with other changes. This file does not know revisions.
+//! Rows and long keys are stored outside the text, in the same order. Rows are shared with the tables, and long keys
+//! with readers and other changes.
 
 use std::borrow::Cow;
 use std::slice;
@@ -35,7 +35,7 @@ pub(crate) const LONG_KEY_BYTES: usize = 4096;
 /// The changes of a revision that are searched for a long key. Nearly every revision has fewer.
 const SEARCHED_CHANGES: usize = 128;
 
-/// The most bytes that a change has beside its key.
+/// The maximum length of an encoded change without its key.
 const CHANGE_BYTES: usize = 6;
 
 /// The longest text that is built on the stack.
@@ -117,29 +117,29 @@ impl Packed {
         self.unpack().left
     }
 
-    /// Asks for the text to be brought from memory, and waits for nothing.
+    /// Prefetches the text.
     pub(super) fn fetch_text(&self) {
         self.text.fetch_lines(1);
     }
 
-    /// The same for the text and the reference counts of the first rows.
+    /// Prefetches the text and the reference counts of the first rows.
     pub(super) fn fetch(&self) {
         self.fetch_text();
         self.rows.as_slice().iter().take(FETCHED_ROWS).for_each(Row::fetch_header);
     }
 
-    /// Goes through all of them.
+    /// A cursor over all changes.
     #[inline]
     pub(crate) fn unpack(&self) -> Unpacking<'_> {
         Unpacking { long_keys: self.rows.long_keys().iter(), ..Unpacking::new(&self.text, &[], self.rows.as_slice()) }
     }
 
-    /// The bytes of its text, and its rows. `None` if it has long keys.
+    /// The length of the text, and the rows. `None` if there are long keys.
     pub(super) fn parts(&self) -> Option<(usize, &[Row])> {
         self.rows.long_keys().is_empty().then(|| (self.text.len(), self.rows.as_slice()))
     }
 
-    /// Appends its text as it is behind the key `last`. It may have no long keys.
+    /// Appends the text, with its first key prefix-compressed against `last`. There must be no long keys.
     pub(super) fn append_text(&self, last: &[u8], text: &mut Vec<u8>) {
         let mut changes = self.unpack();
         put_integer(text, changes.left as u64);
@@ -151,14 +151,14 @@ impl Packed {
     }
 }
 
-/// Which rows a change has.
+/// The flags [`BEFORE`] and [`AFTER`] of a change.
 fn rows_of(change: &Change) -> u8 {
     let before = if change.before.is_some() { BEFORE } else { 0 };
     let after = if change.after.is_some() { AFTER } else { 0 };
     before | after
 }
 
-/// The text of a few changes with short keys. Nearly every revision is one, and it needs no allocated buffer.
+/// Encodes a few changes with short keys on the stack, which covers nearly every revision. `None` if they do not fit.
 fn text_of_few(changes: &[Change]) -> Option<Shared> {
     // A number below 128 takes one byte.
     let byte = |number: usize| u8::try_from(number).ok().filter(|number| *number < 0x80);
@@ -208,7 +208,7 @@ fn put_change(text: &mut Vec<u8>, rows_and_table: [u8; 2], key: &[u8], last: &[u
     put_counted(text, &[&key[shared..]]);
 }
 
-/// A change as it is found among others.
+/// A change that is borrowed from the feed.
 pub struct ChangeRef<'a> {
     /// The table.
     pub table: TableId,
@@ -223,7 +223,7 @@ pub struct ChangeRef<'a> {
 }
 
 impl ChangeRef<'_> {
-    /// The same with a life of its own.
+    /// An owned copy of the change.
     pub fn to_change(&self, revision: u64) -> Change {
         Change {
             revision,
@@ -239,17 +239,17 @@ impl ChangeRef<'_> {
 /// Goes through packed changes. A lending cursor: a key lives until the next call.
 #[derive(Default)]
 pub(crate) struct Unpacking<'a> {
-    /// How many are still to come.
+    /// The number of unread changes.
     left: usize,
     text: Input<'a>,
     rows: slice::Iter<'a, Row>,
     long_keys: slice::Iter<'a, Key>,
-    /// The last key in the text. Copied only where the next one shares something with it.
+    /// The last key read. It is copied only if the next key shares a prefix with it.
     key: Cow<'a, [u8]>,
 }
 
 impl<'a> Unpacking<'a> {
-    /// Reads a text without long keys, which follows the key `last`.
+    /// Reads a text without long keys, whose first key is prefix-compressed against `last`.
     #[inline]
     pub(super) fn new(text: &'a [u8], last: &'a [u8], rows: &'a [Row]) -> Unpacking<'a> {
         let text = Input::new(text);
@@ -269,7 +269,6 @@ impl<'a> Unpacking<'a> {
         self.left == 0
     }
 
-    /// The next change.
     pub(crate) fn next(&mut self) -> Option<ChangeRef<'_>> {
         self.left = self.left.checked_sub(1)?;
         let (rows, table) = self.read().expect("packed changes are whole");
@@ -314,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_packed_comes_back_as_it_was() {
+    fn packed_changes_round_trip() {
         let change = |table: u8, key: &[u8], before: Option<Row>, after: Option<Row>| Change {
             revision: 7,
             table: TableId(table),

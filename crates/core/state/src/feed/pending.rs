@@ -1,4 +1,4 @@
-//! The changes of the revision that is being written, on their way to the feeds. It does not know revisions.
+//! Collects the changes of the current transaction, and splits them by protocol for the feeds.
 
 use super::packed::Packed;
 use super::{Change, PART_CHANGES};
@@ -8,24 +8,24 @@ use crate::table::{History, TableId};
 #[derive(Default)]
 pub(crate) struct Pending {
     pub(crate) changes: Vec<Change>,
-    /// The changes before them, by protocol.
+    /// Earlier changes, already grouped by protocol.
     sorted: Vec<Portion>,
 }
 
 /// The changes of one protocol in one revision.
 pub(crate) struct Portion {
-    /// One of its tables.
+    /// Any table of the protocol.
     pub(crate) table: TableId,
-    /// Whole parts.
+    /// Full parts, with [`PART_CHANGES`] changes each.
     pub(super) parts: Vec<Packed>,
-    /// The changes after them: fewer than a part.
+    /// The remaining changes, too few for a part.
     pub(super) rest: Vec<Change>,
     /// The weight of the parts and the rest.
     pub(super) weight: u64,
 }
 
 impl Pending {
-    /// Puts whole parts together, so that little is left to do at the end. They cannot be taken back any more.
+    /// Packs full parts early, so that the last step stays short. Packed changes cannot be rolled back.
     pub(crate) fn gather(&mut self, history: impl Fn(TableId) -> History) {
         if self.changes.len() >= PART_CHANGES {
             self.sort(history);
@@ -51,11 +51,11 @@ impl Pending {
         for change in self.changes.drain(..) {
             let table = change.table;
             let found = self.sorted.iter().position(|portion| portion.table.group() == table.group());
-            let place = found.unwrap_or_else(|| {
+            let index = found.unwrap_or_else(|| {
                 self.sorted.push(Portion { table, parts: Vec::new(), rest: Vec::new(), weight: 0 });
                 self.sorted.len() - 1
             });
-            let portion = &mut self.sorted[place];
+            let portion = &mut self.sorted[index];
             portion.weight += change.weight(history(table));
             portion.rest.push(change);
             if portion.rest.len() == PART_CHANGES {

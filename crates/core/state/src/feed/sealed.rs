@@ -1,29 +1,30 @@
-//! A full page of small moments in its compact form: all of them share one text and one list of rows. It does not know its neighbours.
+//! The compact form of a full page of small feed entries. All entries share one *text* (see `packed`) and one list of
+//! rows.
 //!
-//! Most revisions have one change. In an open page each takes a place of 72 bytes and an allocation for its key. Here it takes 16 bytes,
-//! the end of its key, and a pointer for each row.
+//! Most revisions have one change. In an open page, each takes a slot of 72 bytes and an allocation for its key. Here
+//! it takes 16 bytes, the suffix of its key, and a pointer for each row.
 
 use super::FeedEntry;
 use super::packed::{Packed, Unpacking};
 use crate::row::Row;
 
-/// A page with more rows stays as it is. Its moments cost little beside their changes.
+/// A page with more rows is not sealed, because its overhead is small compared with its changes.
 const ROWS_MAX: usize = 256;
 
-/// At least one moment, each with one part and no long key.
+/// At least one entry, each with one part and no long key.
 pub(crate) struct SealedPage {
-    /// The numbers of the first moment.
+    /// The revision of the first entry. The next two fields also describe that entry.
     revision: u64,
     time_milliseconds: u64,
     weight_through: u64,
     heads: Box<[Head]>,
-    /// The first key of the page, and then the text of each moment as it is behind that key.
+    /// The first key of the page, followed by each entry's text, prefix-compressed against that key.
     text: Box<[u8]>,
     first_key_bytes: u16,
     rows: Box<[Row]>,
 }
 
-/// The numbers of a moment, less those of the first one, and the ends of its text and its rows.
+/// An entry's numbers relative to the first entry, and the end offsets of its text and rows.
 struct Head {
     revision: u32,
     /// Signed, because the clock of a new leader may be behind.
@@ -34,36 +35,36 @@ struct Head {
 }
 
 impl SealedPage {
-    /// `None` if there is no moment, or one is too large or too far from the first.
-    pub(super) fn new<'a>(moments: impl ExactSizeIterator<Item = (u64, &'a FeedEntry)> + Clone) -> Option<SealedPage> {
+    /// `None` if there is no entry, or one is too large or too far from the first.
+    pub(super) fn new<'a>(entries: impl ExactSizeIterator<Item = (u64, &'a FeedEntry)> + Clone) -> Option<SealedPage> {
         let mut text_bytes = 0;
         let mut row_count = 0;
-        for (_, moment) in moments.clone() {
-            let (text, rows) = moment.first.parts().filter(|_| moment.others.is_none())?;
+        for (_, entry) in entries.clone() {
+            let (text, rows) = entry.first.parts().filter(|_| entry.others.is_none())?;
             text_bytes += text;
             row_count += rows.len();
         }
         if row_count > ROWS_MAX || text_bytes > usize::from(u16::MAX) {
             return None;
         }
-        let (first_revision, first) = moments.clone().next()?;
+        let (first_revision, first) = entries.clone().next()?;
         let mut first_changes = first.first.unpack();
         let first_key = first_changes.next().map_or(&[][..], |change| change.key);
-        let mut heads = Vec::with_capacity(moments.len());
+        let mut heads = Vec::with_capacity(entries.len());
         let mut rows = Vec::with_capacity(row_count);
         let mut text = Vec::with_capacity(first_key.len() + text_bytes);
         text.extend_from_slice(first_key);
-        for (revision, moment) in moments {
-            moment.first.append_text(first_key, &mut text);
-            rows.extend_from_slice(moment.first.parts()?.1);
+        for (revision, entry) in entries {
+            entry.first.append_text(first_key, &mut text);
+            rows.extend_from_slice(entry.first.parts()?.1);
             heads.push(Head {
                 revision: (revision - first_revision).try_into().ok()?,
-                time_milliseconds: moment
+                time_milliseconds: entry
                     .time_milliseconds
                     .checked_signed_diff(first.time_milliseconds)?
                     .try_into()
                     .ok()?,
-                weight_through: (moment.weight_through - first.weight_through).try_into().ok()?,
+                weight_through: (entry.weight_through - first.weight_through).try_into().ok()?,
                 text_end: text.len().try_into().ok()?,
                 rows_end: rows.len().try_into().ok()?,
             });
@@ -80,41 +81,41 @@ impl SealedPage {
         })
     }
 
-    pub(super) fn revision(&self, place: usize) -> u64 {
-        self.revision + u64::from(self.heads[place].revision)
+    pub(super) fn revision(&self, index: usize) -> u64 {
+        self.revision + u64::from(self.heads[index].revision)
     }
 
-    pub(super) fn time_milliseconds(&self, place: usize) -> u64 {
-        self.time_milliseconds.wrapping_add_signed(self.heads[place].time_milliseconds.into())
+    pub(super) fn time_milliseconds(&self, index: usize) -> u64 {
+        self.time_milliseconds.wrapping_add_signed(self.heads[index].time_milliseconds.into())
     }
 
-    pub(super) fn weight_through(&self, place: usize) -> u64 {
-        self.weight_through + u64::from(self.heads[place].weight_through)
+    pub(super) fn weight_through(&self, index: usize) -> u64 {
+        self.weight_through + u64::from(self.heads[index].weight_through)
     }
 
-    /// The changes of the moment at this place.
+    /// The changes of the entry at this index.
     #[inline]
-    pub(super) fn unpack(&self, place: usize) -> Unpacking<'_> {
+    pub(super) fn unpack(&self, index: usize) -> Unpacking<'_> {
         let ends = |head: &Head| (usize::from(head.text_end), usize::from(head.rows_end));
         let key_end = usize::from(self.first_key_bytes);
-        let (text_start, rows_start) = place.checked_sub(1).map_or((key_end, 0), |before| ends(&self.heads[before]));
-        let (text_end, rows_end) = ends(&self.heads[place]);
+        let (text_start, rows_start) = index.checked_sub(1).map_or((key_end, 0), |before| ends(&self.heads[before]));
+        let (text_end, rows_end) = ends(&self.heads[index]);
         Unpacking::new(&self.text[text_start..text_end], &self.text[..key_end], &self.rows[rows_start..rows_end])
     }
 
-    /// The moment at this place, as an open page holds it.
-    pub(super) fn to_entry(&self, place: usize) -> FeedEntry {
-        let revision = self.revision(place);
-        let mut changes = self.unpack(place);
+    /// The entry at this index, as an open page holds it.
+    pub(super) fn to_entry(&self, index: usize) -> FeedEntry {
+        let revision = self.revision(index);
+        let mut changes = self.unpack(index);
         let changes = std::iter::from_fn(|| changes.next().map(|change| change.to_change(revision)));
-        let time_milliseconds = self.time_milliseconds(place);
-        let weight_through = self.weight_through(place);
+        let time_milliseconds = self.time_milliseconds(index);
+        let weight_through = self.weight_through(index);
         FeedEntry { time_milliseconds, weight_through, first: Packed::new(changes.collect()), others: None }
     }
 }
 
 impl Drop for SealedPage {
-    /// Old rows are in no cache. Fetching all at once waits for memory once, and not at each reference count.
+    /// Prefetches all rows, which are rarely cached, so that the cache misses of their reference counts overlap.
     fn drop(&mut self) {
         self.rows.iter().for_each(Row::fetch_header);
     }

@@ -1,14 +1,10 @@
-//! Ranges of keys: a balanced tree (AVL) ordered by (start, end), each node knowing the furthest end below it.
+//! Subscriptions to key ranges: an AVL tree ordered by (start, end). Each node records the furthest end in its subtree.
 //!
-//! A search for the ranges around a key leaves out every subtree that ends at or before the key and everything that
-//! starts behind it. The two sides of a node differ by one layer at most, whatever ranges come in whatever order, so
-//! nothing here recurses deeper than some forty layers.
+//! A search for a key skips each subtree that ends at or before the key, or starts after it. The tree stays balanced,
+//! so the recursion is at most about forty levels deep.
 //!
-//! Nodes lie in one vector and name each other by their places, half as wide as pointers: there may be very many, each
-//! with one subscriber. For the same reason both ends of a range share an allocation, and the furthest end is the name of
-//! the node that has it.
-//!
-//! It knows nothing of tables, exact keys and prefixes.
+//! There may be very many nodes with one subscriber each, so nodes are small. They refer to each other by 32-bit
+//! indexes into one vector. Both ends of a range share an allocation, and the furthest end is stored as a node's index.
 
 use std::cmp::Ordering;
 
@@ -16,7 +12,7 @@ use super::subscribers::Subscribers;
 
 #[derive(Clone, Debug)]
 pub(super) struct Intervals<W> {
-    /// Vacant places are listed in `vacant`.
+    /// All nodes. `vacant` lists the unused indexes.
     nodes: Vec<Node<W>>,
     vacant: Vec<u32>,
     root: u32,
@@ -32,19 +28,19 @@ struct Node<W> {
     furthest: u32,
     left: u32,
     right: u32,
-    /// How many layers this subtree has.
+    /// The height of this subtree.
     height: u8,
-    /// Empty only in a vacant place.
+    /// Empty only in an unused node.
     subscribers: Subscribers<W>,
 }
 
 /// Both ends of a range.
 #[derive(Clone, Debug, Default)]
 struct Bounds {
-    /// The start, and behind it the end.
+    /// The start key, followed by the end key.
     bytes: Box<[u8]>,
     start_length: u32,
-    /// There is no end: it reaches to the end of the table.
+    /// Whether the range reaches to the end of the table.
     open: bool,
 }
 
@@ -67,7 +63,7 @@ impl Bounds {
     }
 }
 
-/// Ends in order; none is behind all others.
+/// Compares two range ends. An open end (`None`) is the greatest.
 fn compare_ends(left: Option<&[u8]>, right: Option<&[u8]>) -> Ordering {
     match (left, right) {
         (None, None) => Ordering::Equal,
@@ -86,7 +82,7 @@ impl<W: Ord> Intervals<W> {
         if let Some(at) = self.find(start, end) {
             return self.node_mut(at).subscribers.add(subscriber);
         }
-        let at = self.place(Node {
+        let at = self.allocate(Node {
             bounds: Bounds::new(start, end),
             furthest: NONE,
             left: NONE,
@@ -115,12 +111,12 @@ impl<W: Ord> Intervals<W> {
         true
     }
 
-    /// Tells the subscribers of all ranges around a key, in order of (start, end).
-    pub(super) fn matching<'a>(&'a self, key: &[u8], tell: &mut impl FnMut(&'a W)) {
-        self.stab(self.root, key, tell);
+    /// Visits the subscribers of all ranges that contain `key`, in order of (start, end).
+    pub(super) fn matching<'a>(&'a self, key: &[u8], visit: &mut impl FnMut(&'a W)) {
+        self.stab(self.root, key, visit);
     }
 
-    fn stab<'a>(&'a self, at: u32, key: &[u8], tell: &mut impl FnMut(&'a W)) {
+    fn stab<'a>(&'a self, at: u32, key: &[u8], visit: &mut impl FnMut(&'a W)) {
         if at == NONE {
             return;
         }
@@ -128,14 +124,14 @@ impl<W: Ord> Intervals<W> {
         if self.node(node.furthest).bounds.end().is_some_and(|furthest| furthest <= key) {
             return;
         }
-        self.stab(node.left, key, tell);
+        self.stab(node.left, key, visit);
         if node.bounds.start() > key {
             return;
         }
         if node.bounds.end().is_none_or(|end| key < end) {
-            node.subscribers.as_slice().iter().for_each(&mut *tell);
+            node.subscribers.as_slice().iter().for_each(&mut *visit);
         }
-        self.stab(node.right, key, tell);
+        self.stab(node.right, key, visit);
     }
 
     fn find(&self, start: &[u8], end: Option<&[u8]>) -> Option<u32> {
@@ -152,7 +148,7 @@ impl<W: Ord> Intervals<W> {
     }
 }
 
-/// The shape. What changes a subtree returns its new root.
+/// Tree maintenance. A method that changes a subtree returns its new root.
 impl<W> Intervals<W> {
     fn insert_below(&mut self, at: u32, new: u32) -> u32 {
         if at == NONE {
@@ -186,7 +182,7 @@ impl<W> Intervals<W> {
         self.balance(at)
     }
 
-    /// Takes the first node out of the subtree: what is left, and that node.
+    /// Removes the first node of a subtree. Returns the new root and the removed node.
     fn remove_first(&mut self, at: u32) -> (u32, u32) {
         let &Node { left, right, .. } = self.node(at);
         if left == NONE {
@@ -197,7 +193,7 @@ impl<W> Intervals<W> {
         (self.balance(at), first)
     }
 
-    /// Restores the shape at a node one of whose sides got a layer more or less.
+    /// Rebalances a node after the height of one child changed by one.
     fn balance(&mut self, at: u32) -> u32 {
         let &Node { left, right, .. } = self.node(at);
         let left_height = self.height(left);
@@ -238,7 +234,7 @@ impl<W> Intervals<W> {
         upper
     }
 
-    /// Learns from its sides how high the subtree is, and who has its furthest end.
+    /// Recomputes a node's height and furthest end from its children.
     fn refresh(&mut self, at: u32) {
         let &Node { left, right, .. } = self.node(at);
         let mut furthest = at;
@@ -260,7 +256,7 @@ impl<W> Intervals<W> {
         if at == NONE { 0 } else { self.node(at).height }
     }
 
-    fn place(&mut self, node: Node<W>) -> u32 {
+    fn allocate(&mut self, node: Node<W>) -> u32 {
         if let Some(at) = self.vacant.pop() {
             *self.node_mut(at) = node;
             return at;
@@ -278,7 +274,7 @@ impl<W> Intervals<W> {
         &mut self.nodes[at as usize]
     }
 
-    /// Asserts order, balance and furthest ends, and that every place is reachable or vacant. Visits everything.
+    /// Asserts order, balance and furthest ends, and that every node is reachable or vacant.
     #[cfg(test)]
     pub(super) fn check(&self) {
         let mut order = Vec::new();

@@ -1,14 +1,10 @@
 //! Index of subscribers by exact key, by prefix and by range, per table.
 //!
-//! Exact keys and prefixes share one trie, so one walk down a key finds both: time in proportion to the key and to
-//! the matches, however many others subscribe elsewhere. Ranges lie in an interval tree: one path down it for each
-//! match and one more.
+//! Exact keys and prefixes share one trie, so one walk finds both. Its time depends only on the key's length and the
+//! number of matches. Ranges are in an interval tree, where a search takes one path for each match, and one more.
 //!
-//! Matches come in a fixed order: prefixes from the shortest to the longest, then the exact key, then ranges by
-//! start and end; within each of these, subscribers in their own order. So what follows from a match is the same in
-//! every run.
-//!
-//! It does not know what a subscriber is, what happened to the key, or how far anybody has read.
+//! Matches come in a deterministic order: prefixes from the shortest to the longest, then the exact key, then ranges by
+//! start and end. Subscribers of the same interest come in their own order.
 
 mod intervals;
 mod subscribers;
@@ -22,12 +18,12 @@ use crate::table::TableId;
 use intervals::Intervals;
 use trie::{Reach, Trie};
 
-/// A set of keys somebody is interested in.
+/// The set of keys that a subscriber watches.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Interest {
     /// One key.
     Exact(Bytes),
-    /// All keys that begin so; the empty prefix means every key.
+    /// All keys with this prefix. The empty prefix matches every key.
     Prefix(Bytes),
     /// All keys from the first, included, to the second, excluded; to the end of the table if there is no second.
     Range(Bytes, Option<Bytes>),
@@ -69,7 +65,7 @@ impl<W: Ord> InterestIndex<W> {
         self.subscriptions
     }
 
-    /// Whether nobody subscribes to anything.
+    /// Whether there is no subscription.
     pub fn is_empty(&self) -> bool {
         self.subscriptions == 0
     }
@@ -92,7 +88,7 @@ impl<W: Ord> InterestIndex<W> {
         added
     }
 
-    /// Takes a subscription back. `false` if there was none.
+    /// Removes a subscription. Returns whether it existed.
     pub fn remove(&mut self, table: TableId, interest: &Interest, subscriber: &W) -> bool {
         let Some(interests) = self.tables.get_mut(&table) else {
             return false;
@@ -107,12 +103,12 @@ impl<W: Ord> InterestIndex<W> {
         removed
     }
 
-    /// Tells every subscription that a key of a table matches, in the order that the module describes. A subscriber
-    /// with several matching interests is told once for each.
-    pub fn matching<'a>(&'a self, table: TableId, key: &[u8], mut tell: impl FnMut(&'a W)) {
+    /// Calls `visit` for each subscription that matches a key, in the order that the module describes. A subscriber is
+    /// visited once for each matching interest.
+    pub fn matching<'a>(&'a self, table: TableId, key: &[u8], mut visit: impl FnMut(&'a W)) {
         if let Some(interests) = self.tables.get(&table) {
-            interests.keys.matching(key, &mut tell);
-            interests.ranges.matching(key, &mut tell);
+            interests.keys.matching(key, &mut visit);
+            interests.ranges.matching(key, &mut visit);
         }
     }
 }
@@ -129,12 +125,12 @@ impl<W: Ord> Interests<W> {
     }
 }
 
-/// Adds to a sorted list; `false` if it is there already.
+/// Adds a subscriber to a sorted list. Returns whether the subscriber is new.
 fn add<W: Ord>(subscribers: &mut Vec<W>, subscriber: W) -> bool {
     match subscribers.binary_search(&subscriber) {
         Ok(_) => false,
         Err(position) => {
-            // Exactly one place for the first: most keys have one subscriber, and there may be very many keys.
+            // Reserve no spare capacity: most keys have one subscriber, and there may be very many keys.
             if subscribers.is_empty() {
                 subscribers.reserve_exact(1);
             }
@@ -144,7 +140,7 @@ fn add<W: Ord>(subscribers: &mut Vec<W>, subscriber: W) -> bool {
     }
 }
 
-/// Takes out of a sorted list; `false` if it is not there. An emptied list gives its memory back.
+/// Removes a subscriber from a sorted list, and returns whether it was present. An emptied list frees its memory.
 fn take<W: Ord>(subscribers: &mut Vec<W>, subscriber: &W) -> bool {
     let Ok(position) = subscribers.binary_search(subscriber) else {
         return false;

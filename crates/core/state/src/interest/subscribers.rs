@@ -1,4 +1,4 @@
-//! Subscribers of the same keys: mostly one, and then without an allocation. Knows nothing of keys.
+//! The set of subscribers of one range. A single subscriber, the usual case, needs no allocation.
 
 use std::mem;
 
@@ -12,12 +12,12 @@ pub(super) enum Subscribers<W> {
 }
 
 impl<W: Ord> Subscribers<W> {
-    /// `false` if it is there already.
+    /// Adds a subscriber, and returns whether it is new.
     pub(super) fn add(&mut self, subscriber: W) -> bool {
         self.change(|all| add(all, subscriber))
     }
 
-    /// `false` if it is not there.
+    /// Removes a subscriber, and returns whether it was present.
     pub(super) fn take(&mut self, subscriber: &W) -> bool {
         self.change(|all| take(all, subscriber))
     }

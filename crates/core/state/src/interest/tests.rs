@@ -1,4 +1,4 @@
-//! The interest index against the obvious: asking every interest whether it contains the key.
+//! The interest index against a linear search of all interests.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ const TABLES: [TableId; 2] = [TableId(0x10), TableId(0x20)];
 #[derive(Clone, Debug)]
 enum Step {
     Insert(TableId, Interest, u8),
-    /// Removes the n-th of those that are there, or one that may not be.
+    /// Removes the n-th existing subscription.
     RemoveKnown(usize),
     Remove(TableId, Interest, u8),
 }
@@ -55,9 +55,9 @@ fn check(index: &InterestIndex<u8>, known: &[(TableId, Interest, u8)], key: &[u8
             .collect();
         expected.sort();
         let expected: Vec<u8> = expected.into_iter().map(|(_, subscriber)| subscriber).collect();
-        let mut told = Vec::new();
-        index.matching(table, key, |&subscriber| told.push(subscriber));
-        assert_eq!(told, expected, "key {:?} of table {table}", key.escape_ascii().to_string());
+        let mut matched = Vec::new();
+        index.matching(table, key, |&subscriber| matched.push(subscriber));
+        assert_eq!(matched, expected, "key {:?} of table {table}", key.escape_ascii().to_string());
     }
 }
 
@@ -105,12 +105,12 @@ fn keys_that_begin_each_other_thousands_deep_neither_overflow_nor_linger() {
     for (subscriber, key) in deep.iter().enumerate() {
         assert!(index.insert(TABLES[0], &Interest::Prefix(key.clone()), subscriber));
     }
-    let mut told = 0;
+    let mut matched = 0;
     index.matching(TABLES[0], &deep[9_999], |&subscriber| {
-        assert_eq!(subscriber, told);
-        told += 1;
+        assert_eq!(subscriber, matched);
+        matched += 1;
     });
-    assert_eq!(told, 10_000);
+    assert_eq!(matched, 10_000);
     let copy = index.clone();
     for (subscriber, key) in deep.iter().enumerate() {
         assert!(index.remove(TABLES[0], &Interest::Prefix(key.clone()), &subscriber));
@@ -136,7 +136,7 @@ fn empty_and_inverted_ranges_match_nothing_and_can_be_taken_back() {
     assert!(!index.remove(TABLES[1], &empty, &2));
 }
 
-/// Ranges that come in order, from either side, and go in order: what makes a chain of a tree that is not kept in balance.
+/// Sorted insertions and removals would turn an unbalanced tree into a chain.
 #[test]
 fn ranges_in_order_make_no_chain() {
     const RANGES: u16 = 3_000;
@@ -148,9 +148,9 @@ fn ranges_in_order_make_no_chain() {
             assert!(index.insert(TABLES[0], &range(order(step)), order(step)));
         }
         index.tables[&TABLES[0]].ranges.check();
-        let mut told = Vec::new();
-        index.matching(TABLES[0], &10u16.to_be_bytes(), |&subscriber| told.push(subscriber));
-        assert_eq!(told, (0..=10).collect::<Vec<_>>());
+        let mut matched = Vec::new();
+        index.matching(TABLES[0], &10u16.to_be_bytes(), |&subscriber| matched.push(subscriber));
+        assert_eq!(matched, (0..=10).collect::<Vec<_>>());
         for step in 0..RANGES - 1 {
             assert!(index.remove(TABLES[0], &range(order(step)), &order(step)));
         }

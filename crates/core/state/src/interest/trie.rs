@@ -1,10 +1,8 @@
 //! Exact keys and prefixes: a path-compressed trie whose nodes hold the subscribers of the key that ends there.
 //!
-//! Nodes lie in one vector and name each other by their places, so that neither walking nor dropping recurses: a
-//! client may subscribe to keys that are prefixes of each other, thousands deep. Apart from the root, a node without
-//! subscribers has at least two children; one that loses its purpose is merged away.
-//!
-//! It knows nothing of tables and ranges.
+//! Nodes refer to each other by indexes into one vector, so neither a walk nor a drop recurses. This matters because a
+//! client may subscribe to thousands of nested prefixes. A node without subscribers has at least two children, unless
+//! it is the root.
 
 use super::{add, take};
 
@@ -19,14 +17,14 @@ const ROOT: u32 = 0;
 
 #[derive(Clone, Debug)]
 pub(super) struct Trie<W> {
-    /// The root is the first and has an empty label. Vacant places are listed in `vacant`.
+    /// All nodes. The root comes first, and has an empty label. `vacant` lists the unused indexes.
     nodes: Vec<Node<W>>,
     vacant: Vec<u32>,
 }
 
 #[derive(Clone, Debug)]
 struct Node<W> {
-    /// What the path to this node adds to the path to its parent.
+    /// The key bytes between the parent and this node.
     label: Box<[u8]>,
     /// First byte of a child's label, and the child; sorted.
     children: Vec<(u8, u32)>,
@@ -78,7 +76,7 @@ impl<W: Ord> Trie<W> {
                     rest = &rest[common..];
                 }
                 Err(position) => {
-                    let leaf = self.place(Node::new(rest));
+                    let leaf = self.allocate(Node::new(rest));
                     self.link(at, position, (first, leaf));
                     at = leaf;
                     rest = &[];
@@ -104,14 +102,14 @@ impl<W: Ord> Trie<W> {
         true
     }
 
-    pub(super) fn matching<'a>(&'a self, key: &[u8], tell: &mut impl FnMut(&'a W)) {
+    pub(super) fn matching<'a>(&'a self, key: &[u8], visit: &mut impl FnMut(&'a W)) {
         let mut at = ROOT;
         let mut rest = key;
         loop {
             let node = self.node(at);
-            node.prefix.iter().for_each(&mut *tell);
+            node.prefix.iter().for_each(&mut *visit);
             if rest.is_empty() {
-                node.exact.iter().for_each(&mut *tell);
+                node.exact.iter().for_each(&mut *visit);
                 return;
             }
             let Some(child) = self.step(at, rest) else {
@@ -122,7 +120,7 @@ impl<W: Ord> Trie<W> {
         }
     }
 
-    /// The child of `at` whose whole label `rest` begins with.
+    /// The child of `at` whose label is a prefix of `rest`.
     fn step(&self, at: u32, rest: &[u8]) -> Option<u32> {
         let node = self.node(at);
         let position = node.child(*rest.first()?).ok()?;
@@ -137,10 +135,10 @@ impl<W: Ord> Trie<W> {
         let mut upper = Node::new(upper_label);
         upper.children.push((lower_label[0], lower));
         self.node_mut(lower).label = Box::from(lower_label);
-        self.place(upper)
+        self.allocate(upper)
     }
 
-    /// Restores the shape along a path whose last node lost a subscriber.
+    /// Removes or merges the needless nodes on a path whose last node lost a subscriber.
     fn prune(&mut self, path: &[u32]) {
         for pair in path.windows(2).rev() {
             let &[parent, at] = pair else { unreachable!("windows of two") };
@@ -170,7 +168,7 @@ impl<W: Ord> Trie<W> {
         self.node_mut(parent).children.insert(position, child);
     }
 
-    fn place(&mut self, node: Node<W>) -> u32 {
+    fn allocate(&mut self, node: Node<W>) -> u32 {
         if let Some(at) = self.vacant.pop() {
             *self.node_mut(at) = node;
             return at;
@@ -193,7 +191,7 @@ impl<W: Ord> Trie<W> {
         &mut self.nodes[at as usize]
     }
 
-    /// Asserts the shape, and that every place is reachable or vacant. Visits everything.
+    /// Asserts the invariants, and that every node is reachable or vacant.
     #[cfg(test)]
     pub(super) fn check(&self) {
         let mut reachable = 0;

@@ -1,4 +1,4 @@
-//! Writing a snapshot of rows that no state holds. They come one by one, in order, so only one block is in memory.
+//! Writing a snapshot from a sorted stream of rows, without building a state. Only one block is in memory.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use crate::lease::{LEASE_BYTES, Lease, LeaseId};
 use crate::row::Row;
 use crate::table::{TableId, TableSpec, weight};
 
-/// A snapshot in the making. `take` gets each block.
+/// Builds a snapshot row by row, and passes each finished block to the callback `take`.
 pub struct SnapshotBuilder<F> {
     take: F,
-    seals: ChainWriter,
+    chain: ChainWriter,
     block: Vec<u8>,
     /// The table of the rows in the block.
     table: Option<TableId>,
@@ -25,21 +25,21 @@ pub struct SnapshotBuilder<F> {
     bytes: u64,
 }
 
-/// What a snapshot holds.
+/// The size and the hash of a finished snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotSummary {
-    /// What it takes: [`State::bytes`](crate::State::bytes).
+    /// [`State::bytes`](crate::State::bytes) of the restored state.
     pub bytes: u64,
-    /// [`State::hash`](crate::State::hash)
+    /// [`State::hash`](crate::State::hash) of the restored state.
     pub hash: u128,
 }
 
 impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
-    /// Begins a snapshot of a state at this revision, up to which everything is compacted. `rows` has the number of rows of each
-    /// table; without an entry, a table is empty.
+    /// Begins a snapshot of a state at this revision, up to which everything is compacted. `rows` has the number of
+    /// rows of each table; without an entry, a table is empty.
     ///
     /// # Errors
-    /// That of `take`.
+    /// The error of `take`.
     pub fn begin(
         tables: &[TableSpec],
         rows: &BTreeMap<TableId, u64>,
@@ -51,9 +51,9 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
         let mut claims: Vec<TableClaim> = tables.iter().map(|spec| TableClaim::new(spec, count(spec))).collect();
         claims.retain(|claim| !claim.id.is_optional() || claim.rows > 0);
         claims.sort_by_key(|claim| claim.id);
-        let mut composer = SnapshotBuilder {
+        let mut builder = SnapshotBuilder {
             take,
-            seals: ChainWriter::default(),
+            chain: ChainWriter::default(),
             block: vec![0; HEADER_BYTES],
             table: None,
             last: Vec::new(),
@@ -62,15 +62,15 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
             bytes: 0,
         };
         let begin = Begin { revision, compacted: revision, time_milliseconds, tables: claims, own_points: Vec::new() };
-        put_begin(&mut composer.block, Formats::default(), &begin);
-        composer.close(BEGIN)?;
-        Ok(composer)
+        put_begin(&mut builder.block, Formats::default(), &begin);
+        builder.close(BEGIN)?;
+        Ok(builder)
     }
 
-    /// Takes a row. Rows come in order of their tables and keys.
+    /// Adds a row. Rows must be ordered by table and key.
     ///
     /// # Errors
-    /// That of `take`.
+    /// The error of `take`.
     pub fn row(&mut self, table: TableId, key: &[u8], row: &Row) -> Result<(), E> {
         if self.table != Some(table) {
             self.close(ROWS)?;
@@ -88,7 +88,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
     /// Ends with the leases, in order of their IDs.
     ///
     /// # Errors
-    /// That of `take`.
+    /// The error of `take`.
     pub fn finish(mut self, leases: &BTreeMap<LeaseId, Lease>) -> Result<SnapshotSummary, E> {
         self.close(ROWS)?;
         for (id, lease) in leases {
@@ -108,7 +108,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
     /// Passes the block on, unless it is empty.
     fn close(&mut self, kind: u8) -> Result<(), E> {
         if self.block.len() > HEADER_BYTES {
-            self.seals.close(&mut self.block, kind);
+            self.chain.close(&mut self.block, kind);
             (self.take)(&self.block)?;
             self.block.clear();
             self.block.resize(HEADER_BYTES, 0);

@@ -1,9 +1,8 @@
-//! The chain of checksums through the blocks of a snapshot: whether each block is whole and follows the one before it.
-//! It may not know what stands in a block.
+//! The checksum chain of a snapshot, which proves that each block is intact and follows its predecessor.
 
 use super::{CHECKSUM_BYTES, Corrupt, HEADER_BYTES, MAGIC, MAX_BLOCK_BYTES, block_bytes, checksum};
 
-/// The chain while it is written.
+/// Adds headers and checksums to consecutive blocks.
 #[derive(Default)]
 pub(super) struct ChainWriter {
     sequence: u32,
@@ -11,7 +10,7 @@ pub(super) struct ChainWriter {
 }
 
 impl ChainWriter {
-    /// Completes a block that has its payload behind room for the header.
+    /// Fills in the header and appends the checksum. `block` holds room for the header, followed by the payload.
     pub(super) fn close(&mut self, block: &mut Vec<u8>, kind: u8) {
         let payload = u32::try_from(block.len() - HEADER_BYTES).expect("rows and changes are bounded");
         assert!(block.len() + CHECKSUM_BYTES <= MAX_BLOCK_BYTES, "a block of {} bytes", block.len());
@@ -24,26 +23,26 @@ impl ChainWriter {
     }
 }
 
-/// How far the chain was followed.
+/// Verifies consecutive blocks.
 #[derive(Default)]
 pub(super) struct Chain {
     sequence: u32,
     previous: u64,
 }
 
-/// A block that is whole and in its place.
+/// A verified block.
 pub(super) struct Link<'b> {
     pub(super) kind: u8,
     pub(super) payload: &'b [u8],
 }
 
 impl Chain {
-    /// How many blocks came so far: the place of the next one.
+    /// The sequence number of the next block.
     pub(super) fn sequence(&self) -> u32 {
         self.sequence
     }
 
-    /// Takes the next block.
+    /// Verifies the next block's length, checksum and sequence number.
     pub(super) fn follow<'b>(&mut self, block: &'b [u8]) -> Result<Link<'b>, Corrupt> {
         let sequence = self.sequence;
         let payload_begins = block.get(HEADER_BYTES..).unwrap_or_default();

@@ -1,9 +1,8 @@
 //! Verification of a snapshot's blocks, without building a state from them.
 //!
-//! Each block carries a checksum, and that proves what was written, not that it was right: a row that changed in memory is
-//! written with a checksum that fits. So the rows and leases are hashed as well, as [`Restore`](super::Restore) will do
-//! it: what passes here is what a start or a peer takes. That costs some 0.2 µs a row, half as much as drawing
-//! it. The feed is proven by its checksums alone.
+//! Checksums alone are not enough: a row that was corrupted in memory is written with a valid checksum. So the check
+//! also hashes rows and leases, as [`Restore`](super::Restore) does. This costs about 0.2 µs a row, half as much as
+//! encoding it. Only the checksums cover the feed.
 
 use super::chain::{Chain, Link};
 use super::parts::{Begin, End, read_leases, read_rows, require};
@@ -25,13 +24,13 @@ pub struct TableSize {
     pub longest_bytes: u64,
 }
 
-/// Takes the blocks of a snapshot in order, and little memory. Push them, then finish.
+/// Verifies a snapshot in little memory. Push the blocks in order, then call [`Check::finish`].
 #[derive(Default)]
 pub struct Check {
     chain: Chain,
     /// The kind of the block before; blocks come in the order of their kinds.
     section: u8,
-    /// Its tables, with the rows that are still to come.
+    /// The first block. Its row counts go down as the rows arrive.
     begin: Begin,
     hash: RunningHash,
     leases: u64,
@@ -46,10 +45,10 @@ impl Check {
         &self.sizes
     }
 
-    /// Takes the next block, exactly one.
+    /// Verifies the next block. `block` must be exactly one block.
     ///
     /// # Errors
-    /// If it is damaged, or does not follow the one before it.
+    /// If the block is damaged or out of order.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
         let Link { kind, payload } = self.chain.follow(block)?;
@@ -58,13 +57,13 @@ impl Check {
             return Err(Corrupt::Kind { sequence, kind });
         }
         self.section = kind;
-        self.read(kind, &mut Input::new(payload)).map_err(|flaw| flaw.of_block(sequence))
+        self.read(kind, &mut Input::new(payload)).map_err(|error| error.of_block(sequence))
     }
 
-    /// Nothing follows.
+    /// Completes the check after the last block.
     ///
     /// # Errors
-    /// If blocks are missing, or the rows are not those that the state's running hash was made of.
+    /// If blocks are missing, or the contents do not match the recorded running hash.
     pub fn finish(&self) -> Result<(), Corrupt> {
         if self.section != END {
             return Err(Corrupt::Incomplete(self.chain.sequence()));

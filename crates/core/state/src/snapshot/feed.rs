@@ -1,12 +1,12 @@
-//! Reading the feed of a snapshot, and with it the past of the tables.
+//! Reading the feed section of a snapshot, and rebuilding the history of the tables from it.
 //!
-//! Changes come in the order in which they happened, so what they superseded is filed as it was then, except that
-//! what is below the compaction point, or was superseded there, is not filed at all.
+//! Changes come in their original order, and each adds the version that it superseded to the history. Versions that
+//! were superseded at or below the compaction point are left out.
 
 use super::parts::require;
 use super::reader::decode_row;
 use super::{
-    AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BlockError, CHANGE, MOMENT,
+    AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BlockError, CHANGE, REVISION,
 };
 use crate::codec::Input;
 use crate::feed::{Change, ChangeKind, Pending};
@@ -15,7 +15,7 @@ use crate::key::Key;
 use crate::state::State;
 use crate::table::TableId;
 
-/// Which bits of a change's flags tell of the row after; the others tell of the row before.
+/// The bits of a change's flags that describe the new row. The other bits describe the old row.
 const AFTER_BITS: u8 = 3;
 
 /// How far the feed was read.
@@ -48,25 +48,25 @@ impl FeedReader {
     pub(super) fn read(&mut self, state: &mut State, input: &mut Input<'_>) -> Result<(), BlockError> {
         while !input.is_empty() {
             match (input.byte()?, self.open.take()) {
-                (MOMENT, None) => self.open = Some(self.open_moment(state, input)?),
-                (CHANGE, Some(mut moment)) => {
-                    moment.pending.changes.push(read_change(state, moment.revision, input)?);
-                    moment.missing -= 1;
+                (REVISION, None) => self.open = Some(self.open_entry(state, input)?),
+                (CHANGE, Some(mut entry)) => {
+                    entry.pending.changes.push(read_change(state, entry.revision, input)?);
+                    entry.missing -= 1;
                     self.changes += 1;
-                    self.open = Some(moment);
+                    self.open = Some(entry);
                 }
                 _ => {
                     return Err(BlockError::Inconsistent("a revision has more or fewer changes than it announced"));
                 }
             }
-            if let Some(moment) = self.open.take_if(|moment| moment.missing == 0) {
-                state.push_to_feeds(moment.revision, moment.time_milliseconds, moment.pending);
+            if let Some(entry) = self.open.take_if(|entry| entry.missing == 0) {
+                state.push_to_feeds(entry.revision, entry.time_milliseconds, entry.pending);
             }
         }
         Ok(())
     }
 
-    fn open_moment(&mut self, state: &State, input: &mut Input<'_>) -> Result<OpenEntry, BlockError> {
+    fn open_entry(&mut self, state: &State, input: &mut Input<'_>) -> Result<OpenEntry, BlockError> {
         let revision = input.integer()?;
         let time_milliseconds = input.integer()?;
         let missing = input.integer()?;

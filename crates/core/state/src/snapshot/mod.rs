@@ -1,31 +1,38 @@
 //! Snapshots: the whole state as a stream of checksummed blocks of about 64 KiB, for files and for peers.
 //!
+//! A snapshot replaces the log before it, so it must restore history and watches as well as rows. Writing it must not
+//! block the member, and damage must not go unnoticed. The rule: **a snapshot is written from a clone of the state, and
+//! accepted only if all checksums and the running hash match.**
+//!
+//! For example, revision 2 puts `a` = 1, and revision 3 puts `a` = 2. The snapshot holds the live row `a` = 2 and both
+//! changes. The first change carries `a` = 1, and the second only refers to the two rows. The reader rebuilds the
+//! history from the changes, so a read at revision 2 still finds 1.
+//!
+//! # Format
+//!
 //! ```text
 //! block     byte kind, u32 sequence from 0, u32 length of the payload, payload, u64 checksum
-//! checksum  XXH3-64 of all before it in the block, seeded with the checksum of the block before (0 for the first),
-//!           so that a block that is missing, repeated or of another snapshot shows
+//! checksum  XXH3-64 of header and payload, seeded with the previous block's checksum (0 for the first).
+//!           This detects a missing, repeated or foreign block.
 //!
 //! 1 begin   magic, u16 format version, revision, compaction point of all protocols, time,
-//!           number of tables, then id, history mode and number of rows of each; optional tables only if they have rows;
-//!           from version 3 on: number of protocols that are compacted further, then first table and compaction point of each
+//!           number of tables, then ID, history mode and row count of each (without empty optional tables);
+//!           from version 3 on: number of protocols that are compacted further,
+//!           then first table and compaction point of each
 //! 2 rows    table, then rows in order of their keys: length shared with the key before in this block,
 //!           rest of the key, row
-//! 3 leases  in order of their ids: id, owner, span, rest
+//! 3 leases  in order of their IDs: ID, owner, TTL, remaining TTL
 //! 4 feed    of each protocol from its compaction point on, in order of revisions:
-//!             0 revision, time, number of changes      then so many of
-//!             1 what and how, table, key, row before, row after
+//!             0 revision, time, number of changes; then for each change:
+//!             1 flags, table, key, row before, row after
 //! 5 end     running hash; numbers of leases and of changes
 //! ```
 //!
-//! Plain numbers are variable-length integers; u16, u32, u64 and the hash are little-endian; ids are bytes, leases
-//! eight of them.
+//! Plain numbers are variable-length integers. u16, u32, u64 and the hash are little-endian. A table ID has one byte,
+//! and a lease ID has eight.
 //!
-//! The past of tables is not written: it is a function of the feed. Every version of a row is written once: a change
-//! whose row after is still current names the live row, and one whose row before came with an earlier change of the
-//! feed names that. What was compacted but not yet reclaimed is left out, so members at different points of
-//! forgetting write the same stream.
-//!
-//! It does not know where blocks go, how they are framed on their way, or which entry of the log they stand for.
+//! A change refers to the live row, or to the row of an earlier change, instead of repeating it. Compacted history is
+//! left out, so members write the same stream however much they have reclaimed.
 
 mod builder;
 mod chain;
@@ -46,14 +53,14 @@ pub use check::{Check, TableSize};
 pub use reader::Restore;
 pub use writer::Blocks;
 
-/// How many bytes of a block have to be known to know its length.
+/// The length of a block's header, which holds the block's length.
 pub const HEADER_BYTES: usize = 9;
 
-/// The longest block that is written or read. A block has little more than 64 KiB at most, unless one row or change is longer.
-/// A change holds two rows: the one before it and the one after it.
+/// The longest block that is written or read. A block has little more than 64 KiB at most, unless one row or change is
+/// longer. A change holds two rows: the one before it and the one after it.
 pub const MAX_BLOCK_BYTES: usize = 2 * crate::MAX_LARGE_ROW_BYTES + (2 << 20);
 
-/// A block is closed once its payload has so many bytes.
+/// The size at which a block is closed.
 const PAYLOAD_BYTES: usize = 64 << 10;
 
 const MAGIC: [u8; 8] = *b"conclave";
@@ -68,14 +75,14 @@ const LEASES: u8 = 3;
 const FEED: u8 = 4;
 const END: u8 = 5;
 
-const MOMENT: u8 = 0;
+const REVISION: u8 = 0;
 const CHANGE: u8 = 1;
 
-/// A change's row after: none since it was deleted, written here, or the live one.
+/// Flags for a change's new row: it is absent, follows inline, or is the live row.
 const AFTER_DELETED: u8 = 0;
 const AFTER_HERE: u8 = 1;
 const AFTER_LIVE: u8 = 2;
-/// A change's row before: none, written here, or one that an earlier change of the stream left behind.
+/// Flags for a change's old row: it is absent, follows inline, or came with an earlier change.
 const BEFORE_NONE: u8 = 0;
 const BEFORE_HERE: u8 = 4;
 const BEFORE_EARLIER: u8 = 8;
@@ -86,10 +93,10 @@ pub enum Corrupt {
     /// A block is shorter or longer than its header says, or a field in it ends early.
     #[error("truncated block {0} of the snapshot")]
     Length(u32),
-    /// A block says it is longer than any block may be.
+    /// A block's declared length exceeds [`MAX_BLOCK_BYTES`].
     #[error("a block of the snapshot has {0} bytes, the limit is {MAX_BLOCK_BYTES}")]
     Oversized(usize),
-    /// A block's checksum is wrong, or it belongs to another snapshot or another place in it.
+    /// A block is damaged, is out of order, or belongs to another snapshot.
     #[error("checksum mismatch in block {0} of the snapshot")]
     Checksum(u32),
     /// The stream does not begin like a snapshot.
@@ -101,38 +108,37 @@ pub enum Corrupt {
     /// A block of a kind that is unknown or out of place.
     #[error("block {sequence} of the snapshot is of kind {kind}, which is unknown or out of place")]
     Kind {
-        /// The block's place in the stream.
+        /// The block's sequence number.
         sequence: u32,
-        /// What it says it is.
+        /// The kind in the block's header.
         kind: u8,
     },
-    /// It has rows of a table this program does not know, or whose past it keeps differently.
+    /// The snapshot has a table that is unknown, or has a different history mode.
     #[error("the snapshot has table {0}, which this program does not know or keeps differently")]
     Table(TableId),
-    /// The parts of a block contradict each other or what came before.
+    /// A block contradicts itself or an earlier block.
     #[error("block {sequence} of the snapshot is inconsistent: {what}")]
     Inconsistent {
-        /// The block's place in the stream.
+        /// The block's sequence number.
         sequence: u32,
-        /// What is wrong.
+        /// A description of the contradiction.
         what: &'static str,
     },
     /// The stream ended before its last block.
     #[error("truncated snapshot: it ends after {0} blocks")]
     Incomplete(u32),
-    /// All blocks are whole, but together they are not the state that was written.
+    /// All checksums match, but the contents do not match the running hash.
     #[error("hash mismatch of the snapshot: found {restored:032x}, expected {written:032x}")]
     Hash {
         /// The hash in the last block.
         written: u128,
-        /// The hash of what was read.
+        /// The hash of the contents.
         restored: u128,
     },
 }
 
 impl State {
-    /// Everything a member needs to be where this state is. The stream is of this moment, whatever is written to the
-    /// state while it is drawn; it may be drawn in another thread.
+    /// The blocks of a snapshot of the current state. Later writes do not affect them, and another thread may iterate.
     pub fn snapshot(&self) -> Blocks {
         Blocks::new(self.clone())
     }
@@ -140,7 +146,7 @@ impl State {
     /// The state of a whole snapshot. See [`Restore`] for blocks that arrive one by one.
     ///
     /// # Errors
-    /// If it is not a whole and undamaged snapshot that fits these tables.
+    /// If the snapshot is incomplete or damaged, or does not fit these tables.
     pub fn restore<B: AsRef<[u8]>>(specs: &[TableSpec], blocks: impl IntoIterator<Item = B>) -> Result<State, Corrupt> {
         let mut restore = Restore::new(specs);
         for block in blocks {
@@ -150,10 +156,10 @@ impl State {
     }
 }
 
-/// How long the block is that begins so: header, payload and checksum.
+/// The total length of the block with this header: header, payload and checksum.
 ///
 /// # Errors
-/// If it is longer than any block may be.
+/// If the length exceeds [`MAX_BLOCK_BYTES`].
 pub fn block_bytes(header: &[u8; HEADER_BYTES]) -> Result<usize, Corrupt> {
     let &[_, _, _, _, _, a, b, c, d] = header;
     let payload = u32::from_le_bytes([a, b, c, d]) as usize;
@@ -165,7 +171,7 @@ fn checksum(previous: u64, block: &[u8]) -> u64 {
     xxh3_64_with_seed(block, previous)
 }
 
-/// What reading a block's payload can run into, before the block's place is known.
+/// An error in a block's payload. It becomes a [`Corrupt`] with the block's sequence number.
 enum BlockError {
     Decode,
     Inconsistent(&'static str),

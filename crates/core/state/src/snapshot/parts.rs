@@ -1,5 +1,4 @@
-//! The contents of a snapshot's blocks. A restore and a check read them. They are written from a state, or from rows that no state
-//! holds. This file may not know what becomes of them.
+//! Encoding and decoding of block payloads, shared by the writer, the builder, the reader and the check.
 
 use super::{BlockError, FORMAT_VERSION, MAGIC, OWN_POINTS_VERSION};
 use crate::codec::{Input, put_counted, put_integer};
@@ -19,7 +18,7 @@ pub(super) struct Begin {
     pub(super) own_points: Vec<(TableId, u64)>,
 }
 
-/// A table that the snapshot says it has.
+/// A table as the first block announces it.
 pub(super) struct TableClaim {
     pub(super) id: TableId,
     pub(super) history: u8,
@@ -92,7 +91,7 @@ impl End {
     }
 }
 
-/// What follows the table in a block of rows: each key, and its row as it is encoded.
+/// Passes each key and encoded row of a block to `take`. `input` starts after the table ID.
 pub(super) fn read_rows(
     input: &mut Input<'_>,
     mut take: impl FnMut(&[u8], &[u8]) -> Result<(), BlockError>,
@@ -108,7 +107,7 @@ pub(super) fn read_rows(
     Ok(())
 }
 
-/// A block of leases.
+/// Passes each lease of a block to `take`.
 pub(super) fn read_leases(
     input: &mut Input<'_>,
     mut take: impl FnMut(LeaseId, Lease) -> Result<(), BlockError>,
@@ -144,7 +143,7 @@ pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
     }
 }
 
-/// Adds a row behind `last`, the key before it in this block, and makes its key the last one.
+/// Appends a row, with its key prefix-compressed against `last`, the block's previous key. Updates `last`.
 pub(super) fn put_row(block: &mut Vec<u8>, last: &mut Vec<u8>, key: &[u8], row: &[u8]) {
     let shared = key.iter().zip(&*last).take_while(|(left, right)| left == right).count();
     put_integer(block, shared as u64);
@@ -167,6 +166,6 @@ pub(super) fn put_end(block: &mut Vec<u8>, end: &End) {
     put_integer(block, end.changes);
 }
 
-pub(super) fn require(holds: bool, what: &'static str) -> Result<(), BlockError> {
-    if holds { Ok(()) } else { Err(BlockError::Inconsistent(what)) }
+pub(super) fn require(holds: bool, description: &'static str) -> Result<(), BlockError> {
+    if holds { Ok(()) } else { Err(BlockError::Inconsistent(description)) }
 }

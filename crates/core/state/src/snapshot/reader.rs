@@ -1,7 +1,7 @@
-//! Building a state from the blocks of a snapshot, trusting none of them.
+//! Building a state from the untrusted blocks of a snapshot.
 //!
-//! Each block is checked before anything in it is believed, and everything in it is checked against what came before.
-//! Memory grows with what was read, never with what a number claims.
+//! Each block's checksum is verified first, and its contents are validated against the earlier blocks. Memory grows
+//! with the bytes read, never with a count that the snapshot declares.
 
 use super::chain::{Chain, Link};
 use super::feed::FeedReader;
@@ -13,7 +13,7 @@ use crate::row::Row;
 use crate::state::{State, TableLoader};
 use crate::table::{TableId, TableSpec};
 
-/// A state in the making. Push the blocks in order, then finish.
+/// Builds a state from a snapshot. Push the blocks in order, then call [`Restore::finish`].
 pub struct Restore {
     state: State,
     /// The kind of the block before; blocks come in the order of their kinds.
@@ -27,7 +27,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Begins with nothing, for these tables.
+    /// Starts with an empty state that has these tables.
     ///
     /// # Panics
     /// As [`State::new`].
@@ -44,10 +44,10 @@ impl Restore {
         }
     }
 
-    /// Takes the next block, exactly one.
+    /// Reads the next block. `block` must be exactly one block.
     ///
     /// # Errors
-    /// If it is damaged, out of place, or contradicts the blocks before. Nothing can be done with this value then.
+    /// If the block is damaged or out of order, or contradicts earlier blocks. The restore cannot continue then.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
         let Link { kind, payload } = self.chain.follow(block)?;
@@ -60,10 +60,10 @@ impl Restore {
             FEED => self.feed.read(&mut self.state, &mut input),
             _ => self.end(&mut input),
         };
-        read.map_err(|flaw| flaw.of_block(sequence))
+        read.map_err(|error| error.of_block(sequence))
     }
 
-    /// The whole state.
+    /// Returns the restored state.
     ///
     /// # Errors
     /// If blocks are missing, or the rows are not those that were written.
@@ -78,7 +78,7 @@ impl Restore {
         Ok(self.state)
     }
 
-    /// Whether a block of this kind may come now; ends the sections it leaves behind.
+    /// Checks that a block of this kind may come next. Finishes the last table once the rows end.
     fn enter(&mut self, sequence: u32, kind: u8) -> Result<(), Corrupt> {
         let first = sequence == 0;
         let in_place =
@@ -158,7 +158,7 @@ impl Restore {
     }
 }
 
-/// A row that is not newer than `newest`.
+/// Decodes a row, and checks that its revision is at most `newest`.
 pub(super) fn decode_row(encoded: &[u8], newest: u64) -> Result<Row, BlockError> {
     let row = Row::from_encoded(encoded).ok_or(BlockError::Inconsistent("a row is malformed"))?;
     require(row.modified() <= newest, "a row is newer than what it belongs to")?;

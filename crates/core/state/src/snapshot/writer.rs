@@ -1,7 +1,7 @@
-//! Drawing the blocks of a snapshot from a state.
+//! Encoding a state as the blocks of a snapshot.
 //!
-//! The writer holds a clone of the state and remembers only the last key it wrote: each block finds its place anew,
-//! which costs one descent for some 64 KiB.
+//! The writer holds a clone of the state, and remembers only the last key written. Each block seeks to that key again,
+//! which costs one tree descent for about 64 KiB.
 
 use std::ops::Bound;
 
@@ -11,7 +11,7 @@ use super::chain::ChainWriter;
 use super::parts::{Begin, End, TableClaim, put_begin, put_end, put_lease, put_row};
 use super::{
     AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BEGIN, CHANGE, END, FEED,
-    HEADER_BYTES, LEASES, MOMENT, PAYLOAD_BYTES, ROWS,
+    HEADER_BYTES, LEASES, PAYLOAD_BYTES, REVISION, ROWS,
 };
 use crate::codec::{put_counted, put_integer};
 use crate::feed::{ChangeRef, Changes, Feed};
@@ -19,22 +19,22 @@ use crate::lease::LeaseId;
 use crate::state::State;
 use crate::table::{Table, TableSpec};
 
-/// Or once it has so many changes: each is looked up among the live rows, and whoever draws a block may want to rest behind it.
-const CHANGES: usize = 512;
+/// The maximum number of changes in a block. Each change costs a lookup, and the caller can pause only between blocks.
+const CHANGES_PER_BLOCK: usize = 512;
 
 /// The blocks of a snapshot, in order.
 pub struct Blocks {
     state: State,
-    place: Place,
-    seals: ChainWriter,
-    /// The block before. Its memory is taken again if nobody else holds it any more.
+    next: Position,
+    chain: ChainWriter,
+    /// The previous block. Its buffer is reused once the caller has dropped it.
     last: Bytes,
 }
 
-/// What comes next.
-enum Place {
+/// The start of the next block.
+enum Position {
     Begin,
-    /// Rows of the table at this position behind this key.
+    /// The rows after the key `after`, in the table at `position`.
     Rows {
         position: usize,
         after: Option<Vec<u8>>,
@@ -42,7 +42,7 @@ enum Place {
     Leases {
         after: Option<LeaseId>,
     },
-    /// Changes from this one of this revision on.
+    /// The feed, starting at the change with index `change` of `revision`.
     Feed {
         revision: u64,
         change: usize,
@@ -53,20 +53,20 @@ enum Place {
 
 impl Blocks {
     pub(super) fn new(state: State) -> Blocks {
-        Blocks { state, place: Place::Begin, seals: ChainWriter::default(), last: Bytes::new() }
+        Blocks { state, next: Position::Begin, chain: ChainWriter::default(), last: Bytes::new() }
     }
 
     /// One block, or nothing if the section that comes next is empty or at its end.
     fn step(&mut self) -> Option<Bytes> {
         let mut block = self.memory();
         block.resize(HEADER_BYTES, 0);
-        let kind = match std::mem::replace(&mut self.place, Place::Done) {
-            Place::Begin => self.begin(&mut block),
-            Place::Rows { position, after } => self.rows(&mut block, position, after.as_deref()),
-            Place::Leases { after } => self.leases(&mut block, after),
-            Place::Feed { revision, change } => self.feed(&mut block, revision, change),
-            Place::End => self.end(&mut block),
-            Place::Done => return None,
+        let kind = match std::mem::replace(&mut self.next, Position::Done) {
+            Position::Begin => self.begin(&mut block),
+            Position::Rows { position, after } => self.rows(&mut block, position, after.as_deref()),
+            Position::Leases { after } => self.leases(&mut block, after),
+            Position::Feed { revision, change } => self.feed(&mut block, revision, change),
+            Position::End => self.end(&mut block),
+            Position::Done => return None,
         };
         (block.len() > HEADER_BYTES).then(|| self.close(block, kind))
     }
@@ -83,7 +83,7 @@ impl Blocks {
     }
 
     fn close(&mut self, mut block: Vec<u8>, kind: u8) -> Bytes {
-        self.seals.close(&mut block, kind);
+        self.chain.close(&mut block, kind);
         self.last = Bytes::from(block);
         self.last.clone()
     }
@@ -99,26 +99,26 @@ impl Blocks {
         let own_points = self.state.own_points().collect();
         let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(claim).collect(), own_points };
         put_begin(block, self.state.formats(), &begin);
-        self.place = Place::Rows { position: 0, after: None };
+        self.next = Position::Rows { position: 0, after: None };
         BEGIN
     }
 
     fn rows(&mut self, block: &mut Vec<u8>, position: usize, after: Option<&[u8]>) -> u8 {
         let Some(table) = self.state.tables().get(position) else {
-            self.place = Place::Leases { after: None };
+            self.next = Position::Leases { after: None };
             return ROWS;
         };
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rows = table.rows.range(from, Bound::Unbounded);
         let mut last: Vec<u8> = Vec::new();
-        self.place = Place::Rows { position: position + 1, after: None };
+        self.next = Position::Rows { position: position + 1, after: None };
         while let Some((key, row)) = rows.next() {
             if block.len() == HEADER_BYTES {
                 block.push(self.state.catalog().specs()[position].id.0);
             }
             put_row(block, &mut last, key, row.encoded());
             if block.len() >= PAYLOAD_BYTES {
-                self.place = Place::Rows { position, after: Some(last) };
+                self.next = Position::Rows { position, after: Some(last) };
                 break;
             }
         }
@@ -126,11 +126,11 @@ impl Blocks {
     }
 
     fn leases(&mut self, block: &mut Vec<u8>, after: Option<LeaseId>) -> u8 {
-        self.place = Place::Feed { revision: self.state.shared_compaction_point(), change: 0 };
+        self.next = Position::Feed { revision: self.state.shared_compaction_point(), change: 0 };
         for (id, lease) in self.state.lease_store().after(after) {
             put_lease(block, id, lease);
             if block.len() >= PAYLOAD_BYTES {
-                self.place = Place::Leases { after: Some(id) };
+                self.next = Position::Leases { after: Some(id) };
                 break;
             }
         }
@@ -138,13 +138,13 @@ impl Blocks {
     }
 
     fn feed(&mut self, block: &mut Vec<u8>, from_revision: u64, mut skipped: usize) -> u8 {
-        self.place = Place::End;
+        self.next = Position::End;
         let mut changes = Changes::new(self.state.feeds(), |feed| feed.compacted().max(from_revision));
         let mut written = 0;
         while let Some(summary) = changes.summary() {
             let revision = summary.revision;
             if skipped == 0 {
-                block.push(MOMENT);
+                block.push(REVISION);
                 put_integer(block, revision);
                 put_integer(block, summary.time_milliseconds);
                 put_integer(block, summary.changes as u64);
@@ -154,10 +154,10 @@ impl Blocks {
             for change in std::mem::take(&mut skipped) + 1..=summary.changes {
                 self.change(block, revision, &changes.look().expect("the summary counted it").1);
                 written += 1;
-                if block.len() >= PAYLOAD_BYTES || written >= CHANGES {
+                if block.len() >= PAYLOAD_BYTES || written >= CHANGES_PER_BLOCK {
                     let (revision, change) =
                         if change < summary.changes { (revision, change) } else { (revision + 1, 0) };
-                    self.place = Place::Feed { revision, change };
+                    self.next = Position::Feed { revision, change };
                     return FEED;
                 }
             }
@@ -199,7 +199,7 @@ impl Iterator for Blocks {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        while !matches!(self.place, Place::Done) {
+        while !matches!(self.next, Position::Done) {
             if let Some(block) = self.step() {
                 return Some(block);
             }

@@ -1,14 +1,12 @@
-//! The one place where a change meets the state.
+//! The edits: all replicated changes of the state.
 //!
-//! Every edit has one function here, run by the leader's transaction and by whoever applies its delta, so both end
-//! equal. The functions are total: whatever edits come in whatever order, they keep the invariants of the state:
+//! Each edit has one function here. The leader's transaction and the followers call the same function, so their states
+//! stay equal. Any sequence of validated edits keeps these invariants:
 //!
 //! - `hash` is the sum over all live rows and all leases;
 //! - the lease index holds exactly the live rows that name a lease;
 //! - a revision is claimed before the first row of a versioned table changes, and its changes enter the feed together,
 //!   by `seal`.
-//!
-//! It knows nothing of encodings and decides nothing.
 
 use std::ops::Bound;
 
@@ -22,13 +20,13 @@ use crate::state::{FIRST_REVISION, State};
 use crate::table::{History, TableId, weight};
 
 impl State {
-    /// Moves on to the next revision: what changes rows from here on happens there.
+    /// Starts the next revision. The following row changes belong to it.
     pub(crate) fn claim(&mut self) {
         self.revision += 1;
     }
 
-    /// At which revision a row of this table changes now. Unversioned rows stay at the first one for ever, so that it
-    /// makes no difference whether the transaction claims a revision before or after it writes them.
+    /// The revision for a change in this table. Unversioned rows always have the first revision. So it does not matter
+    /// whether a transaction writes them before or after it claims its revision.
     fn revision_of(&self, table: TableId) -> u64 {
         if self.catalog.is_versioned(table) { self.revision } else { FIRST_REVISION }
     }
@@ -103,7 +101,7 @@ impl State {
         });
     }
 
-    /// Deletes the row with the key `first`, if it is there, and those that follow it, `rows` in all or as many as there are.
+    /// Deletes up to `rows` consecutive rows, starting at the first key at or after `first`.
     pub(crate) fn edit_delete_many(&mut self, pending: &mut Pending, table: TableId, first: &[u8], rows: u64) {
         let mut found = self.range(table, Bound::Included(first), Bound::Unbounded);
         let mut keys: Vec<Key> = Vec::new();
@@ -154,12 +152,12 @@ impl State {
         self.revision = revision;
     }
 
-    /// Grants a lease. One that exists already is granted anew and keeps its rows.
+    /// Grants a lease. An existing lease is replaced, and keeps its rows.
     pub(crate) fn edit_grant(&mut self, id: LeaseId, ttl_milliseconds: u64, owner: u8) {
         self.set_lease(id, Lease { ttl_milliseconds, remaining_milliseconds: ttl_milliseconds, owner });
     }
 
-    /// Notes what is left of a lease, if it exists.
+    /// Records the remaining TTL of a lease, if the lease exists.
     pub(crate) fn edit_checkpoint(&mut self, id: LeaseId, remaining_milliseconds: u64) {
         if let Some(&lease) = self.leases.get(id) {
             self.set_lease(id, Lease { remaining_milliseconds, ..lease });
@@ -186,7 +184,7 @@ impl State {
         }
     }
 
-    /// Ends a lease, if it exists, and leaves the rows attached to it: they are to be deleted next.
+    /// Removes a lease, and returns whether it existed. The caller must delete its rows next.
     pub(crate) fn edit_end_lease(&mut self, id: LeaseId) -> bool {
         let ended = self.leases.remove(id);
         if let Some(lease) = &ended {
@@ -202,14 +200,15 @@ impl State {
         self.hash.add_lease(id, &lease);
     }
 
-    /// Moves the compaction point of all protocols. Effective at once for every reader; memory is given back by `reclaim`.
+    /// Moves the compaction point of all protocols. Readers see the new point at once; `reclaim` frees the memory
+    /// later.
     pub(crate) fn edit_compact(&mut self, revision: u64) {
         assert!(self.compacted < revision && revision <= self.revision, "a compaction point moves forward");
         self.compacted = revision;
         self.feeds.iter_mut().for_each(|feed| feed.compact(revision));
     }
 
-    /// The same for one table's protocol.
+    /// Moves the compaction point of one table's protocol.
     pub(crate) fn edit_compact_tables(&mut self, table: TableId, revision: u64) {
         let position = self.feed_position(table);
         let feed = &mut self.feeds[position];

@@ -5,13 +5,12 @@ use crate::row::Row;
 use crate::table::TableId;
 
 impl State {
-    /// Gives back memory of what was compacted: at most `budget` changes' worth of work. Returns how many
-    /// revisions wait to be reclaimed still. Changes nothing that anybody can see; when it is called may differ
-    /// between members.
+    /// Frees compacted history, with the work of about `budget` changes. Returns the number of revisions that still
+    /// wait. Clients see no change, so members may call this at different times.
     pub fn reclaim(&mut self, mut budget: usize) -> usize {
         let State { catalog, tables, feeds, .. } = self;
         let mut waiting = 0;
-        // A member gives back memory after every turn, and most turns compact nothing.
+        // A member calls this after every turn of its event loop, and most turns compact nothing.
         for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
             let used = feed.reclaim(budget, |revision, change| {
                 let position = catalog.position(change.table).expect("a change is of a declared table");

@@ -7,14 +7,14 @@ use crate::lease::LeaseId;
 use crate::table::TableId;
 
 impl State {
-    /// A copy whose revision is at least `revision`. A delta that is prepared on it applies to this state once this one has
-    /// [advanced](crate::Transaction::advance) that far.
+    /// A copy whose revision is at least `revision`. A delta that is prepared on it applies to this state once this one
+    /// has [advanced](crate::Transaction::advance) that far.
     #[must_use]
     pub fn at_revision(&self, revision: u64) -> State {
         State { revision: self.revision.max(revision), ..self.clone() }
     }
 
-    /// Whether a table surely has the same rows and the same past in both states.
+    /// Whether a table is known to have the same rows and history in both states. Equal tables may give `false`.
     pub(crate) fn has_same_table(&self, other: &State, table: TableId) -> bool {
         let position = self.position(table);
         let own = &self.tables[position];
@@ -34,7 +34,7 @@ impl State {
         tables: &BTreeSet<TableId>,
         leases: &BTreeSet<LeaseId>,
     ) {
-        // With its leases put back, the hash of the copy differs by the rows alone.
+        // Undo the copy's lease edits, so that its hash differs from that of `base` only by the rows.
         for &id in leases {
             match base.lease(id) {
                 Some(lease) => copy.set_lease(id, *lease),

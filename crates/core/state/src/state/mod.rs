@@ -1,11 +1,15 @@
-//! The state: every table, every lease, the feeds, one revision, one hash; a value.
+//! [`State`] and its reads: all tables, leases and feeds, with one revision and one running hash.
 //!
-//! Everything in it is a persistent tree or a plain number, so a clone is a handful of pointers: readers get
-//! clones, the leader keeps one per entry in flight, and rolling back is putting one back. While a clone lives,
-//! changing the original copies the paths it touches; parts that nobody else holds are changed in place.
+//! A clone copies a few pointers. Readers get clones, the leader keeps one for each entry in flight, and a rollback
+//! returns to one. A write copies the tree nodes that a clone shares, and changes the others in place. So reads never
+//! wait, and see all tables at one revision.
 //!
-//! Reads never wait and see one revision of everything. The state does not know who reads, what rows mean, which
-//! entries of the log it covers, or what time it is.
+//! Only this folder can change the fields. Its methods keep tables, leases, feeds and the running hash consistent:
+//!
+//! - `edit` has the edits of transactions and deltas.
+//! - `merge` takes over the tables of a branch.
+//! - `restore` fills a state from a snapshot.
+//! - `maintenance` has the local changes that no delta carries.
 
 mod edit;
 mod maintenance;
@@ -27,10 +31,10 @@ use crate::table::{Catalog, History, Table, TableId, TableSpec};
 use crate::tree::{Range, Value};
 use crate::work;
 
-/// The revision of a state in which nothing happened yet.
+/// The revision of a new, empty state.
 pub(crate) const FIRST_REVISION: u64 = 1;
 
-/// All tables at one moment. See the module for what a clone costs.
+/// All tables at one revision. A clone copies a few pointers, and never sees later writes.
 #[derive(Clone)]
 pub struct State {
     catalog: Arc<Catalog>,
@@ -103,27 +107,27 @@ impl State {
         self.catalog.specs()
     }
 
-    /// How many times rows changed, or a revision was claimed, since the beginning; starts at 1.
+    /// The current revision. It starts at 1, and grows with each transaction that changes versioned rows or claims one.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// The leader's unix time in milliseconds when the newest change was made; 0 if there was none. Clocks of
+    /// The leader's Unix time in milliseconds when the newest change was made; 0 if there was none. Clocks of
     /// successive leaders may disagree, so it may step back.
     pub fn time_milliseconds(&self) -> u64 {
         self.time_milliseconds
     }
 
-    /// Jumps so many revisions ahead and compacts everything up to there: whoever comes with a place in the history so
-    /// far is told that it is gone. For a state that becomes the beginning of another ensemble, whose revisions must
-    /// never meet those that the old one may have gone on giving.
+    /// Skips `revisions_ahead` revisions and compacts all history, so that clients with an old revision get an error.
+    /// Use it when this state founds a new ensemble, whose revisions must not overlap with those of the old one.
     pub fn begin_new_history(&mut self, revisions_ahead: u64) {
         self.revision = self.revision.saturating_add(revisions_ahead.max(1));
         self.edit_compact(self.revision);
         while self.reclaim(usize::MAX) > 0 {}
     }
 
-    /// A count that grows with each grant, checkpoint and end of a lease. It compares only a state with one that it was made from.
+    /// A counter of the grants, checkpoints and ends of leases. It is comparable only between a state and its
+    /// ancestors.
     pub fn lease_edits(&self) -> u64 {
         self.leases.edits
     }
@@ -134,8 +138,8 @@ impl State {
         self.hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
-    /// [`State::hash`] from scratch, by reading everything: finds rows that changed in memory by other means than
-    /// edits. For tests, and for a scrub on a clone in another thread.
+    /// Computes [`State::hash`] by a full scan, which detects rows that were corrupted in memory. Tests use it, and so
+    /// does the scrub, on a clone in another thread.
     pub fn recompute_hash(&self) -> u128 {
         let mut hash = RunningHash::default();
         for (spec, table) in self.catalog.specs().iter().zip(&self.tables) {
@@ -150,8 +154,8 @@ impl State {
         hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
-    /// What all live keys, rows (headers included) and leases take, in bytes; what a quota is measured by. Decision tables
-    /// do not count.
+    /// The bytes of all live keys, rows (with headers) and leases, as the quota counts them. Decision tables do not
+    /// count.
     pub fn bytes(&self) -> u64 {
         let data = self.specs().iter().zip(&self.tables).filter(|(spec, _)| !spec.id.is_decision_table());
         data.map(|(_, table)| table.bytes).sum::<u64>() + self.leases.bytes()
@@ -172,7 +176,7 @@ impl State {
         self.table(table).rows.len()
     }
 
-    /// How many rows of a table have a lease. Each of them also stands in an index.
+    /// The number of a table's rows that have a lease. Each also has an entry in the lease index.
     pub fn leased_len(&self, table: TableId) -> usize {
         self.leases.attached_in(table)
     }
@@ -182,14 +186,14 @@ impl State {
         self.table(table).rows.is_empty()
     }
 
-    /// One row as it is now.
+    /// The current row of a key.
     pub fn get(&self, table: TableId, key: &[u8]) -> Option<&Row> {
         let row = self.table(table).rows.get(key).inspect(|row| row.fetch());
         work::read(row.map_or(0, Row::bytes_read));
         row
     }
 
-    /// The row that has so many others before it, in order of their keys, without visiting these.
+    /// The row at the zero-based index `before`, in key order. The earlier rows are not visited.
     pub fn nth(&self, table: TableId, before: usize) -> Option<(Vec<u8>, &Row)> {
         work::read(0);
         self.table(table).rows.nth(before)
@@ -213,8 +217,8 @@ impl State {
         self.table(table).rows.count(from, to)
     }
 
-    /// How many rows lie between two bounds, and versions of rows that were superseded: at most so many are visited by whoever
-    /// reads there at an old revision.
+    /// The number of live rows and superseded versions between two bounds. It bounds the work of a read at an old
+    /// revision.
     pub fn count_versions(&self, table: TableId, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
         let table = self.table(table);
         table.rows.count(from, to) + table.past.as_ref().map_or(0, |past| past.count(from, to))
@@ -223,10 +227,10 @@ impl State {
     /// One row as it was at `revision`.
     ///
     /// # Errors
-    /// If the revision is below the compaction point or yet to come.
+    /// If the revision is below the compaction point or in the future.
     ///
     /// # Panics
-    /// If the table keeps no history and the revision is not the present one.
+    /// If the table keeps no history and the revision is not the current one.
     pub fn get_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
         let table = self.readable_at(table, revision)?;
         let row = history::row_at(table, key, revision);
@@ -234,14 +238,14 @@ impl State {
         Ok(row)
     }
 
-    /// The last change of one row up to `revision`: its revision, and the row unless it was a deletion. `None` if there is no
-    /// such change, or it is a compacted deletion.
+    /// The last change of one row up to `revision`: its revision, and the row unless it was a deletion. `None` if there
+    /// is no such change, or it is a compacted deletion.
     ///
     /// # Errors
-    /// If the revision is below the compaction point or yet to come.
+    /// If the revision is below the compaction point or in the future.
     ///
     /// # Panics
-    /// If the table keeps no history and the revision is not the present one.
+    /// If the table keeps no history and the revision is not the current one.
     pub fn version_at(
         &self,
         table: TableId,
@@ -256,13 +260,14 @@ impl State {
         Ok(version.filter(|(changed, row)| row.is_some() || *changed > self.compacted_of(table)))
     }
 
-    /// The first key from `from` on that was overwritten or deleted. Members differ in the compacted ones that they still have,
-    /// so no decision may depend on it.
+    /// The first key from `from` on that has a superseded version. Members reclaim at different times, so no decision
+    /// may depend on the result.
     pub fn first_superseded_key(&self, table: TableId, from: &[u8]) -> Option<Vec<u8>> {
         self.table(table).past.as_ref()?.first_key(from)
     }
 
-    /// The leader's Unix time of a revision, in milliseconds. `None` if it is compacted, or changed no row of the table's protocol.
+    /// The leader's Unix time of a revision, in milliseconds. `None` if it is compacted, or changed no row of the
+    /// table's protocol.
     pub fn time_of(&self, table: TableId, revision: u64) -> Option<u64> {
         let (found, entry) = self.feed(table).last_through(revision)?;
         (found == revision && revision > self.compacted_of(table)).then(|| entry.time_milliseconds())
@@ -271,10 +276,10 @@ impl State {
     /// Rows between two bounds as they were at `revision`, in order.
     ///
     /// # Errors
-    /// If the revision is below the compaction point or yet to come.
+    /// If the revision is below the compaction point or in the future.
     ///
     /// # Panics
-    /// If the table keeps no history and the revision is not the present one.
+    /// If the table keeps no history and the revision is not the current one.
     pub fn range_at(
         &self,
         table: TableId,
@@ -290,10 +295,10 @@ impl State {
     /// to the rows and filed versions between the bounds if those are fewer.
     ///
     /// # Errors
-    /// If the revision is below the compaction point or yet to come.
+    /// If the revision is below the compaction point or in the future.
     ///
     /// # Panics
-    /// If the table keeps no history and the revision is not the present one.
+    /// If the table keeps no history and the revision is not the current one.
     pub fn count_at(
         &self,
         table: TableId,
@@ -307,8 +312,8 @@ impl State {
             let mut range = RangeAt::new(rows, from, to, revision);
             return Ok(std::iter::from_fn(|| range.next().map(|_| ())).count());
         }
-        // Every change since then moved the count by what it created or deleted. Deletions are put back first, so
-        // that the sum never falls below zero on the way.
+        // Undo the effect of each later change on the count. Deletions are added first, so that the sum cannot
+        // underflow.
         let mut created = 0;
         let mut deleted = 0;
         let mut changes = self.feed(table).changes(revision + 1);
@@ -343,12 +348,12 @@ impl State {
         LeaseId(id)
     }
 
-    /// All leases, in order of their ids.
+    /// All leases, in order of their IDs.
     pub fn leases(&self) -> LeaseIter<'_> {
         self.leases.iter()
     }
 
-    /// Leases whose ids are above `id`, in order of their ids; all of them if there is none.
+    /// Leases whose IDs are above `id`, in order of their IDs; all of them if there is none.
     pub fn leases_after(&self, id: Option<LeaseId>) -> LeaseIter<'_> {
         self.leases.after(id)
     }
@@ -397,12 +402,13 @@ impl State {
         self.compacted
     }
 
-    /// The compaction point of a table's protocol: the oldest revision that can be read or watched from; 0 if there never was one.
+    /// The compaction point of a table's protocol: the oldest revision that can be read or watched from; 0 if there
+    /// never was one.
     pub fn compacted_of(&self, table: TableId) -> u64 {
         self.feed(table).compacted()
     }
 
-    /// The highest compaction point of any protocol. A protocol asks [`State::compacted_of`].
+    /// The highest compaction point of any protocol. A protocol uses [`State::compacted_of`].
     pub fn compacted(&self) -> u64 {
         self.feeds.iter().map(Feed::compacted).fold(self.compacted, u64::max)
     }
@@ -418,7 +424,7 @@ impl State {
         points.filter(|(_, point)| *point > self.compacted)
     }
 
-    /// Where the feed of a table's protocol lies, if the protocol declared a table.
+    /// The index of the feed of a table's protocol, if the protocol declared a table.
     pub(crate) fn find_feed(&self, table: TableId) -> Option<usize> {
         self.feeds.iter().position(|feed| feed.table().group() == table.group())
     }
@@ -433,20 +439,20 @@ impl State {
         &self.feeds[self.feed_position(table)]
     }
 
-    /// Where a table lies in `tables`.
+    /// The index of a table in `tables`.
     ///
     /// # Panics
-    /// If it was not declared: which tables there are is part of the program, not of anything it receives.
+    /// If the table was not declared. Table numbers from outside the program must be validated first.
     pub(crate) fn position(&self, table: TableId) -> usize {
         self.catalog.position(table).unwrap_or_else(|| panic!("table {table} was not declared"))
     }
 
-    /// Whether a change of this table's rows is a revision.
+    /// Whether a change of this table's rows needs a revision.
     pub(crate) fn is_versioned(&self, table: TableId) -> bool {
         self.catalog.specs()[self.position(table)].history != History::Unversioned
     }
 
-    /// Whether the end of a lease changes rows at a revision.
+    /// Whether a lease has rows in a versioned table, so that its end needs a revision.
     pub(crate) fn has_versioned_rows(&self, lease: LeaseId) -> bool {
         self.leases.tables_of(lease).any(|table| self.is_versioned(table))
     }

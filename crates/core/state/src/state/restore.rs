@@ -1,4 +1,5 @@
-//! Filling an empty state from a snapshot. `snapshot::reader` decodes and validates the blocks, and calls these methods.
+//! Filling an empty state from a snapshot. `snapshot::reader` decodes and validates the blocks, and calls these
+//! methods.
 
 use super::State;
 use crate::hash::KeyHash;
@@ -46,7 +47,8 @@ impl State {
         Ok(())
     }
 
-    /// Adds a row to the loader, the running hash, the byte count and the lease index. An error makes the state unusable.
+    /// Adds a row to the loader, the running hash, the byte count and the lease index. An error makes the state
+    /// unusable.
     pub(crate) fn restore_row(&mut self, loader: &mut TableLoader, key: &[u8], row: Row) -> Result<(), OutOfOrder> {
         self.hash.add_row(KeyHash::new(loader.table, key), &row);
         self.tables[loader.position].bytes += weight(key, &row);

@@ -1,4 +1,4 @@
-//! Branches and counted work: a merge gives what applying gives, or changes nothing.
+//! Branches and counted work: a merge equals applying the delta, or changes nothing.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,4 @@
-//! A single wrong bit does not go unseen.
+//! The hashes detect a single flipped bit.
 
 use crate::{Damage, LeaseId, State};
 
@@ -16,23 +16,23 @@ fn state() -> State {
 #[test]
 fn divergence_shows_in_the_running_hash() {
     let healthy = state();
-    let mut sick = healthy.clone();
-    assert!(sick.damage(KEPT, b"key", 11, Damage::Divergence));
-    assert_ne!(sick.hash(), healthy.hash());
-    assert_eq!(sick.hash(), sick.recompute_hash());
-    assert_eq!(sick.revision(), healthy.revision());
-    assert!(sick.damage(KEPT, b"key", 11, Damage::Divergence));
-    assert_eq!(sick.hash(), healthy.hash());
+    let mut damaged = healthy.clone();
+    assert!(damaged.damage(KEPT, b"key", 11, Damage::Divergence));
+    assert_ne!(damaged.hash(), healthy.hash());
+    assert_eq!(damaged.hash(), damaged.recompute_hash());
+    assert_eq!(damaged.revision(), healthy.revision());
+    assert!(damaged.damage(KEPT, b"key", 11, Damage::Divergence));
+    assert_eq!(damaged.hash(), healthy.hash());
 }
 
 #[test]
 fn decay_shows_when_everything_is_read_or_the_row_is_written() {
     let healthy = state();
-    let mut sick = healthy.clone();
-    assert!(sick.damage(KEPT, b"key", 0, Damage::Decay));
-    assert_eq!(sick.hash(), healthy.hash());
-    assert_ne!(sick.hash(), sick.recompute_hash());
-    let mut written = sick;
+    let mut damaged = healthy.clone();
+    assert!(damaged.damage(KEPT, b"key", 0, Damage::Decay));
+    assert_eq!(damaged.hash(), healthy.hash());
+    assert_ne!(damaged.hash(), damaged.recompute_hash());
+    let mut written = damaged;
     let mut expected = healthy;
     for state in [&mut written, &mut expected] {
         let mut transaction = state.begin(2);
@@ -44,9 +44,9 @@ fn decay_shows_when_everything_is_read_or_the_row_is_written() {
 
 #[test]
 fn a_snapshot_of_a_decayed_state_is_refused() {
-    let mut sick = state();
-    assert!(sick.damage(KEPT, b"key", 39, Damage::Decay));
-    let restored = State::restore(&SPECS, sick.snapshot());
+    let mut damaged = state();
+    assert!(damaged.damage(KEPT, b"key", 39, Damage::Decay));
+    let restored = State::restore(&SPECS, damaged.snapshot());
     assert!(matches!(restored.err(), Some(crate::snapshot::Corrupt::Hash { .. })));
 }
 

@@ -1,4 +1,4 @@
-//! Deltas as anybody might send them: garbage, cut short, bent. All or nothing, and never a panic.
+//! Random, truncated and corrupted deltas apply completely or not at all, and never panic.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -9,7 +9,7 @@ use crate::{Delta, Edit, ImportError, LeaseId, Malformed, State, TableId};
 use super::model::{Model, assert_same};
 use super::script::{KEPT, SPECS, run, transactions};
 
-/// A state with something in it, and a delta that fits it.
+/// A state with this history, and a valid delta for it.
 fn prepared(history: &[Vec<super::script::Operation>]) -> (State, Vec<u8>) {
     let mut state = State::new(&SPECS);
     let mut model = Model::new();
@@ -29,7 +29,7 @@ fn prepared(history: &[Vec<super::script::Operation>]) -> (State, Vec<u8>) {
     (before, delta)
 }
 
-/// Applies it to a copy: an error leaves the copy as it was, success keeps the state's invariants.
+/// Applies a delta to a copy. An error must leave the copy unchanged, and success must keep the invariants.
 fn check(state: &State, delta: &[u8]) -> Result<(), Malformed> {
     let mut copy = state.clone();
     let result = copy.apply(delta);
@@ -97,7 +97,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bent_delta_is_refused_or_harmless(
+    fn a_corrupted_delta_is_refused_or_harmless(
         history in transactions(6),
         at in any::<Index>(),
         byte in any::<u8>(),
@@ -156,7 +156,7 @@ fn a_lease_with_versioned_rows_ends_at_a_revision() {
 }
 
 #[test]
-fn a_delta_tells_what_it_does() {
+fn a_delta_decodes_to_its_edits() {
     let mut state = State::new(&SPECS);
     let mut transaction = state.begin(1_234);
     transaction.grant(LeaseId(-5), 60_000, 2);

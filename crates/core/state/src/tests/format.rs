@@ -1,6 +1,5 @@
-//! Encodings as they are on disks and on the wire, byte by byte. If one of these fails, members of two versions would
-//! not understand each other or would think that their states differ: a new format version is due, not a new
-//! expectation.
+//! The exact bytes of the disk and wire formats. A failure means that members of two versions would disagree. Add a new
+//! format version instead of changing the expected bytes.
 
 use std::ops::Bound;
 
@@ -11,7 +10,7 @@ use crate::{Formats, History, LeaseId, RowNumbers, State, TableId, TableSpec};
 
 use super::script::{EVENTS, KEPT, SPECS};
 
-/// A little of everything, and the deltas that made it.
+/// A small state with rows, a lease and a compaction, and the deltas that made it.
 fn sample() -> (State, Vec<Bytes>) {
     let mut state = State::new(&SPECS);
     let mut deltas = Vec::new();
@@ -36,7 +35,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn deltas_are_encoded_so() {
+fn the_encoding_of_deltas_is_stable() {
     let (_, deltas) = sample();
     let encoded: Vec<String> = deltas.iter().map(|delta| hex(delta)).collect();
     assert_eq!(
@@ -59,9 +58,9 @@ fn deltas_are_encoded_so() {
     );
 }
 
-/// However many rows there are.
+/// The delta does not list the deleted keys.
 #[test]
-fn rows_that_are_deleted_together_are_encoded_so() {
+fn the_encoding_of_bulk_deletions_is_stable() {
     let mut state = State::new(&SPECS);
     let mut transaction = state.begin(1_000);
     transaction.grant(LeaseId(7), 30_000, 2);
@@ -82,7 +81,7 @@ fn rows_that_are_deleted_together_are_encoded_so() {
 
 /// Version 1 deleted each row by an edit of its own, those of a lease as well.
 #[test]
-fn what_version_1_wrote_is_read() {
+fn deltas_of_version_1_are_readable() {
     let (state, deltas) = sample();
     let mut reader = State::new(&SPECS);
     for delta in deltas {
@@ -100,7 +99,7 @@ fn the_hash_is_this_number() {
 }
 
 #[test]
-fn a_snapshot_is_encoded_so() {
+fn the_encoding_of_snapshots_is_stable() {
     let (state, _) = sample();
     let blocks: Vec<String> = state.snapshot().map(|block| hex(&block)).collect();
     assert_eq!(
@@ -139,9 +138,9 @@ fn the_second_formats_have_other_versions_and_the_same_layout() {
     assert_eq!(follower.hash(), state.hash());
 }
 
-/// Older members refuse them by their version.
+/// Older members refuse such a delta by its version.
 #[test]
-fn placed_rows_are_encoded_so() {
+fn the_encoding_of_placed_rows_is_stable() {
     let mut state = State::new(&SPECS);
     let mut follower = state.clone();
     let mut transaction = state.begin(1_000);

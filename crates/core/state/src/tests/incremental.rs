@@ -23,7 +23,8 @@ fn full() -> State {
     state
 }
 
-/// Prepares a change on a copy of a state, postponing what deletes more than so many rows; says whether anything was.
+/// Prepares a change on a copy, postponing deletions above `at_once` rows. Returns the delta, the copy, and whether a
+/// deletion was postponed.
 fn prepare(state: &State, at_once: usize, change: &dyn Fn(&mut Transaction<'_>)) -> (Bytes, State, bool) {
     let mut state = state.clone();
     let mut transaction = state.begin(2);
@@ -40,7 +41,7 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
     assert!(!postponed);
     let (same, _, postponed) = prepare(&before, 100, change);
     assert!(postponed);
-    assert_eq!(same, delta, "what is postponed is said all the same");
+    assert_eq!(same, delta, "postponing does not change the delta");
     assert!(before.unnamed_deletions(&delta, u64::MAX) > 100);
     for most in [1_000, 4_096, 5_000, u64::MAX] {
         let mut incremental = IncrementalApply::new(&before, [delta.clone()]);
@@ -55,14 +56,14 @@ fn check(change: &dyn Fn(&mut Transaction<'_>)) {
         assert_eq!(after.history_bytes(), at_once.history_bytes());
         let one = after.changes(3).unwrap();
         let other = at_once.changes(3).unwrap();
-        assert!(one.eq(other), "the feed tells the same, in the same order");
+        assert!(one.eq(other), "the feed has the same changes, in the same order");
         assert_eq!(after.get_at(ROWS, &8_u32.to_be_bytes(), 2).unwrap().map(crate::Row::value), Some(&b"value"[..]));
     }
-    assert_eq!(before.len(ROWS), KEYS as usize, "nobody saw any of it");
+    assert_eq!(before.len(ROWS), KEYS as usize, "the original state is unchanged");
 }
 
 #[test]
-fn a_range_that_is_deleted_in_parts_leaves_what_it_leaves_when_deleted_at_once() {
+fn deleting_a_range_in_parts_equals_deleting_it_at_once() {
     check(&|transaction| {
         let from = 3_u32.to_be_bytes();
         let to = 15_003_u32.to_be_bytes();
@@ -72,7 +73,7 @@ fn a_range_that_is_deleted_in_parts_leaves_what_it_leaves_when_deleted_at_once()
 }
 
 #[test]
-fn a_lease_that_ends_in_parts_leaves_what_it_leaves_when_ended_at_once() {
+fn revoking_a_lease_in_parts_equals_revoking_it_at_once() {
     check(&|transaction| assert!(transaction.revoke(LEASE)));
     check(&|transaction| {
         transaction.grant(LEASE, 0, 1);
@@ -109,7 +110,7 @@ fn a_deletion_of_few_long_rows_is_postponed_and_applied_in_parts() {
 }
 
 #[test]
-fn the_changes_of_a_large_revision_are_given_back_in_bounded_steps() {
+fn a_large_revision_is_reclaimed_in_bounded_steps() {
     const BUDGET: usize = 5_000;
     let mut state = full();
     let steps = state.history_steps();

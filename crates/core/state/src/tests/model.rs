@@ -1,7 +1,6 @@
 //! The naive model: every version and every event in plain lists, nothing ever thrown away.
 //!
-//! Compaction only moves a number here; what it makes unreadable is still there, so a read that should fail and a
-//! read that should work are told apart by the number alone.
+//! Compaction only moves a number here and removes no data. That number alone decides whether a read must fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -48,12 +47,12 @@ type Versions = Vec<(u64, Option<ModelRow>)>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) revision: u64,
-    /// By the place in [`TABLES`].
+    /// The compaction points, in the order of [`TABLES`].
     pub(super) compacted: [u64; 2],
-    /// Up to where all protocols were compacted at once.
+    /// The compaction point that all protocols share.
     pub(super) shared_point: u64,
     versions: BTreeMap<(TableId, Vec<u8>), Versions>,
-    /// Span, rest and owner by id.
+    /// TTL, remaining TTL and owner, by lease ID.
     pub(super) leases: BTreeMap<i64, (u64, u64, u8)>,
     events: Vec<Event>,
     times: Vec<(u64, u64)>,
@@ -123,7 +122,7 @@ impl Model {
         keys.filter_map(|(_, key)| Some((key.clone(), self.row_at(table, key, revision)?.clone()))).collect()
     }
 
-    /// Asserts that a state shows exactly what this model does, now and at every revision that is not compacted.
+    /// Asserts that a state matches this model at every revision that is not compacted.
     pub(super) fn assert_shown_by(&self, state: &State, bounds: &[Bounds]) {
         assert_eq!((state.revision(), TABLES.map(|table| state.compacted_of(table))), (self.revision, self.compacted));
         state.check();
@@ -194,8 +193,12 @@ impl Model {
         sorted.sort_by_key(|event| (event.revision, event.table));
         for from in 0..=self.revision + 1 {
             let expected = |tables: &[TableId], compacted: u64| {
-                let told = sorted.iter().filter(|event| event.revision >= from && tables.contains(&event.table));
-                if from < compacted { Err(HistoryError::Compacted { compacted }) } else { Ok(told.cloned().collect()) }
+                let matching = sorted.iter().filter(|event| event.revision >= from && tables.contains(&event.table));
+                if from < compacted {
+                    Err(HistoryError::Compacted { compacted })
+                } else {
+                    Ok(matching.cloned().collect())
+                }
             };
             let highest = self.compacted[0].max(self.compacted[1]);
             assert_eq!(state.changes(from).map(events), expected(&TABLES, highest), "changes from {from}");
@@ -205,14 +208,14 @@ impl Model {
         }
         let together = if state.has_separate_histories() { 1 } else { 2 };
         assert_eq!(state.histories().count(), 2 / together);
-        for (place, (tables, points)) in TABLES.chunks(together).zip(self.compacted.chunks(together)).enumerate() {
-            self.assert_retained(state, place, tables, points[0]);
+        for (index, (tables, points)) in TABLES.chunks(together).zip(self.compacted.chunks(together)).enumerate() {
+            self.assert_retained(state, index, tables, points[0]);
         }
     }
 
-    /// The history at this place among those of the state is that of these tables above this point.
-    fn assert_retained(&self, state: &State, place: usize, tables: &[TableId], point: u64) {
-        let history = state.histories().nth(place).expect("they were counted");
+    /// Asserts that the state's history at `index` holds the changes of `tables` above `point`.
+    fn assert_retained(&self, state: &State, index: usize, tables: &[TableId], point: u64) {
+        let history = state.histories().nth(index).expect("they were counted");
         let above = self.events.iter().filter(|event| event.revision > point && tables.contains(&event.table));
         let changed: BTreeSet<(u64, TableId)> = above.map(|event| (event.revision, event.table)).collect();
         assert_eq!((history.revisions(), history.bytes() == 0), (changed.len(), changed.is_empty()));
@@ -223,7 +226,7 @@ impl Model {
                 transaction.compact_tables(history.table(), revision).expect("within the history");
             }
             transaction.finish();
-            let left = copy.histories().nth(place).expect("they were counted");
+            let left = copy.histories().nth(index).expect("they were counted");
             left.bytes() <= bytes && left.revisions() <= revisions
         };
         for (bytes, revisions) in [(0, 9), (300, 9), (1_000, 9), (3_000, 9), (u64::MAX, 2), (u64::MAX, usize::MAX)] {
@@ -287,8 +290,7 @@ fn inside(key: &[u8], from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
         }
 }
 
-/// Asserts that two states are the same in everything that is not the progress of forgetting, and after both forgot
-/// all they may, in what they hold inside as well.
+/// Asserts that two states look the same to readers, and hold the same old versions after reclaiming.
 pub(super) fn assert_same(left: &State, right: &State) {
     assert_eq!(left.hash(), right.hash());
     assert_eq!(left.bytes(), right.bytes());

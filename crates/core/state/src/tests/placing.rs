@@ -19,7 +19,7 @@ impl Pair {
         Pair(State::new(&SPECS), State::new(&SPECS))
     }
 
-    /// Writes on the leader and applies it on the follower. Both stay whole, also after a snapshot.
+    /// Writes on the leader, and applies the delta on the follower. Asserts that both equal a restored snapshot.
     fn write<T>(&mut self, write: impl FnOnce(&mut Transaction<'_>) -> T) -> T {
         let Pair(leader, follower) = self;
         let mut transaction = leader.begin(5);
@@ -61,7 +61,7 @@ fn placed_rows_keep_their_numbers_and_changes_go_on_behind_them() {
     });
     assert_eq!((pair.0.compacted(), pair.0.lease_row_count(LEASE)), (101, 1));
 
-    // A row of the last revision before is the one that a first change finds.
+    // The first ordinary writes see the placed rows as their previous versions.
     pair.write(|transaction| {
         transaction.put(KEPT, b"a", b"next", LeaseId::NONE);
         transaction.delete(KEPT, b"b");
@@ -84,7 +84,7 @@ fn a_step_forward_is_a_revision_and_never_goes_back() {
 }
 
 #[test]
-fn what_cannot_be_a_row_is_refused_and_changes_nothing() {
+fn an_invalid_row_is_refused_and_changes_nothing() {
     let mut pair = Pair::new();
     pair.write(|transaction| transaction.advance(5).expect("it is ahead"));
     let before = pair.0.hash();

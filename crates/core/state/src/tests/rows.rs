@@ -1,4 +1,4 @@
-//! Rows: what goes in comes out, in one encoding only.
+//! Rows round-trip, and have exactly one encoding.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -33,7 +33,7 @@ proptest! {
         prop_assert_eq!(again.as_ref(), Some(&row));
     }
 
-    /// Whatever is accepted as a row is exactly what building it from its parts would give.
+    /// Rebuilding an accepted row from its fields gives the same bytes.
     #[test]
     fn bytes_are_refused_or_are_the_one_encoding(bytes in vec(prop_oneof![0..=17_u8, any::<u8>()], 0..24)) {
         if let Some(row) = Row::from_encoded(&bytes) {

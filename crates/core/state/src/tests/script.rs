@@ -31,11 +31,11 @@ pub(super) enum Operation {
     Checkpoint(i64, u64),
     DeleteAttached(i64, usize),
     Revoke(i64),
-    /// Compacts so many revisions back from the newest, if that is allowed.
+    /// Compacts at this distance below the newest revision, if that is allowed.
     Compact(u64),
-    /// The same for the protocol of one table.
+    /// Like `Compact`, for the protocol of one table.
     CompactTables(TableId, u64),
-    /// Does these and takes them back or not.
+    /// Runs the operations after a savepoint, and rolls back unless the flag is set.
     Attempt(Vec<Operation>, bool),
 }
 

@@ -1,4 +1,4 @@
-//! Snapshots: what is restored is what was written, and anything else is refused.
+//! Snapshots round-trip, and damaged ones are refused.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -14,8 +14,7 @@ use super::script::{EVENTS, KEPT, SPECS, bounds, run, transactions};
 proptest! {
     #![proptest_config(super::cases(300))]
 
-    /// The restored state shows the same and holds the same inside, writes the same stream, and goes on as the
-    /// original does.
+    /// The restored state equals the original, writes the same snapshot, and applies later deltas alike.
     #[test]
     fn a_restored_state_is_the_state(
         before in transactions(20),
@@ -83,7 +82,7 @@ proptest! {
     fn made_up_content_does_no_harm(
         before in transactions(10),
         block in any::<Index>(),
-        bends in proptest::collection::vec((any::<Index>(), any::<u8>()), 1..4),
+        corruptions in proptest::collection::vec((any::<Index>(), any::<u8>()), 1..4),
     ) {
         let mut state = State::new(&SPECS);
         let mut model = Model::new();
@@ -91,10 +90,10 @@ proptest! {
             run(&mut state, &mut model, operations, 5);
         }
         let mut blocks: Vec<Vec<u8>> = state.snapshot().map(|block| block.to_vec()).collect();
-        let bent = block.index(blocks.len());
-        let payload = HEADER_BYTES..blocks[bent].len() - 8;
-        for (at, byte) in bends {
-            blocks[bent][payload.start + at.index(payload.len())] = byte;
+        let corrupted = block.index(blocks.len());
+        let payload = HEADER_BYTES..blocks[corrupted].len() - 8;
+        for (at, byte) in corruptions {
+            blocks[corrupted][payload.start + at.index(payload.len())] = byte;
         }
         reseal(&mut blocks);
         if let Ok(mut restored) = State::restore(&SPECS, &blocks) {
@@ -104,7 +103,7 @@ proptest! {
     }
 }
 
-/// Gives every block the checksum that its content asks for.
+/// Recomputes the checksum of every block.
 fn reseal(blocks: &mut [Vec<u8>]) {
     let mut previous = 0;
     for block in blocks {
@@ -131,7 +130,7 @@ fn large() -> State {
 }
 
 #[test]
-fn a_large_state_comes_in_bounded_blocks_that_tell_their_length() {
+fn a_large_state_comes_in_bounded_blocks_with_length_headers() {
     let state = large();
     let blocks: Vec<Bytes> = state.snapshot().collect();
     assert!(blocks.len() > 10);
@@ -156,11 +155,11 @@ fn a_snapshot_is_of_the_moment_it_was_asked_for() {
     transaction.compact(3).expect("in range");
     transaction.finish();
     state.reclaim(usize::MAX);
-    let drawn: Vec<Bytes> = std::iter::once(first).chain(blocks).collect();
-    assert_eq!(drawn, expected);
+    let written: Vec<Bytes> = std::iter::once(first).chain(blocks).collect();
+    assert_eq!(written, expected);
 }
 
-/// What a check says of these blocks.
+/// Runs a [`Check`] over these blocks.
 fn checked<B: AsRef<[u8]>>(blocks: &[B]) -> Result<(), Corrupt> {
     let mut check = Check::default();
     blocks.iter().try_for_each(|block| check.push(block.as_ref()))?;

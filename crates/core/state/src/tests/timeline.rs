@@ -1,4 +1,4 @@
-//! Leader, follower and model run the same random transactions and show the same.
+//! Leader, follower and model agree after the same random transactions.
 
 use proptest::prelude::*;
 
@@ -10,9 +10,9 @@ use super::script::{KEPT, SPECS, bounds, run, transactions};
 proptest! {
     #![proptest_config(super::cases(300))]
 
-    /// The leader forgets nothing on its own, the follower forgets in small steps at other times.
+    /// The leader never reclaims, and the follower reclaims in small random steps.
     #[test]
-    fn leader_and_follower_show_what_the_model_remembers(
+    fn leader_and_follower_match_the_model(
         transactions in transactions(25),
         bounds in bounds(),
         budgets in proptest::collection::vec(0..4_usize, 25),
@@ -38,7 +38,7 @@ proptest! {
         assert_same(&leader, &follower);
     }
 
-    /// Clones taken on the way are what the state was then, whatever was written and forgotten since.
+    /// Later writes and reclaiming do not change a clone.
     #[test]
     fn a_clone_stays_as_it_was(transactions in transactions(20), bounds in bounds()) {
         let mut state = State::new(&SPECS);
@@ -56,9 +56,9 @@ proptest! {
         }
     }
 
-    /// However small the steps, forgetting ends, and nobody sees that it happened.
+    /// Reclaiming ends with any budget, and changes no read.
     #[test]
-    fn forgetting_ends_and_shows_nothing(
+    fn reclaiming_ends_and_changes_no_read(
         transactions in transactions(25),
         bounds in bounds(),
         budget in 1..5_usize,
@@ -76,7 +76,7 @@ proptest! {
         }
         model.assert_shown_by(&state, &bounds);
         assert_same(&state, &untouched);
-        // What is current lies in the live tables: with nothing but the newest revision readable, nothing is filed.
+        // If only the newest revision is readable, the history must be empty.
         if state.compacted_of(KEPT) == state.revision() {
             prop_assert!(state.tables().iter().flat_map(|table| &table.past).all(|past| past.len() == 0));
         }

@@ -1,8 +1,8 @@
-//! Rows that another system made, one transaction after another: they keep the numbers that it gave them. It does not know where they
-//! come from.
+//! Imports into a running state. To *place* a row is to store it with the revisions and the version that it had in
+//! another system. To *withdraw* a row is to remove it again.
 //!
-//! Placing a row enters neither the feed nor the history. So a table has to be out of use while rows are placed in it. Before it comes
-//! into use, a transaction claims a revision and compacts up to there. A table that was in use is compacted before as well.
+//! Neither enters the feed or the history, so clients must not use the table during an import. The last transaction
+//! claims a revision and compacts up to it. A table that was in use is also compacted before the import.
 
 use super::Transaction;
 use crate::delta::{LAST_ADVANCE, MAX_LARGE_ROW_BYTES};
@@ -12,10 +12,10 @@ use crate::state::{FIRST_REVISION, State};
 use crate::table::TableId;
 
 impl Transaction<'_> {
-    /// Puts a row with these numbers; says whether it was not there already. Its lease need not exist yet.
+    /// Stores a row with these numbers. Returns `false` if the same row already exists. Its lease need not exist yet.
     ///
     /// # Errors
-    /// It cannot be a row of this state. Nothing is written then.
+    /// The numbers are invalid or in the future, or the row is too large. Nothing is written then.
     ///
     /// # Panics
     /// If the table was not declared.
@@ -36,12 +36,12 @@ impl Transaction<'_> {
             return Ok(false);
         }
         self.open();
-        self.draft.place(table, key, value, numbers);
+        self.delta.place(table, key, value, numbers);
         self.state.edit_place(table, key, value, numbers);
         Ok(true)
     }
 
-    /// Deletes a row that was placed; says whether it was there.
+    /// Deletes a row that was placed. Returns whether it was there.
     ///
     /// # Panics
     /// If the table was not declared.
@@ -49,7 +49,7 @@ impl Transaction<'_> {
         let is_there = self.state.get(table, key).is_some();
         if is_there {
             self.open();
-            self.draft.withdraw(table, key);
+            self.delta.withdraw(table, key);
             self.state.edit_withdraw(table, key);
         }
         is_there
@@ -58,7 +58,7 @@ impl Transaction<'_> {
     /// Moves on to a revision that another system reached. Nothing happens if this state is there already.
     ///
     /// # Errors
-    /// So many revisions would be used up that the rest may not be enough.
+    /// The revision is above 2^62, which would leave too few revisions for later writes.
     ///
     /// # Panics
     /// If this transaction changed something already: its changes would be of two revisions.
@@ -67,9 +67,9 @@ impl Transaction<'_> {
             return Err(ImportError::Revision { newest: revision, revision: LAST_ADVANCE });
         }
         if revision > self.state.revision() {
-            assert!(self.draft.is_empty(), "a transaction advances before it changes anything");
+            assert!(self.delta.is_empty(), "a transaction advances before it changes anything");
             if revision > self.revision() {
-                self.draft.advance(revision);
+                self.delta.advance(revision);
                 self.state.edit_advance(revision);
             }
         }
@@ -86,7 +86,7 @@ impl RowNumbers {
 }
 
 impl State {
-    /// The numbers that a row has if it is placed at this revision.
+    /// Validates a row for placing at `revision`, and returns the numbers that it will have.
     pub(crate) fn placeable(
         &self,
         table: TableId,

@@ -1,6 +1,6 @@
-//! Making nodes, and making them ours: whole, with a slot more, or with some slots in place of others.
+//! Allocating and copying nodes, and adding or removing one slot. `node` defines the terms.
 //!
-//! Knows how nodes are shared, and nothing of when one is too full or too empty.
+//! A version of the tree *owns* the nodes that it made, and may change only those in place.
 
 use std::mem::{self, MaybeUninit};
 use std::slice;
@@ -12,10 +12,10 @@ use super::node::{Branch, Node, PLACES, Slot, listed, listing};
 use super::text::Text;
 use super::version::{Stamp, Version};
 
-/// A new node with so many places.
+/// Allocates an uninitialised node with room for `length` slots.
 ///
 /// # Panics
-/// If these are not 1 to [`PLACES`].
+/// If `length` is not between 1 and [`PLACES`].
 pub(super) fn blank<V>(length: usize) -> Blank<V> {
     macro_rules! of_length {
         ($($length:literal)*) => {{
@@ -36,7 +36,7 @@ pub(super) fn blank<V>(length: usize) -> Blank<V> {
     )
 }
 
-/// Puts a branch together from slots, those of one part behind those of another, as many as there is room for.
+/// Builds a branch from the concatenation of `parts`, which must fill the node exactly.
 #[inline(always)]
 fn fill<V>(mut node: Blank<V>, stamp: Stamp, head: Head, count: u32, parts: [&[Slot<V>]; 4]) -> Branch<V> {
     node.stamp = stamp;
@@ -44,20 +44,20 @@ fn fill<V>(mut node: Blank<V>, stamp: Stamp, head: Head, count: u32, parts: [&[S
     Branch { head, node: NodeLink::new(node, parts) }
 }
 
-/// A branch of this version that takes the place of another: the same keys with other slots, or with these in a node of its
-/// own. The other's node is still there: the parts may be of it.
+/// Builds a replacement for `old` from `parts`, with the same key count. `old` stays valid, so `parts` may borrow from
+/// it.
 fn renewed<V>(version: &mut Version<V>, old: &Branch<V>, head: Head, parts: [&[Slot<V>]; 4]) -> Branch<V> {
     let length = parts.iter().map(|part| part.len()).sum();
     let node = version.spare(length).unwrap_or_else(|| blank(length));
     fill(node, version.stamp(), head, old.node.count, parts)
 }
 
-/// Puts a branch in place of another, which is used no more.
+/// Replaces a branch, and discards its old node.
 fn replace<V>(version: &mut Version<V>, branch: &mut Branch<V>, new: Branch<V>) {
     version.discard_branch(mem::replace(branch, new));
 }
 
-/// The node of a branch, made ours by a copy if another version made it.
+/// The branch's node, for writing. The node is copied first if another version made it.
 #[inline]
 pub(super) fn own<'a, V>(version: &mut Version<V>, branch: &'a mut Branch<V>) -> &'a mut Node<[Slot<V>]> {
     if branch.stamp() != version.stamp() {
@@ -66,7 +66,8 @@ pub(super) fn own<'a, V>(version: &mut Version<V>, branch: &'a mut Branch<V>) ->
     branch.node.exclusive()
 }
 
-/// Gives a branch a copy of its node. Only the link is written: moving the whole branch would wait until the copy is in the cache.
+/// Gives a branch a copy of its node. Only the link is written: moving the whole branch would wait until the copy is in
+/// the cache.
 fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
     let old = *branch;
     let length = old.node.places.len();
@@ -77,7 +78,7 @@ fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
     version.discard_branch(old);
 }
 
-/// Puts a slot into the branch: for `byte`, or as the terminal if there is none. The count is the caller's to keep.
+/// Inserts a slot for `byte`, or the terminal for `None`. The caller updates the key count.
 pub(super) fn grow<V>(
     version: &mut Version<V>,
     branch: &mut Branch<V>,
@@ -88,7 +89,7 @@ pub(super) fn grow<V>(
     let (before, after) = branch.slots().split_at(index);
     let slot = slice::from_ref(slot);
     let mut head = branch.head;
-    // A fan gets no more blades than that; but a terminal it may get.
+    // A fan never becomes wide: it has at most `WIDTH` blades, and perhaps a terminal.
     let new = if head.is_fan() || branch.ways() + usize::from(byte.is_some()) <= WIDTH {
         head.insert(index, byte);
         renewed(version, branch, head, [before, slot, after, &[]])
@@ -103,7 +104,7 @@ pub(super) fn grow<V>(
     replace(version, branch, new);
 }
 
-/// Takes a slot out of the branch, which keeps at least one. The count is the caller's to keep.
+/// Removes a slot from a branch that has at least two. The caller updates the key count.
 pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index: usize) -> Slot<V> {
     let before = &branch.slots()[..index];
     let after = &branch.slots()[index + 1..];
@@ -124,8 +125,8 @@ pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index:
     removed
 }
 
-/// Takes a branch apart, which is used no more, into the terminal, if any, and the slots with their bytes.
-pub(super) fn unbind<V>(version: &mut Version<V>, branch: Branch<V>) -> (Option<Slot<V>>, Bound<V>) {
+/// Discards a branch's node, and returns its terminal and its other slots.
+pub(super) fn take_apart<V>(version: &mut Version<V>, branch: Branch<V>) -> (Option<Slot<V>>, KeyedSlots<V>) {
     let head = branch.head;
     let terminal = head.is_terminal().then(|| branch.slots()[0].bytes());
     let slots = (head.terminals()..branch.slots().len())
@@ -138,10 +139,10 @@ pub(super) fn unbind<V>(version: &mut Version<V>, branch: Branch<V>) -> (Option<
     (terminal, slots)
 }
 
-/// Slots with the bytes they stand for, in order.
-pub(super) type Bound<V> = Vec<(u8, Slot<V>)>;
+/// Slots with their key bytes, in order.
+pub(super) type KeyedSlots<V> = Vec<(u8, Slot<V>)>;
 
-/// Builds a branch in a single node: of at most [`WIDE`](super::head::WIDE) slots beside the terminal, if any.
+/// Builds a branch in a single node, from the terminal and at most [`WIDE`](super::head::WIDE) other slots.
 ///
 /// # Panics
 /// If there are more, or no slot at all.
@@ -170,7 +171,7 @@ pub(super) fn single<V>(
 pub(super) fn fan<V>(
     stamp: Stamp,
     terminal: Option<Slot<V>>,
-    blades: impl ExactSizeIterator<Item = (u8, Bound<V>)>,
+    blades: impl ExactSizeIterator<Item = (u8, KeyedSlots<V>)>,
 ) -> Branch<V> {
     let blades = blades.enumerate().map(|(at, (first, slots))| (if at == 0 { 0 } else { first }, blade(stamp, slots)));
     let firsts = single(stamp, terminal, blades);
@@ -178,7 +179,7 @@ pub(super) fn fan<V>(
     Branch { head: firsts.head.of_fan(), ..firsts }
 }
 
-/// The slot of a fan for a blade of these slots.
-pub(super) fn blade<V>(stamp: Stamp, slots: Bound<V>) -> Slot<V> {
+/// Builds a blade from `slots`, and returns the fan's slot for it.
+pub(super) fn blade<V>(stamp: Stamp, slots: KeyedSlots<V>) -> Slot<V> {
     Slot::Branch { text: Text::EMPTY, branch: single(stamp, None, slots.into_iter()) }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Tree;
-use super::build::Bound;
+use super::build::KeyedSlots;
 use super::edge::{Target, edge};
 use super::link::Kept;
 use super::node::{LEAF_TEXT, Slot};
@@ -12,14 +12,14 @@ use super::split::{HALF, arrange};
 use super::text::{Text, common};
 use super::version::{ShortStamp, Stamp, Version};
 
-/// Up to so many leaves become a run in the branch above rather than a branch of their own.
+/// Up to this number of leaves become a run in the parent, rather than a branch of their own.
 const RUN: usize = HALF;
-/// What is loaded is the first version of a lineage.
+/// A loaded tree is the first version of its lineage.
 const STAMP: Stamp = Stamp::FIRST;
 
 /// Builds a tree from keys that arrive in ascending order, one at a time.
 ///
-/// Only the branches on the way to the last key are still open; everything to their left is finished.
+/// Only the branches on the path to the last key are still open; everything to their left is finished.
 pub struct Loader<V> {
     last: Option<Vec<u8>>,
     /// The open branches, from the root down, each deeper than the one before.
@@ -30,22 +30,22 @@ pub struct Loader<V> {
 
 /// A branch that may get more slots.
 struct Open<V> {
-    /// How many bytes of the last key lead to it.
+    /// The length of the key prefix that leads to this branch.
     depth: usize,
     terminal: Option<(Kept<V>, ShortStamp)>,
-    slots: Bound<V>,
+    slots: KeyedSlots<V>,
 }
 
 struct Pending<V> {
     subtree: Subtree<V>,
-    /// How many bytes of the last key lead to it.
+    /// The length of the key prefix that leads to this subtree.
     depth: usize,
 }
 
 enum Subtree<V> {
     Built(Target<V>),
-    /// The terminal and some leaves with short texts, which may come to stand in the branch above.
-    Few(Option<(Kept<V>, ShortStamp)>, Bound<V>),
+    /// The terminal and a few leaves with short texts, which may become a run in the parent.
+    Few(Option<(Kept<V>, ShortStamp)>, KeyedSlots<V>),
 }
 
 /// A key was loaded that is not greater than the key before it.
@@ -54,7 +54,7 @@ enum Subtree<V> {
 pub struct OutOfOrder;
 
 impl<V: Value> Loader<V> {
-    /// Nothing loaded yet.
+    /// An empty loader.
     #[must_use]
     pub fn new() -> Self {
         Loader { last: None, open: Vec::new(), pending: None }
@@ -83,7 +83,7 @@ impl<V: Value> Loader<V> {
         Ok(())
     }
 
-    /// The tree of all that was pushed.
+    /// Returns the tree of all pushed entries.
     #[must_use]
     pub fn finish(mut self) -> Tree<V> {
         self.take(V::touch)
@@ -91,7 +91,7 @@ impl<V: Value> Loader<V> {
 }
 
 impl<V> Loader<V> {
-    /// The tree of all that was pushed; nothing is left here.
+    /// Returns the tree of all pushed entries, and leaves the loader empty.
     fn take(&mut self, touch: fn(&V) -> usize) -> Tree<V> {
         let Some(last) = self.last.take() else {
             return Tree::default();
@@ -104,8 +104,8 @@ impl<V> Loader<V> {
         Tree { root, version: Some(Arc::new(Version::first(touch))) }
     }
 
-    /// Finishes every branch below the place where the next key leaves the way to the last one, and opens a branch
-    /// there if there is none.
+    /// Finishes all branches deeper than `shared`, the length of the prefix that the next key shares with `last`. Opens
+    /// a branch at that depth if there is none.
     fn close(&mut self, last: &[u8], shared: usize) {
         while let Some(open) = self.open.pop_if(|open| open.depth > shared) {
             self.attach(last, open);
@@ -119,7 +119,7 @@ impl<V> Loader<V> {
         self.open.push(open);
     }
 
-    /// Hangs the pending subtree into a branch that gets no more, which is pending then itself.
+    /// Adds the pending subtree as the last slot of `open`, which then becomes the pending subtree.
     fn attach(&mut self, last: &[u8], mut open: Open<V>) {
         self.hang(last, &mut open);
         let few = open.slots.len() < RUN && open.slots.iter().all(|(_, slot)| matches!(slot, Slot::Leaf { .. }));
@@ -158,8 +158,8 @@ impl<V> Subtree<V> {
     }
 }
 
-/// Whether the leaves can stand in the branch above, their texts begun with this one.
-fn fits<V>(text: &[u8], slots: &Bound<V>) -> bool {
+/// Whether the leaves still fit into their slots with `text` and their key byte prepended.
+fn fits<V>(text: &[u8], slots: &KeyedSlots<V>) -> bool {
     slots.iter().all(|(_, slot)| match slot {
         Slot::Leaf { text: own, .. } => text.len() + 1 + own.len() <= LEAF_TEXT,
         _ => false,
@@ -167,7 +167,7 @@ fn fits<V>(text: &[u8], slots: &Bound<V>) -> bool {
 }
 
 /// The leaves of a branch as a run in the branch above.
-fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, ShortStamp)>, slots: Bound<V>) -> Bound<V> {
+fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, ShortStamp)>, slots: KeyedSlots<V>) -> KeyedSlots<V> {
     let terminal = terminal.map(|(value, born)| (byte, edge(STAMP, text, Target::Leaf(value, born))));
     let leaves = slots.into_iter().map(|(below, slot)| match slot {
         Slot::Leaf { text: own, born, value } => {
@@ -179,7 +179,7 @@ fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, ShortStamp)>, slots:
     terminal.into_iter().chain(leaves).collect()
 }
 
-/// What was loaded and never became a tree goes as a tree goes.
+/// Builds the tree and drops it, because slots do not free their contents.
 impl<V> Drop for Loader<V> {
     fn drop(&mut self) {
         drop(self.take(|_| 0));

@@ -9,7 +9,7 @@ const GRAIN: usize = 16;
 /// Asserts every invariant of the subtree. O(n); for tests.
 ///
 /// # Panics
-/// If one is broken.
+/// If an invariant is broken.
 pub(super) fn check<V>(root: &Slot<V>) {
     let mut waiting = vec![(root, false)];
     while let Some((slot, in_blade)) = waiting.pop() {
@@ -36,8 +36,8 @@ pub(super) fn check<V>(root: &Slot<V>) {
 fn check_edge<V>(slot: &Slot<V>) {
     match slot {
         Slot::Vacant | Slot::ByteList(_) | Slot::Leaf { .. } | Slot::Branch { .. } => {}
-        Slot::LongLeaf { text, .. } => assert!(text.len() > LEAF_TEXT, "text that fits stands in the slot"),
-        Slot::LongBranch { text, .. } => assert!(text.len() > BRANCH_TEXT, "text that fits stands in the slot"),
+        Slot::LongLeaf { text, .. } => assert!(text.len() > LEAF_TEXT, "a short text is stored inline"),
+        Slot::LongBranch { text, .. } => assert!(text.len() > BRANCH_TEXT, "a short text is stored inline"),
     }
 }
 
@@ -82,7 +82,7 @@ fn check_branch<V>(node: &Branch<V>, in_blade: bool) {
                 (Slot::Leaf { text: one, .. }, Slot::Leaf { text: other, .. }) => {
                     assert!(one.as_slice() < other.as_slice(), "the leaves of a byte ascend");
                 }
-                _ => panic!("what is not a leaf has its byte for itself"),
+                _ => panic!("only inline leaves share a key byte"),
             }
         }
     }
@@ -102,8 +102,8 @@ fn check_fan<V>(firsts: &[u8], blades: &[Slot<V>]) {
     }
 }
 
-/// How many bytes the nodes and long texts below the slot take, each allocation rounded up as allocators do; nodes that are shared with
-/// other trees count in full. O(n).
+/// How many bytes the nodes and long texts below the slot take, each allocation rounded up as allocators do; nodes that
+/// are shared with other trees count in full. O(n).
 pub(super) fn footprint<V>(root: &Slot<V>) -> usize {
     let mut bytes = 0;
     let mut waiting = vec![root];

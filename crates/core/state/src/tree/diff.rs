@@ -1,6 +1,4 @@
 //! Differences of two trees, found by walking both and skipping their shared nodes.
-//!
-//! Knows nothing of what the values mean, only whether they are equal.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -9,14 +7,14 @@ use super::node::Slot;
 use super::prefetch::Value;
 use super::walk::{Here, Walk};
 
-/// One key that two trees disagree about. At least one of the values is there.
+/// A key whose value differs between two trees. At least one of the values is present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Difference<'k, 'a, V> {
     /// The key, lent until the next call.
     pub key: &'k [u8],
-    /// Its value in the old tree; none if it is new.
+    /// Its value in the old tree; `None` if it is new.
     pub before: Option<&'a V>,
-    /// Its value in the new tree; none if it is gone.
+    /// Its value in the new tree; `None` if it is gone.
     pub after: Option<&'a V>,
 }
 
@@ -24,11 +22,11 @@ pub struct Difference<'k, 'a, V> {
 pub struct Diff<'a, V> {
     old: Walk<'a, V>,
     new: Walk<'a, V>,
-    /// What was found last and is still to be stepped over.
+    /// The walks that are still at the last difference, and must skip it.
     found: Side,
 }
 
-/// In which trees something is.
+/// The trees that hold a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Neither,
@@ -67,7 +65,7 @@ impl<'a, V: Value + PartialEq> Diff<'a, V> {
 
     /// Walks on until a leaf is found that only one tree has, or both with different values.
     ///
-    /// The walk whose key is smaller goes first. A branch that stands on the way to where the other walk is, is entered.
+    /// The walk with the smaller key moves first. It enters a branch whose prefix matches the other walk's key.
     fn find(&mut self) -> Side {
         loop {
             let (old, new) = match (self.old.here(), self.new.here()) {

@@ -1,15 +1,13 @@
-//! Edges: the text between two branches, or between a branch and a leaf, however long it is.
+//! Edges: the key bytes (the *text*) between a branch and its child.
 //!
-//! Knows how text is laid out, and nothing of what a branch chooses by.
-//!
-//! The layout of an edge follows from its length alone: the text stands in the slot if it fits, and else all of it elsewhere.
+//! A text that fits is stored in the slot. A longer text has an allocation of its own.
 
 use super::link::{Kept, TextLink};
 use super::node::{BRANCH_TEXT, Branch, LEAF_TEXT, Slot};
 use super::text::{Text, common};
 use super::version::{ShortStamp, Stamp, Version};
 
-/// What an edge leads to.
+/// The child at the end of an edge.
 pub(super) enum Target<V> {
     Leaf(Kept<V>, ShortStamp),
     Branch(Branch<V>),
@@ -26,7 +24,7 @@ pub(super) fn edge<V>(stamp: Stamp, text: &[u8], target: Target<V>) -> Slot<V> {
     }
 }
 
-/// Takes an edge apart, whose text is used no more: appends the text and returns the target.
+/// Takes an edge apart: appends its bytes to `text`, discards their allocation, and returns the target.
 ///
 /// # Panics
 /// If the slot leads nowhere.
@@ -42,16 +40,16 @@ pub(super) fn part<V>(version: &mut Version<V>, slot: Slot<V>, text: &mut Vec<u8
     }
 }
 
-/// How the way to a key fits an edge.
+/// The result of matching a key against an edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
-    /// It takes the whole edge, of this length, to a branch.
+    /// The key matches the whole edge, of this length, and reaches a branch.
     Branch(usize),
-    /// It leaves the edge after so many bytes: before its end, or at its end because there is but a leaf.
+    /// The key leaves the tree after this number of bytes: inside the edge, or at its leaf.
     Leaves(usize),
 }
 
-/// How the way to a key, of which `rest` is left, fits the edge of a slot (not vacant).
+/// Matches `rest`, the remaining bytes of a key, against the edge of a slot that is not vacant.
 pub(super) fn fit<V>(slot: &Slot<V>, rest: &[u8]) -> Fit {
     let text = slot.text();
     let shared = common(text, rest);

@@ -1,33 +1,31 @@
-//! Free lists of nodes for the next copies: warm memory, without a call of the allocator.
+//! Free lists of nodes, which give copy-on-write cached memory without a call of the allocator.
 //!
-//! Knows how long nodes are, and nothing of when one is given back.
-//!
-//! What a batch of writes copies goes with the root before it, while it is still in the cache: it was read to be copied. An
-//! allocator would put it behind all that was freed before, and hand out instead what has been cold for long. So the copies
-//! of a batch go where the originals of the batch before were.
+//! The nodes that a batch of writes copied are freed with the previous root, while they are still in the CPU cache. An
+//! allocator would hand out colder memory first. With these lists, each batch reuses the nodes of the previous one.
 
 use std::mem::MaybeUninit;
 
 use super::head::WIDTH;
 use super::node::{Node, PLACES, Slot};
 
-/// A node without slots, and room for some.
+/// A node with uninitialised slots.
 pub(super) type Blank<V> = Box<Node<[MaybeUninit<Slot<V>>]>>;
 
-/// How many nodes of a length are kept at most: 1.6 MB of those that are not wide, with slots of five words, and 2.7 MB of wide
-/// ones. A batch of 256 writes copies some 1,000 nodes of 10,000,000 keys, hardly more than this of any one length.
+/// The maximum number of free nodes of one length. With slots of five words, that is 1.6 MB of narrow nodes and 2.7 MB
+/// of wide ones. In a tree of 10,000,000 keys, 256 writes copy about 1,000 nodes, rarely more than this limit of one
+/// length.
 fn kept(length: usize) -> usize {
     if length <= 1 + WIDTH { 256 } else { 32 }
 }
 
-/// How many nodes wait at most to be sorted in.
+/// The maximum number of unsorted nodes.
 const LOOSE: usize = 2048;
 
-/// Nodes by their length; the first have one place.
+/// Free nodes, indexed by their length minus one.
 type ByLength<V> = Box<[Vec<Blank<V>>; PLACES]>;
 
-/// Nodes that were given back. They go from hand to hand, and who gives some back often has none of them: so the sorted ones are
-/// a pointer, made where a node is first asked for, and what comes elsewhere waits until it meets them.
+/// Free nodes. The list moves between versions, and many holders only add nodes. So `sorted` is boxed, and allocated by
+/// the first `take`. Until then, nodes wait in `loose`.
 pub(super) struct FreeList<V> {
     sorted: Option<ByLength<V>>,
     loose: Vec<Blank<V>>,
@@ -40,7 +38,7 @@ impl<V> Default for FreeList<V> {
 }
 
 impl<V> FreeList<V> {
-    /// The node of a length that was given back last.
+    /// Takes the most recently freed node of this length.
     pub(super) fn take(&mut self, length: usize) -> Option<Blank<V>> {
         let sorted = self.sorted.get_or_insert_with(|| Box::new([const { Vec::new() }; PLACES]));
         if !self.loose.is_empty() {
@@ -66,7 +64,7 @@ impl<V> FreeList<V> {
         }
     }
 
-    /// Takes over what others kept.
+    /// Takes over the nodes of another list.
     pub(super) fn absorb(&mut self, others: Self) {
         let FreeList { mut sorted, mut loose } = others;
         if self.sorted.is_none() {
@@ -94,7 +92,7 @@ mod tests {
     use super::{FreeList, LOOSE, kept};
 
     #[test]
-    fn what_was_given_back_last_is_taken_first() {
+    fn the_last_freed_node_is_reused_first() {
         let mut spares = FreeList::<u64>::default();
         for count in 0..3 {
             let mut node = blank(5);

@@ -1,19 +1,17 @@
-//! Search keys of a branch: the bytes of its slots.
-//!
-//! Knows in which order slots stand and nothing of what is in them.
+//! The search keys of a branch: the key byte of each slot. `node` defines terminal, wide branch, fan and blade.
 
-/// How many bytes a head holds. A branch that is not wide has at most so many slots beside the terminal.
+/// The number of key bytes in a head. It also limits the slots of a narrow branch, not counting the terminal.
 pub(super) const WIDTH: usize = 16;
-/// How many slots a wide branch has at most beside the terminal.
+/// The maximum number of slots of a wide branch, not counting the terminal.
 pub(super) const WIDE: usize = 64;
-/// The head of a wide branch has the byte of one in so many slots.
+/// The head of a wide branch holds the key byte of every `STRIDE`th slot.
 pub(super) const STRIDE: usize = WIDE / WIDTH;
 
-/// What is known of the slots of a branch. It stands beside the pointer to them, so that a search goes to the right one
-/// at once, or nearly: one wait for memory on each layer instead of two.
+/// The key bytes and flags of a branch. They are stored next to the pointer to its node, so a search takes one cache
+/// miss on each level instead of two.
 ///
-/// Invariants: the keys in use ascend (in a fan strictly, and the first is 0), the others are 0xff. They are those of all
-/// slots but the terminal, or in a wide branch of the first of each [`STRIDE`].
+/// Invariants: the used keys ascend, and unused keys are 0xff. In a fan they ascend strictly, from 0. Each slot but the
+/// terminal has a key; in a wide branch, only the first of each [`STRIDE`] slots does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     keys: [u8; WIDTH],
@@ -24,7 +22,7 @@ pub(super) struct Head {
 const TERMINAL: u8 = 1;
 /// The flag of a branch whose slots (but the terminal) lead to blades.
 const IS_FAN: u8 = 2;
-/// The flag of a branch whose bytes stand behind its slots.
+/// The flag of a wide branch, whose node stores the key bytes after the slots.
 const IS_WIDE: u8 = 4;
 
 impl Head {
@@ -40,12 +38,12 @@ impl Head {
         self.flags & IS_FAN != 0
     }
 
-    /// Whether the bytes of all slots stand behind these.
+    /// Whether the node stores the key bytes after the slots.
     pub(super) fn is_wide(&self) -> bool {
         self.flags & IS_WIDE != 0
     }
 
-    /// This head, of a fan.
+    /// This head, marked as a fan.
     pub(super) fn of_fan(self) -> Self {
         Head { flags: self.flags | IS_FAN, ..self }
     }
@@ -60,18 +58,16 @@ impl Head {
         usize::from(smaller)
     }
 
-    /// How many slots stand before the first that has a byte.
+    /// 1 if the branch has a terminal, else 0.
     pub(super) fn terminals(&self) -> usize {
         usize::from(self.flags & TERMINAL)
     }
 
-    /// The key at a place.
     pub(super) fn key(&self, at: usize) -> u8 {
         self.keys[at]
     }
 
-    /// Makes room in the keys for a slot that comes to stand at `index`: for `byte`, or the terminal if there is none. Not in a
-    /// wide branch.
+    /// Records a new slot at `index`: for `byte`, or the terminal for `None`. The branch must not be wide.
     pub(super) fn insert(&mut self, index: usize, byte: Option<u8>) {
         match byte {
             None => {
@@ -96,7 +92,7 @@ impl Head {
         self.keys.copy_within(at + 1.., at);
         self.keys[WIDTH - 1] = u8::MAX;
         if self.is_fan() && at == 0 {
-            // What is now the first blade gets the bytes of the one that went.
+            // The new first blade takes over the byte range of the removed one.
             self.keys[0] = 0;
         }
     }
@@ -107,7 +103,7 @@ impl Head {
     }
 }
 
-/// The bytes of the slots of a branch, in order: of one that is no fan, or the first ones of a fan's blades.
+/// The key bytes of all slots of a branch, in order. For a fan, these are the first bytes of its blades' ranges.
 #[derive(Clone, Copy)]
 pub(super) struct ByteList {
     bytes: [u8; WIDE],
@@ -140,12 +136,12 @@ impl ByteList {
         self.bytes[self.length] = u8::MAX;
     }
 
-    /// All of them, and 0xff behind the last.
+    /// All bytes, padded with 0xff.
     pub(super) fn as_array(&self) -> &[u8; WIDE] {
         &self.bytes
     }
 
-    /// The head of a branch with these, and perhaps a terminal before them.
+    /// The head of a branch with these key bytes.
     pub(super) fn head(&self, terminal: bool) -> Head {
         let mut head = Head::EMPTY;
         if terminal {

@@ -1,6 +1,7 @@
-//! Putting a key in: replacing its value where it is, or adding a slot, or cutting an edge in two.
+//! Inserting a key: by replacing its value, adding a slot, or splitting an edge. `node` defines the terms.
 //!
-//! A key is added only once it is known to be absent, by a search or by the caller. So the counts are right on the way down.
+//! A key is added only once it is known to be absent, by a search or by the caller. So the counts are right on the way
+//! down.
 
 use std::mem;
 
@@ -11,11 +12,11 @@ use super::link::Kept;
 use super::node::{Branch, LEAF_TEXT, Place, Slot};
 use super::prefetch::Value;
 use super::split::{HALF, divide, gather_byte, is_indivisible};
-use super::text::{behind, equal};
+use super::text::{equal, strip_prefix};
 use super::version::{ShortStamp, Stamp, Version};
 
-/// The leaf of a key, in a node that was made ours; none if the key is not there. Nodes on the way to it may have been made ours
-/// even then, which adding the key does anyway.
+/// The leaf of a key, for writing. Copies the shared nodes on the path. It may do so even for an absent key, whose
+/// insertion needs those copies anyway.
 pub(super) fn own_leaf<'a, V: Value>(
     version: &mut Version<V>,
     slot: &'a mut Slot<V>,
@@ -24,7 +25,7 @@ pub(super) fn own_leaf<'a, V: Value>(
     let mut slot = slot;
     let mut rest = rest;
     loop {
-        let below = behind(rest, slot.text())?;
+        let below = strip_prefix(rest, slot.text())?;
         match slot {
             Slot::Leaf { value, born, .. } | Slot::LongLeaf { value, born, .. } => {
                 return below.is_empty().then_some((value, born));
@@ -33,7 +34,7 @@ pub(super) fn own_leaf<'a, V: Value>(
             Slot::Branch { branch, .. } | Slot::LongBranch { branch, .. } => {
                 let index = branch.way(below)?;
                 rest = below.get(branch.head.step()..).unwrap_or_default();
-                // What comes next is on its way from memory while this node is copied.
+                // Prefetch the child while this node is copied.
                 match &branch.slots()[index] {
                     Slot::Leaf { text, .. } if !equal(text.as_slice(), rest) => return None,
                     Slot::Leaf { value, .. } | Slot::LongLeaf { value, .. } => value.fetch(),
@@ -81,16 +82,16 @@ pub(super) fn add<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, rest: 
     }
 }
 
-/// How a new key goes on at a branch.
+/// The next step of an insertion at a branch.
 enum Approach {
-    /// Its leaf becomes the slot at this index.
+    /// Insert the new leaf at this index.
     Add(usize),
-    /// Through the slot at this index: a branch or blade, or a leaf that a branch takes the place of.
+    /// Descend into the slot at this index: a branch, a blade, or a leaf whose edge will be split.
     Enter(usize),
 }
 
-/// How the new key, of which `rest` lies below the branch, goes on there, after room was made if it needs any. Room in a
-/// blade is made while the way is still at its fan.
+/// Chooses the next step for `rest`, the remaining bytes of the new key, and makes room if needed. Room in a blade is
+/// made while the insertion is still at its fan.
 fn approach<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, rest: &[u8], in_blade: bool) -> Approach {
     loop {
         let to_blade = node.head.is_fan() && !rest.is_empty();
@@ -120,19 +121,18 @@ fn approach<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, rest: &[u8
     }
 }
 
-/// What stands against one more leaf in a branch or blade.
+/// The obstacle to adding a leaf to a branch or blade.
 enum Crowding {
     None,
-    /// It cannot stand beside this leaf of the same byte, so both go under a branch.
+    /// The new leaf cannot form a run with the leaf at this index, so both move into a new branch.
     Pair(usize),
-    /// It cannot stand beside the leaves of the same byte, for its text is too long, or they are too many to be searched one by
-    /// one.
+    /// The new leaf cannot join the run of its byte: its text is too long, or the run is too long for a linear search.
     Run,
     /// There is no room for another slot.
     Full,
 }
 
-/// The same, where there is room for so many slots.
+/// Finds the obstacle to adding `rest` to a branch whose capacity is `room` slots.
 fn crowding<V>(node: &Branch<V>, rest: &[u8], room: usize, indivisible: bool) -> Crowding {
     let run = node.run(rest[0]);
     let long = rest.len() - 1 > LEAF_TEXT && !run.is_empty();
@@ -148,7 +148,7 @@ fn crowding<V>(node: &Branch<V>, rest: &[u8], room: usize, indivisible: bool) ->
     }
 }
 
-/// Cuts the edge of a slot after `at` bytes, where the way to the new key leaves it, and lets both go on from there.
+/// Splits a slot's edge after `at` bytes, where the new key diverges. A new branch holds the old target and the leaf.
 fn split<V>(version: &mut Version<V>, slot: &mut Slot<V>, at: usize, rest: &[u8], leaf: Target<V>) {
     let mut text = Vec::new();
     let target = part(version, mem::take(slot), &mut text);
@@ -169,7 +169,7 @@ fn split<V>(version: &mut Version<V>, slot: &mut Slot<V>, at: usize, rest: &[u8]
     *slot = edge(stamp, &text[..at], Target::Branch(node));
 }
 
-/// What is left of an edge behind a cut: the byte that is to choose it (none if it ends at the cut), and its slot.
+/// The part of an edge after `at` bytes: its key byte (`None` if the edge ends there), and its slot.
 fn cut<V>(stamp: Stamp, text: &[u8], at: usize, target: Target<V>) -> (Option<u8>, Slot<V>) {
     match text[at..].split_first() {
         Some((&byte, below)) => (Some(byte), edge(stamp, below, target)),
@@ -189,7 +189,7 @@ fn add_leaf<V>(version: &mut Version<V>, node: &mut Branch<V>, index: usize, res
     node.count = counted(node.count);
 }
 
-/// One key more.
+/// Increments a key count.
 fn counted(count: u32) -> u32 {
     count.checked_add(1).expect("a tree has less than 2^32 keys")
 }

@@ -3,15 +3,14 @@
 use std::ops::Bound;
 
 use super::node::{Branch, Slot};
-use super::text::{behind, equal};
+use super::text::{equal, strip_prefix};
 
-/// The value at the key, of which `rest` lies under this slot.
+/// Looks up `rest`, the remaining bytes of a key, in the subtree of `slot`.
 pub(super) fn find<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
     walk(slot, rest, |_| {})
 }
 
-/// The same, and asks for the whole of every node on the way before it is copied: so that what a copy reads comes while the way
-/// is gone, and not layer by layer.
+/// Like [`find`], but prefetches each node on the path, because the caller is about to copy those nodes.
 pub(super) fn find_to_copy<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
     walk(slot, rest, |branch| branch.node.fetch())
 }
@@ -39,7 +38,7 @@ fn walk<'a, V>(slot: &'a Slot<V>, rest: &[u8], on_the_way: impl Fn(&Branch<V>)) 
             Slot::LongBranch { text, branch } => (text.as_slice(), branch),
         };
         on_the_way(branch);
-        rest = behind(rest, text)?;
+        rest = strip_prefix(rest, text)?;
         let index = branch.way(rest)?;
         rest = rest.get(branch.head.step()..).unwrap_or_default();
         slot = &branch.slots()[index];

@@ -1,20 +1,28 @@
-//! A persistent ordered map from byte strings to values: its clone is a pointer, its roll-back is dropping one.
+//! A persistent ordered map from byte strings to values, built as a radix tree.
 //!
-//! Knows nothing of rows, tables, revisions or protocols; a value is whatever can be cloned cheaply.
+//! Readers and snapshots need a stable view while writes continue, and copying a table would take too long. So a clone
+//! shares all nodes with its original. The rule: **a write copies the nodes on its path that a clone can see, and
+//! changes the others in place.** A batch of writes therefore copies each node at most once.
 //!
-//! It is a radix tree: a key is spelt by the way from the root to its leaf, so no key is stored as such, and what keys
-//! begin with in common is stored once. `node` says what it is made of, `edge` how it spells long texts, `walk` how a
-//! place in it moves, `build` and `split` how nodes are made; most of the other files are one operation each.
+//! ```text
+//! clone ──▶ root ──"a/"──▶ { 1, 2 }
+//!             └────"b/"──▶ { 1, 2 }    shared
+//!             ┌────"b/"──────┘
+//! tree ───▶ root'──"a/"──▶ { 1, 2, 3 }
+//! ```
 //!
-//! Nodes are shared between versions of the tree and have no counts of their own: `version` says when they go, `link` what
-//! keeps that sound. A write copies the nodes on its way that a clone of the tree can see, and changes those in place that
-//! the tree has made since it was cloned, so that a batch of writes pays for each node once. There are no parent pointers,
-//! no locks on the way of a read or a write, and no recursion: how deep a tree is, is up to whoever chooses the keys.
+//! Here, inserting `a/3` after a clone has copied two nodes. Overwriting `a/1` next copies none. The path from the root
+//! to a leaf spells the key, so common prefixes are stored once.
+//!
+//! Read `node` first: it defines the terms. Nodes have no reference counts: `version` decides when to free them, and
+//! `link` has the safety rules. `build` and `split` make nodes, and `walk` is the cursor. Most other files hold one
+//! operation each. There are no parent pointers, and reads take no lock. No function recurses, because clients choose
+//! the keys and thus the depth.
 //!
 //! # Performance
-//! Nearly all time goes into waiting for memory (`cargo xtask bench state`). These attempts gained nothing and were taken out:
-//! fetching the end of a slot early; large pages for all memory; comparing texts without branches; slots of six words; walking
-//! the whole way once before an overwrite.
+//! Nearly all time goes into waiting for memory (`cargo xtask bench state`). These attempts gained nothing and were
+//! taken out: fetching the end of a slot early; large pages for all memory; comparing texts without branches; slots of
+//! six words; walking the whole way once before an overwrite.
 
 mod build;
 mod bulk;
@@ -54,13 +62,12 @@ use walk::Walk;
 
 /// A persistent ordered map from arbitrary byte keys to `V`.
 ///
-/// Keys are ordered byte by byte, a key before every longer key that it begins. Every byte string is a key, the empty
-/// one included. Cloning a tree is O(1) and shares everything; a write copies what it must and touches no clone.
-/// A value is cloned when a write replaces it and a clone of the tree still has it, so that should be cheap: a reference
-/// count. The last clone that can see a node or a value frees it, on its own thread.
+/// Every byte string is a key, including the empty one, and keys are ordered lexicographically. Cloning a tree is O(1),
+/// and writes never affect a clone. Replacing a shared value clones that value, so values should be cheap to clone. The
+/// last tree that can see a node or a value frees it, on its own thread.
 pub struct Tree<V> {
     root: Slot<V>,
-    /// What keeps alive all that the root leads to; none before the first write.
+    /// Keeps all nodes and values below the root alive. `None` before the first write.
     version: Option<Arc<Version<V>>>,
 }
 
@@ -118,7 +125,7 @@ impl<V: Value> Tree<V> {
         matches!(self.root, Slot::Vacant)
     }
 
-    /// Whether both trees are the very same nodes, so that they surely hold the same. `false` says nothing. O(1).
+    /// Whether both trees share their root, which proves equal contents. Equal trees may give `false`. O(1).
     #[must_use]
     pub fn same(&self, other: &Self) -> bool {
         match (self.root.branch(), other.root.branch()) {
@@ -129,7 +136,7 @@ impl<V: Value> Tree<V> {
         }
     }
 
-    /// [`Tree::same`], which also knows a tree of one entry: that one has no node to share.
+    /// Like [`Tree::same`], but also compares trees of one entry, which have no node to share.
     pub(crate) fn is_unchanged(&self, other: &Self) -> bool
     where
         V: PartialEq,
@@ -149,12 +156,12 @@ impl<V: Value> Tree<V> {
         self.get(key).is_some()
     }
 
-    /// Gives the key a value and returns the one it had. In place where nodes are unshared, copied where shared.
+    /// Sets the value of a key, and returns the previous value.
     pub fn insert(&mut self, key: &[u8], value: V) -> Option<V> {
         self.insert_with(key, |_| value)
     }
 
-    /// [`Tree::insert`] of a value that is made from the present one. This saves the search of [`Tree::get`].
+    /// [`Tree::insert`] of a value that is made from the current one. This saves the search of [`Tree::get`].
     pub(crate) fn insert_with(&mut self, key: &[u8], make: impl FnOnce(Option<&V>) -> V) -> Option<V> {
         let version = Version::to_write(&mut self.version);
         let Some((kept, born)) = insert::own_leaf(version, &mut self.root, key) else {
@@ -173,7 +180,7 @@ impl<V: Value> Tree<V> {
 
     /// Takes the key out and returns its value. Copies nothing if the key is absent.
     pub fn remove(&mut self, key: &[u8]) -> Option<V> {
-        // What is returned is on its way from memory while nodes are copied.
+        // Start loading the value into the cache before the nodes are copied.
         black_box(lookup::find_to_copy(&self.root, key)?.touch());
         let version = Version::to_write(&mut self.version);
         Some(remove::remove(version, &mut self.root, key))
@@ -215,7 +222,7 @@ impl<V: Value> Tree<V> {
         }
     }
 
-    /// The entry that has so many smaller keys before it, without walking them: O(depth × fan-out).
+    /// The entry at the zero-based index `before`, in key order: O(depth × fan-out).
     #[must_use]
     pub fn nth(&self, before: usize) -> Option<(Vec<u8>, &V)> {
         let mut walk = Walk::new(&self.root);
@@ -239,7 +246,7 @@ impl<V: Value> Tree<V> {
         Some((walk.key().to_vec(), walk.leaf()?))
     }
 
-    /// What differs from `old`, in order of keys: O(differences × depth) where the trees share nodes.
+    /// The differences from `old`, in key order: O(differences × depth) if the trees share nodes.
     #[must_use]
     pub fn diff<'a>(&'a self, old: &'a Self) -> Diff<'a, V>
     where
@@ -248,8 +255,8 @@ impl<V: Value> Tree<V> {
         Diff::new(&old.root, &self.root)
     }
 
-    /// How many bytes the nodes and long texts take, each allocation rounded up to 16; what values point to is not counted, nodes that
-    /// are shared with other trees are. O(n), for measurements.
+    /// The bytes of all nodes and long texts, each allocation rounded up to 16. Shared nodes count, but memory that
+    /// values point to does not. O(n), for measurements.
     #[must_use]
     pub fn footprint(&self) -> usize {
         check::footprint(&self.root)
@@ -258,7 +265,7 @@ impl<V: Value> Tree<V> {
     /// Asserts every invariant of the tree. O(n), for tests.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is broken.
     pub fn check(&self) {
         check::check(&self.root);
     }
@@ -275,7 +282,7 @@ impl<V: Value + fmt::Debug> fmt::Debug for Tree<V> {
     }
 }
 
-/// The smallest key greater than every key that begins with `prefix`; none if there is no such key.
+/// The smallest key greater than every key that begins with `prefix`; `None` if there is no such key.
 #[must_use]
 pub fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
     let kept = prefix.iter().rposition(|&byte| byte != 0xff)?;

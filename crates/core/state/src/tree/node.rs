@@ -1,27 +1,23 @@
-//! Nodes of the tree, and their slots.
+//! The layout of the radix tree, and its terms.
 //!
-//! Knows nothing of whole keys, ranges or searches; those walk over what is here.
+//! - A [`Slot`] holds one subtree: a leaf with its value, or a branch. It also holds the *text*, the key bytes of the
+//!   edge to that subtree. So an edge can change without a copy of the shared node below it. A long text is allocated
+//!   separately, but its length stays in the slot, so that a search can continue while the text loads.
+//! - A [`Branch`] has slots that are sorted by the next key byte. Each of them is one *way*. Before them may come the
+//!   *terminal*: the leaf of the key that ends at this branch.
+//! - The slots are stored in a [`Node`]. Their key bytes are in the [`Head`], next to the pointer to the node, so a
+//!   search picks the slot before it loads the node.
+//! - A *run* is a group of leaves with inline texts and the same key byte, sorted by text. It costs less than a branch
+//!   of their own. Any other slot is the only one for its byte.
+//! - A *wide* branch has 17 to 64 ways. Its node stores all key bytes after the slots, and its head has every fourth.
+//!   So a search loads the bytes and the few candidate slots at the same time.
+//! - A *fan* is a larger branch with two levels. Its slots lead to *blades*: branches of up to 16 slots that each cover
+//!   a range of key bytes. The fan's keys are the first bytes of these ranges. So nodes stay well filled for any keys,
+//!   and a node copy never moves more than 65 slots.
+//! - Nodes, long texts and values carry the *stamp* of the version that made them. The stamp decides whether they may
+//!   change in place, and when they are freed. `link` has the rules.
 //!
-//! - A [`Slot`] is a place for one subtree. It holds the text of the edge that leads to the subtree, and the subtree: a
-//!   leaf (the value itself, in place) or a branch. So an edge can be cut or lengthened without touching the (perhaps
-//!   shared) node under it. Text that is too long for the slot stands elsewhere; the slot knows its length, so that who
-//!   searches goes on while the text is still on its way from memory.
-//! - A [`Branch`] has slots for next bytes, sorted by these, and at the very front perhaps the *terminal*: the leaf of
-//!   the key that ends at this branch. The slots stand in a [`Node`] of its own; their bytes stand in the slot that leads to
-//!   it, so that who searches knows which slot to go to before he has fetched anything of the node. What is not a leaf with
-//!   its text in place is the only slot of its byte. Such leaves may share a byte, as a *run* sorted by their texts: a branch
-//!   of their own would cost more than their common text.
-//! - More than 16 bytes do not fit beside the pointer. A branch of up to 64 slots is *wide*: its bytes stand behind its slots,
-//!   and every fourth beside the pointer, so that who searches asks for the bytes and for the few slots among which his is at
-//!   the same time.
-//! - What needs more is a *fan*: its slots lead to *blades*, branches of up to 16 slots at the same depth that hold the slots
-//!   for neighbouring bytes, and its keys are the first bytes that belong to each. Hence nodes stay full for whatever bytes
-//!   keys are made of, and a copy of a node never clones more than 65 slots, however wide the keys fan out.
-//! - Nodes and long texts bear the stamp of the version that made them, and so does the value of each leaf: by these it is
-//!   told what may be changed in place and when something can be freed. `link` has the rules.
-//!
-//! Nodes are exactly as large as what they hold: growing by a slot makes a new node and moves the slots over, which a
-//! copy on write does anyway.
+//! Nodes have no spare capacity. Adding a slot makes a new node, as copy-on-write does anyway.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -31,18 +27,18 @@ use super::link::{Kept, NodeLink, TextLink};
 use super::text::{Text, equal};
 use super::version::{ShortStamp, Stamp};
 
-/// How many slots the byte list of a wide branch takes the place of.
+/// The number of slots that the byte list of a wide branch occupies.
 const LISTS: usize = 2;
-/// How many bytes of it stand in the place of each.
+/// The number of key bytes in each slot of the byte list.
 const LISTED: usize = WIDE / LISTS;
-/// How many places a node has at most: for the terminal, for slots, and for the byte list.
+/// The maximum length of a node: the terminal, the other slots, and the byte list.
 pub(super) const PLACES: usize = 1 + WIDE + LISTS;
 /// How many bytes of edge text a slot holds beside a value.
 pub(super) const LEAF_TEXT: usize = 16;
 /// How many bytes of edge text a slot holds beside a branch.
 pub(super) const BRANCH_TEXT: usize = 12;
 
-/// A place for one subtree, with the text of the edge that leads to it. Dropping it frees nothing.
+/// One subtree, with the text of the edge that leads to it. Dropping a slot frees nothing.
 #[derive(Default)]
 pub(super) enum Slot<V> {
     /// Nothing: an empty tree, or the hole that a moved subtree leaves in a node about to be dropped.
@@ -68,7 +64,7 @@ pub(super) enum Slot<V> {
         text: TextLink,
         branch: Branch<V>,
     },
-    /// No place at all, but a part of the byte list of a wide branch, behind its last slot.
+    /// A part of a wide branch's byte list, which follows the real slots.
     ByteList([u8; LISTED]),
 }
 
@@ -114,18 +110,18 @@ impl<V> Slot<V> {
     }
 }
 
-/// A node with its places in the same allocation: the slots of a branch, and behind those of a wide one its byte list. Laid out as
-/// it stands here, for whatever its places hold.
+/// The allocation of a branch: its slots, followed by the byte list if it is wide. The layout is fixed, so that `link`
+/// can cast between initialised and uninitialised slots.
 #[repr(C)]
 pub(super) struct Node<S: ?Sized> {
-    /// The version that made it.
+    /// The version that made the node.
     pub(super) stamp: Stamp,
     /// How many keys there are in the subtree.
     pub(super) count: u32,
     pub(super) places: S,
 }
 
-/// A branch: what is known of its slots, and the node that holds them. Copying it copies no slot.
+/// The key bytes of a branch, and the pointer to its slots. Copying a branch copies no slot.
 pub(super) struct Branch<V> {
     pub(super) head: Head,
     pub(super) node: NodeLink<V>,
@@ -139,12 +135,12 @@ impl<V> Clone for Branch<V> {
 
 impl<V> Copy for Branch<V> {}
 
-/// Where the way to a key goes on in a branch.
+/// The result of searching a branch for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Through this slot.
+    /// The search continues in the slot at this index.
     Found(usize),
-    /// Nowhere; a slot for it would come to stand here.
+    /// The key is absent, and its slot would be inserted at this index.
     Missing(usize),
 }
 
@@ -166,12 +162,12 @@ impl<V> Branch<V> {
         &all[..all.len() - lists]
     }
 
-    /// How many slots there are beside the terminal.
+    /// The number of slots, not counting the terminal.
     pub(super) fn ways(&self) -> usize {
         self.slots().len() - self.head.terminals()
     }
 
-    /// The byte of the slot at this place among those that have one.
+    /// The key byte of the slot at index `at`, not counting the terminal.
     #[inline]
     fn byte_of_way(&self, at: usize) -> u8 {
         if !self.head.is_wide() {
@@ -186,11 +182,11 @@ impl<V> Branch<V> {
         let places = &self.node.places;
         match &places[places.len() - LISTS + at / LISTED] {
             Slot::ByteList(bytes) => bytes,
-            _ => unreachable!("the byte list of a wide branch stands behind its slots"),
+            _ => unreachable!("the byte list of a wide branch follows its slots"),
         }
     }
 
-    /// The byte that a slot stands for (in a fan: the first that belongs to its blade); none for the terminal.
+    /// The key byte of a slot, or `None` for the terminal. In a fan, this is the first byte of the blade's range.
     #[inline]
     pub(super) fn byte(&self, index: usize) -> Option<u8> {
         let at = index.checked_sub(self.head.terminals())?;
@@ -204,25 +200,25 @@ impl<V> Branch<V> {
         bytes
     }
 
-    /// How many slots stand for smaller bytes; not in a fan.
+    /// The number of slots with a key byte below `byte`. The branch must not be a fan.
     #[inline(always)]
     fn smaller(&self, byte: u8) -> usize {
         let smaller = self.head.smaller(byte);
         if !self.head.is_wide() || smaller == 0 {
             return smaller;
         }
-        // The head has the byte of this way, which is smaller. The next byte that it has is not.
+        // `first` is the last slot with a smaller byte among those that the head lists.
         let first = (smaller - 1) * STRIDE;
-        // The slots are on their way from memory while it is found out which of them it is.
+        // Prefetch the candidate slots while the byte list is searched.
         self.node.fetch_slots(first + 1 + self.head.terminals());
-        // Behind the last way stands 0xff, which is never smaller.
+        // The list is padded with 0xff, which is never smaller.
         let bytes = &self.list_of_way(first).as_chunks::<STRIDE>().0[first % LISTED / STRIDE];
         first + bytes.iter().map(|&listed| usize::from(listed < byte)).sum::<usize>()
     }
 
-    /// Where the way to the key goes on of which `rest` lies below this branch.
+    /// Searches this branch for `rest`, the remaining bytes of a key.
     ///
-    /// A leaf with its text in place is found only if it is the key's own. Anything else is found if it has the next byte.
+    /// A leaf with an inline text matches only the exact key. Any other slot matches by its key byte.
     pub(super) fn place(&self, rest: &[u8]) -> Place {
         let Some((&byte, below)) = rest.split_first() else {
             return if self.head.is_terminal() { Place::Found(0) } else { Place::Missing(0) };
@@ -247,9 +243,8 @@ impl<V> Branch<V> {
         Place::Missing(index)
     }
 
-    /// Through which slot the way to the key goes on of which `rest` lies below this branch; none if surely nowhere. What is
-    /// found may be a leaf of another key: of leaves with the same byte the last is not looked at, which is mostly the only
-    /// one.
+    /// The only slot that can hold `rest`, the remaining bytes of a key. The caller must still compare the slot's text:
+    /// this search skips that for the last leaf of a run, which is usually the only one.
     #[inline(always)]
     pub(super) fn way(&self, rest: &[u8]) -> Option<usize> {
         let Some((&byte, below)) = rest.split_first() else {
@@ -280,7 +275,7 @@ impl<V> Branch<V> {
         smaller + usize::from(begins) - 1 + self.head.terminals()
     }
 
-    /// The slots that have a byte: from where they begin to where they end.
+    /// The index range of the slots with this key byte.
     pub(super) fn run(&self, byte: u8) -> std::ops::Range<usize> {
         let start = self.smaller(byte);
         let length = (start..self.ways()).take_while(|&at| self.byte_of_way(at) == byte).count();
@@ -288,13 +283,13 @@ impl<V> Branch<V> {
     }
 }
 
-/// The byte list of a branch with these bytes, as it stands behind the slots of a wide one.
+/// Encodes key bytes as the byte list of a wide branch.
 pub(super) fn listing<V>(bytes: &ByteList) -> [Slot<V>; LISTS] {
     let (lists, _) = bytes.as_array().as_chunks::<LISTED>();
     std::array::from_fn(|at| Slot::ByteList(lists[at]))
 }
 
-/// What of it stands in the node of a branch with this head: all, or nothing.
+/// The byte list to store in a node with this head: `listing` if the branch is wide, else nothing.
 pub(super) fn listed<V>(head: Head, listing: &[Slot<V>; LISTS]) -> &[Slot<V>] {
     if head.is_wide() { listing } else { &[] }
 }

@@ -1,24 +1,25 @@
 //! Prefetching of the nodes and values that a scan or a write needs next, all at once.
 //!
-//! What the slots of a node refer to lies all over memory. One by one each read waits for its cache line; all at once they
-//! overlap, and the scan waits once. A write copies a node meanwhile. This changes no meaning, only when memory is fetched.
+//! The children of a node are scattered in memory. Loading them together overlaps their cache misses, so a scan waits
+//! only once. Prefetching never changes a result.
 
 use std::hint::black_box;
 use std::sync::Arc;
 
 use super::node::Slot;
 
-/// What a tree holds: cheap to clone, such as a reference count. Its bytes stand in every copy of a node, so it must not change
-/// in place: no cells, locks or atomic numbers in it but behind a pointer that clones share. And it must not panic when it is
-/// dropped.
+/// A value of a tree. It should be cheap to clone, and must not panic when it is dropped.
+///
+/// Nodes are copied bitwise, so a value must not change in place. Cells, locks and atomics must be behind a pointer
+/// that the clones share.
 pub trait Value: Clone {
-    /// Reads what a reader looks at first, if that lies elsewhere in memory. Returns anything made of what was read.
-    /// Nothing to read by default.
+    /// Loads the memory that the value points to into the cache, by reading it. Returns any number derived from the
+    /// read, so that the compiler keeps it. The default does nothing.
     fn touch(&self) -> usize {
         0
     }
 
-    /// Asks for what a write reads of the value that it replaces, and waits for nothing.
+    /// Prefetches the memory that a write reads when it replaces this value.
     fn fetch(&self) {}
 
     /// The bytes that count as [work](crate::Work) when it is read.
@@ -46,7 +47,7 @@ macro_rules! values_in_place {
 }
 values_in_place!(() bool u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize);
 
-/// Touches what each slot refers to.
+/// Loads the child of each slot into the cache.
 pub(super) fn touch<V: Value>(slots: &[Slot<V>]) {
     let mut read = 0usize;
     for slot in slots {

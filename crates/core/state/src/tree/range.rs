@@ -1,4 +1,4 @@
-//! The cursor over a range of a tree, from both ends. Knows nothing of what the values mean.
+//! A double-ended cursor over a key range of a tree.
 
 use std::fmt;
 use std::ops::Bound;
@@ -13,11 +13,11 @@ use super::walk::Walk;
 ///
 /// The key lies in a buffer of the cursor and is lent until the next call; the value lives as long as the tree.
 pub struct Range<'a, V> {
-    /// The ends, as long as there may be something between them.
+    /// `None` once the range is known to be exhausted.
     ends: Option<Ends<'a, V>>,
 }
 
-/// Two places in the tree, the front never behind the back.
+/// Two positions in the tree. The front never passes the back.
 struct Ends<'a, V> {
     front: Walk<'a, V>,
     /// Whether the entry at the front was taken, so that the next one comes after it.
@@ -50,8 +50,7 @@ impl<'a, V: Value> Range<'a, V> {
         Some((back.key(), counted(back.leaf()?)))
     }
 
-    /// Moves the front forward so that the next entry is the first one left whose key is `key` or greater. Never moves
-    /// it backward. Cheap when that entry is near, because it starts from where the cursor stands.
+    /// Skips all entries with keys below `key`. The search starts at the current position, so a short skip is cheap.
     pub fn seek(&mut self, key: &[u8]) {
         if self.ends.as_mut().is_some_and(|ends| !ends.seek(key)) {
             self.ends = None;
@@ -65,7 +64,7 @@ fn counted<V: Value>(value: &V) -> &V {
 }
 
 impl<'a, V: Value> Ends<'a, V> {
-    /// Both ends; none if there is nothing between them.
+    /// Both ends; `None` if there is nothing between them.
     fn new(root: &'a Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Option<Self> {
         let mut front = Walk::new(root);
         match from {

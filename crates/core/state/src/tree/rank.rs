@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use super::lookup::{find, only_key};
 use super::node::{Branch, Place, Slot};
-use super::text::behind;
+use super::text::strip_prefix;
 
 /// How many keys lie between two bounds.
 pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
@@ -33,14 +33,14 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
     upto.saturating_sub(before)
 }
 
-/// The last slot that the ways to both keys go through, and how many of their bytes lead to it. Each key outside of it is on the
-/// same side of both, so it need not be counted.
+/// The deepest slot on the paths to both keys, and the length of the prefix that leads to it. No key outside that slot
+/// lies between the two.
 fn fork<'a, V>(root: &'a Slot<V>, one: &[u8], other: &[u8]) -> (&'a Slot<V>, usize) {
     let mut slot = root;
     let mut depth = 0;
     while let Some(node) = slot.branch()
-        && let Some(one @ [_, ..]) = behind(&one[depth..], slot.text())
-        && let Some(other @ [_, ..]) = behind(&other[depth..], slot.text())
+        && let Some(one @ [_, ..]) = strip_prefix(&one[depth..], slot.text())
+        && let Some(other @ [_, ..]) = strip_prefix(&other[depth..], slot.text())
         && let Place::Found(index) = node.place(one)
         && node.place(other) == Place::Found(index)
     {
@@ -64,8 +64,8 @@ fn rank<V>(root: &Slot<V>, key: &[u8], inclusive: bool) -> usize {
                 Ordering::Equal | Ordering::Greater => smaller,
             };
         };
-        let Some(below) = behind(rest, text) else {
-            // The way leaves inside the edge, so all keys below lie on one side of it.
+        let Some(below) = strip_prefix(rest, text) else {
+            // The key diverges inside the edge, so the whole subtree is either smaller or greater.
             return smaller + if text < rest { slot.count() } else { 0 };
         };
         rest = below;

@@ -1,5 +1,5 @@
-//! Taking a key out, and what that does to the nodes above: a branch with one way left becomes part of an edge, a fan
-//! with few ways left becomes a single node.
+//! Removing a key, and shrinking the nodes above it. A branch with one key byte left merges into its edge, and a small
+//! fan becomes a single node. `node` defines the terms.
 
 use std::mem;
 
@@ -10,7 +10,7 @@ use super::prefetch::Value;
 use super::split::{fold_if_small, gather};
 use super::version::Version;
 
-/// Takes out a key that is there, and returns its value.
+/// Removes an existing key, and returns its value.
 ///
 /// # Panics
 /// If the key is not there.
@@ -58,8 +58,7 @@ fn remove_leaf<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, index: us
     value_of(version, removed)
 }
 
-/// If the branch below `slot` has one way left, makes one edge of the edge to it, the byte of that way, and the edge
-/// behind it.
+/// If the branch of `slot` has only one child left, merges the edges above and below the branch.
 fn join<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>) {
     let node = slot.branch_mut();
     let last = node.slots().len() - 1;
@@ -80,13 +79,13 @@ fn join<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>) {
     *slot = edge(version.stamp(), &text, target);
 }
 
-/// Whether the key, of which `rest` lies below the fan, is a leaf in this blade.
+/// Whether `rest`, the remaining bytes of the key, leads to a leaf directly in this blade.
 fn ends_in_blade<V>(blade: &Slot<V>, rest: &[u8]) -> bool {
     let blade = blade.branch().expect("a fan has blades");
     blade.slots()[way(blade, rest)].branch().is_none()
 }
 
-/// Takes a leaf out of a blade of the fan below `slot`; an empty blade goes, and so does a fan with few ways.
+/// Removes a leaf from a blade of the fan at `slot`. Drops an empty blade, and turns a small fan into a single node.
 fn remove_from_blade<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, index: usize, rest: &[u8]) -> V {
     let fan = slot.branch_mut();
     let owned = own(version, fan);

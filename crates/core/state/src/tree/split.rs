@@ -1,12 +1,12 @@
-//! Making room in a full branch: gathering the leaves of a byte in a branch of their own, or spreading the slots over the
-//! blades of a fan. A branch becomes wide by itself before it is full (`build`).
+//! Making room in a full branch. `node` defines run, fan and blade; `build` makes a branch wide before it is full.
 //!
-//! The slots of a full branch are divided between bytes as evenly as can be, as a B-tree does, so that nodes stay more
-//! than half full for whatever bytes come. Only if one byte has most of the leaves do these go one layer down.
+//! To *gather* a run is to move its leaves into a child branch. To *spread* a branch is to turn it into a fan. Long
+//! runs are gathered. Otherwise the slots are divided evenly, as in a B-tree, so that nodes stay well filled for any
+//! keys.
 
 use std::ops::Range;
 
-use super::build::{Bound, blade, fan, grow, own, single, unbind};
+use super::build::{KeyedSlots, blade, fan, grow, own, single, take_apart};
 use super::edge::{Target, edge};
 use super::head::{WIDE, WIDTH};
 use super::node::{Branch, Slot};
@@ -16,10 +16,10 @@ use super::version::{Stamp, Version};
 
 /// A run of more leaves than this is gathered rather than kept beside other slots.
 pub(super) const HALF: usize = WIDTH / 2;
-/// The upper half of a byte: what the blades of a fan are told by when there is no room for less regular ones.
+/// The mask of a byte's high four bits. A full fan is rebuilt with one blade for each value of these bits.
 const UPPER_HALF: u8 = 0xf0;
 
-/// Makes room where a leaf for `byte` is to go below this branch: in itself, or if it is a fan in a blade.
+/// Makes room for a leaf with the key byte `byte`: in this branch, or in its blade if the branch is a fan.
 pub(super) fn divide<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, byte: u8) {
     if !node.head.is_fan() {
         let run = longest_run(node);
@@ -63,7 +63,7 @@ pub(super) fn is_indivisible<V>(fan: &Branch<V>, blade: &Branch<V>) -> bool {
     fan.ways() == WIDTH && longest_run(blade).len() == 1
 }
 
-/// The longest run of slots with the same byte; the terminal is none.
+/// The longest run of slots with the same byte, ignoring the terminal.
 fn longest_run<V>(node: &Branch<V>) -> Range<usize> {
     let mut longest = 0..0;
     let mut start = node.head.terminals();
@@ -82,13 +82,13 @@ fn longest_run<V>(node: &Branch<V>) -> Range<usize> {
 /// Puts a run of at least two leaves into a branch of their own.
 pub(super) fn gather<V>(version: &mut Version<V>, node: &mut Branch<V>, run: Range<usize>) {
     let terminals = node.head.terminals();
-    let (terminal, mut slots) = unbind(version, *node);
+    let (terminal, mut slots) = take_apart(version, *node);
     gather_slots(version.stamp(), &mut slots, run.start - terminals..run.end - terminals);
     *node = single(version.stamp(), terminal, slots.into_iter());
 }
 
 /// Replaces a run of at least two leaves by one branch.
-fn gather_slots<V>(stamp: Stamp, slots: &mut Bound<V>, run: Range<usize>) {
+fn gather_slots<V>(stamp: Stamp, slots: &mut KeyedSlots<V>, run: Range<usize>) {
     let byte = slots[run.start].0;
     let leaves: Vec<_> = slots
         .drain(run.clone())
@@ -101,7 +101,7 @@ fn gather_slots<V>(stamp: Stamp, slots: &mut Bound<V>, run: Range<usize>) {
     let last = leaves[leaves.len() - 1].0;
     let shared = common(first.as_slice(), last.as_slice());
     let mut terminal = None;
-    let mut below = Bound::with_capacity(leaves.len());
+    let mut below = KeyedSlots::with_capacity(leaves.len());
     for (text, born, value) in leaves {
         let text = &text.as_slice()[shared..];
         let leaf = |text| Slot::Leaf { text: Text::new(text), born, value };
@@ -115,17 +115,17 @@ fn gather_slots<V>(stamp: Stamp, slots: &mut Bound<V>, run: Range<usize>) {
     slots.insert(run.start, (byte, slot));
 }
 
-/// Makes a fan of a branch.
+/// Turns a branch into a fan.
 fn spread<V>(version: &mut Version<V>, node: &mut Branch<V>) {
-    let (terminal, slots) = unbind(version, *node);
+    let (terminal, slots) = take_apart(version, *node);
     *node = spread_slots(version.stamp(), terminal, slots);
 }
 
-/// Makes two blades of one in a fan that has room for it.
+/// Splits a blade in two. The fan must have room for another blade.
 fn halve<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, index: usize) {
     let slot = &mut own(version, node).places[index];
     let halved = slot.branch_mut();
-    let (_, mut lower) = unbind(version, *halved);
+    let (_, mut lower) = take_apart(version, *halved);
     let upper = lower.split_off(middle(&lower));
     let first = upper[0].0;
     *halved = single(version.stamp(), None, lower.into_iter());
@@ -133,8 +133,8 @@ fn halve<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, index: usize)
     grow(version, node, index + 1, Some(first), &upper);
 }
 
-/// Where a new byte begins, as near to the middle as can be.
-fn middle<V>(slots: &Bound<V>) -> usize {
+/// The index nearest to the middle at which the key byte changes.
+fn middle<V>(slots: &KeyedSlots<V>) -> usize {
     let half = slots.len() / 2;
     (1..slots.len())
         .filter(|&at| slots[at - 1].0 != slots[at].0)
@@ -142,15 +142,15 @@ fn middle<V>(slots: &Bound<V>) -> usize {
         .expect("no run is longer than half, so there is more than one")
 }
 
-/// Builds a fan anew with a blade for each upper half of bytes, which has room for all bytes of that half.
+/// Rebuilds a fan with one blade for each value of the high four bits. Such a blade has room for all its 16 bytes.
 fn spread_by_halves<V>(version: &mut Version<V>, node: &mut Branch<V>) {
-    let (terminal, blades) = unbind(version, *node);
-    let mut halves: Vec<(u8, Bound<V>)> = Vec::with_capacity(WIDTH);
+    let (terminal, blades) = take_apart(version, *node);
+    let mut halves: Vec<(u8, KeyedSlots<V>)> = Vec::with_capacity(WIDTH);
     for (_, blade) in blades {
         let Slot::Branch { branch, .. } = blade else {
             unreachable!("a fan has blades");
         };
-        for (byte, slot) in unbind(version, branch).1 {
+        for (byte, slot) in take_apart(version, branch).1 {
             match halves.last_mut() {
                 Some((half, slots)) if *half == byte & UPPER_HALF => slots.push((byte, slot)),
                 _ => halves.push((byte & UPPER_HALF, vec![(byte, slot)])),
@@ -165,8 +165,8 @@ fn spread_by_halves<V>(version: &mut Version<V>, node: &mut Branch<V>) {
     *node = fan(version.stamp(), terminal, halves.into_iter());
 }
 
-/// Leaves one slot for each byte.
-fn gather_all<V>(stamp: Stamp, slots: &mut Bound<V>) {
+/// Gathers all runs, so that each key byte has one slot.
+fn gather_all<V>(stamp: Stamp, slots: &mut KeyedSlots<V>) {
     let mut start = 0;
     while start < slots.len() {
         let byte = slots[start].0;
@@ -178,14 +178,13 @@ fn gather_all<V>(stamp: Stamp, slots: &mut Bound<V>) {
     }
 }
 
-/// Builds a branch of however many slots in order, runs of at most [`HALF`] among them: a fan if they are many.
-pub(super) fn arrange<V>(stamp: Stamp, terminal: Option<Slot<V>>, slots: Bound<V>) -> Branch<V> {
+/// Builds a branch from sorted slots, as a fan if necessary. No run may be longer than [`HALF`].
+pub(super) fn arrange<V>(stamp: Stamp, terminal: Option<Slot<V>>, slots: KeyedSlots<V>) -> Branch<V> {
     if slots.len() <= WIDE { single(stamp, terminal, slots.into_iter()) } else { spread_slots(stamp, terminal, slots) }
 }
 
-/// Builds a fan of more slots than a branch has room for, runs of at most [`HALF`] among them; or a branch, if they are less
-/// once runs are gathered.
-fn spread_slots<V>(stamp: Stamp, terminal: Option<Slot<V>>, mut slots: Bound<V>) -> Branch<V> {
+/// Builds a fan, or a single node if the slots fit after their runs were gathered. No run may be longer than [`HALF`].
+fn spread_slots<V>(stamp: Stamp, terminal: Option<Slot<V>>, mut slots: KeyedSlots<V>) -> Branch<V> {
     let mut blades = deal(slots.iter().map(|(byte, _)| *byte), FULL_ENOUGH);
     if blades.len() > WIDTH {
         gather_all(stamp, &mut slots);
@@ -199,7 +198,7 @@ fn spread_slots<V>(stamp: Stamp, terminal: Option<Slot<V>>, mut slots: Bound<V>)
     let blades: Vec<_> = blades
         .into_iter()
         .map(|length| {
-            let blade: Bound<V> = slots.by_ref().take(length).collect();
+            let blade: KeyedSlots<V> = slots.by_ref().take(length).collect();
             (blade[0].0, blade)
         })
         .collect();
@@ -219,11 +218,11 @@ fn deal(bytes: impl Iterator<Item = u8>, share: usize) -> Vec<usize> {
     lengths
 }
 
-/// How many slots a blade gets when a fan is built at once: most of what it has room for, some left for more.
+/// The number of slots in each blade of a new fan. It leaves room for insertions.
 const FULL_ENOUGH: usize = WIDTH - 4;
 
-/// At how many ways a fan becomes a single node. Less than what makes a node a fan, so that a key that comes and goes does
-/// not rebuild it each time.
+/// The number of slots at which a fan becomes a single node again. It is well below [`WIDE`], so that inserting and
+/// removing one key does not rebuild the branch each time.
 const SINGLE_AGAIN: usize = WIDE - WIDTH;
 
 /// Makes a single node of a fan that has few slots left in its blades.
@@ -233,13 +232,13 @@ pub(super) fn fold_if_small<V>(version: &mut Version<V>, node: &mut Branch<V>) {
     if ways > SINGLE_AGAIN && blades.len() > 1 {
         return;
     }
-    let (terminal, blades) = unbind(version, *node);
-    let mut slots = Bound::with_capacity(ways);
+    let (terminal, blades) = take_apart(version, *node);
+    let mut slots = KeyedSlots::with_capacity(ways);
     for (_, blade) in blades {
         let Slot::Branch { branch, .. } = blade else {
             unreachable!("a fan has blades");
         };
-        slots.append(&mut unbind(version, branch).1);
+        slots.append(&mut take_apart(version, branch).1);
     }
     *node = single(version.stamp(), terminal, slots.into_iter());
 }

@@ -1,4 +1,4 @@
-//! The short byte strings that stand on the edges of the tree, inside the slots themselves. Knows nothing of nodes.
+//! The short edge texts that are stored inline in slots, and fast comparisons of byte strings.
 
 /// At most `N` bytes, in place.
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ impl<const N: usize> Text<N> {
         &self.bytes[..usize::from(self.length)]
     }
 
-    /// Adds the text to a key. Copies all `N` bytes and takes back what is too much: that needs no call.
+    /// Appends the text to a key. Copying all `N` bytes and truncating avoids a call of `memcpy`.
     pub(super) fn append_to(&self, key: &mut Vec<u8>) {
         let end = key.len() + self.len();
         key.extend_from_slice(&self.bytes);
@@ -36,9 +36,9 @@ impl<const N: usize> Text<N> {
     }
 }
 
-/// What is left of `rest` behind `text`, if it begins so.
+/// Strips the prefix `text` from `rest`. `None` if it is not a prefix.
 #[inline]
-pub(super) fn behind<'a>(rest: &'a [u8], text: &[u8]) -> Option<&'a [u8]> {
+pub(super) fn strip_prefix<'a>(rest: &'a [u8], text: &[u8]) -> Option<&'a [u8]> {
     let (beginning, left) = rest.split_at_checked(text.len())?;
     equal(beginning, text).then_some(left)
 }
@@ -62,12 +62,12 @@ pub(super) fn equal(one: &[u8], other: &[u8]) -> bool {
     }
 }
 
-/// How many bytes two strings have in common at their beginning.
+/// The length of the common prefix of two strings.
 pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
     let length = one.len().min(other.len());
     let one = &one[..length];
     let other = &other[..length];
-    // Whole words first, so that long common prefixes cost little; then byte by byte what is no whole word.
+    // Compare whole words first, so that long common prefixes cost little.
     let words = one.as_chunks::<8>().0;
     let other_words = other.as_chunks::<8>().0;
     for (at, (a, b)) in words.iter().zip(other_words).enumerate() {
@@ -83,11 +83,11 @@ pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{behind, common, equal};
+    use super::{common, equal, strip_prefix};
 
     /// Every length around the limits of words, and every place where two strings may differ.
     #[test]
-    fn words_see_what_bytes_see() {
+    fn comparing_words_equals_comparing_bytes() {
         let one: Vec<u8> = (0..40).collect();
         for length in 0..one.len() {
             let one = &one[..length];
@@ -100,10 +100,10 @@ mod tests {
                 assert_eq!(common(one, &other), at);
                 assert!(!equal(one, &one[..at]));
                 assert_eq!(common(one, &one[..at]), at);
-                assert_eq!(behind(one, &one[..at]), Some(&one[at..]));
-                assert_eq!(behind(&one[..at], one), None);
-                assert_eq!(behind(&other, &one[..at]), Some(&other[at..]));
-                assert_eq!(behind(&other, &one[..=at]), None);
+                assert_eq!(strip_prefix(one, &one[..at]), Some(&one[at..]));
+                assert_eq!(strip_prefix(&one[..at], one), None);
+                assert_eq!(strip_prefix(&other, &one[..at]), Some(&other[at..]));
+                assert_eq!(strip_prefix(&other, &one[..=at]), None);
             }
         }
     }

@@ -1,21 +1,19 @@
-//! Versions of a tree: who can see which nodes, and hence when what was replaced can be freed.
+//! Versions of a tree, which decide when a replaced node can be freed without reference counts.
 //!
-//! Knows what was made and replaced by which version, and nothing of keys.
+//! A clone has the same *version* as its original. The first write to either starts a child version, and further writes
+//! stay in it. All versions with a common ancestor form a *lineage*, which is usually a chain.
 //!
-//! A clone of a tree has the same *version* as the original. The first write to either of them begins a new one, made of
-//! the one before; further writes go on in it. So the versions of all trees that come from one are a *lineage*: a tree of
-//! versions, usually a chain. Nodes, long texts and values carry the stamp of the version that made them, and stamps ascend along the
-//! lineage. Something made by version *m* and replaced by version *r* is seen by the versions from *m* to just before *r*.
+//! Each *item* (a node, a long text or a value) carries the stamp of the version that made it. Stamps ascend along the
+//! lineage. An item that version 2 made and version 5 replaced is visible to the versions 2 to 4.
 //!
-//! A version *ends* with its last tree. Then
-//! - if no version was made of it, what it made itself is freed (what is reachable from its root and younger than its
-//!   parent), and what it replaced is left to its parent;
-//! - if one was, both become one: what the child replaced and only this one could see is freed;
-//! - if several were, it stays as the place where they part until all but one of them have ended.
+//! A version *ends* when its last tree is dropped:
+//! - Without children, it frees the reachable items that are younger than its parent. The items that it replaced still
+//!   belong to the parent.
+//! - With one child, it merges into the child. Items that the child replaced and only this version saw are freed.
+//! - With several children, its record stays until only one child remains.
 //!
-//! What a version replaces it notes by itself, without a lock, and hands over to the lineage when its tree is cloned or
-//! goes, or when the notes grow: so what was replaced is freed with the last tree that saw it, if the tree that replaced it
-//! was cloned meanwhile, and soon after if not.
+//! A version lists the items that it replaces without taking a lock. It *hands over* the list to the lineage when its
+//! tree is cloned or dropped, or when the list is full. A replaced item can be freed only after that.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -28,12 +26,11 @@ use super::link::{Kept, NodeLink, TextLink};
 use super::node::{Branch, Slot};
 use super::prefetch::Value;
 
-/// When a version made something. Ascends along a lineage; 0 is before all versions.
+/// The number of a version. Stamps ascend along a lineage, and 0 is before all versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Stamp(u64);
 
-/// The same in as few bytes as will ever be needed: a lineage that begins a version each microsecond gets on for nine years
-/// with them.
+/// A stamp in six bytes. With a new version each microsecond, these last for nine years.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShortStamp(pub(super) [u8; 6]);
 
@@ -60,7 +57,7 @@ impl ShortStamp {
     }
 }
 
-/// What a version no longer uses and did not make itself, and when that was made: to sort it later nothing far away is looked at.
+/// An item that a version replaced but did not make. Its stamp is copied here, so that sorting it causes no cache miss.
 pub(super) enum Retired<V> {
     Node(NodeLink<V>, ShortStamp),
     Text(TextLink, ShortStamp),
@@ -82,7 +79,7 @@ impl<V> Retired<V> {
     }
 }
 
-/// Retired together, with the stamps between which they were made.
+/// Items that were handed over together, with the range of their stamps.
 struct Batch<V> {
     oldest: Stamp,
     newest: Stamp,
@@ -101,25 +98,25 @@ impl<V> Batch<V> {
 pub(super) struct Version<V> {
     stamp: Stamp,
     lineage: Arc<Lineage<V>>,
-    /// Whether a version was made of it. Nothing changes in it from then on.
+    /// Whether the version has had a child. It is immutable from then on.
     continued: AtomicBool,
-    /// Never waited for: it is locked when a tree is cloned or gone, and written to by whoever has the only tree.
+    /// Locked only when a tree is cloned or dropped, or hands over. A writer has exclusive access and needs no lock.
     notes: Mutex<Notes<V>>,
 }
 
-/// What a version keeps to itself until it is cloned.
+/// The bookkeeping that a version has not handed over to its lineage yet.
 struct Notes<V> {
-    /// What it replaced and older versions may still see, as far as it was not handed over yet.
+    /// Replaced items that older versions may still see.
     replaced: Vec<Retired<V>>,
-    /// Nodes for its next copies.
+    /// Free nodes for the next copies.
     spares: FreeList<V>,
 }
 
-/// How many replaced things a version hands over at once at most.
+/// The number of replaced items at which a version hands them over.
 const HANDED_OVER: usize = 4096;
-/// Among how many things that nobody sees any more nodes for copies are looked for at once.
+/// The maximum number of garbage items that are searched for reusable nodes under the lock.
 const LOOKED_AT: usize = 2 * HANDED_OVER;
-/// How many retired things are fetched from memory at once before they are freed.
+/// The number of retired items that are prefetched together before they are freed.
 const FREED_TOGETHER: usize = 32;
 
 impl<V> Version<V> {
@@ -136,7 +133,7 @@ impl<V> Version<V> {
         Version { stamp, lineage, continued: AtomicBool::new(false), notes }
     }
 
-    /// The version in which a tree can be changed: its own if it alone has it, else one that is made of it.
+    /// The version for a write: the current one if it has no other tree and no child, or else a new child.
     pub(super) fn to_write(version: &mut Option<Arc<Self>>) -> &mut Self
     where
         V: Value,
@@ -144,8 +141,8 @@ impl<V> Version<V> {
         match version {
             None => *version = Some(Arc::new(Version::first(V::touch))),
             Some(current) => {
-                // As `Arc::get_mut` would, but without a locked operation, of which this happens for each write: that waits
-                // for all that was written before, which may be far away. Nobody has weak references.
+                // The test of `Arc::get_mut`, without its atomic read-modify-write, which would wait for all earlier
+                // stores. The strong count is enough, because there are no weak references.
                 let open = Arc::strong_count(current) == 1 && {
                     fence(Ordering::Acquire);
                     !current.continued.load(Ordering::Relaxed)
@@ -161,13 +158,13 @@ impl<V> Version<V> {
         version.as_mut().and_then(Arc::get_mut).expect("a version was just made, or is this tree's alone")
     }
 
-    /// A version made of this one.
+    /// Starts a child of this version.
     fn continued(&self) -> Self {
         let mut records = lock(&self.lineage.records);
         let stamp = records.begin(self.stamp);
         let spares = mem::take(&mut records.spares);
         drop(records);
-        // Ordered by the reference count: whoever finds himself alone with this version has seen all others leave it.
+        // The reference count orders this store: a thread that becomes the only holder has seen all other releases.
         self.continued.store(true, Ordering::Relaxed);
         Version::new(stamp, spares, Arc::clone(&self.lineage))
     }
@@ -176,12 +173,12 @@ impl<V> Version<V> {
         self.stamp
     }
 
-    /// The last tree of the version is gone; its root was this. Frees what nobody sees any more.
+    /// Ends the version when its last tree, with this root, is dropped. Frees the items that no version can see.
     pub(super) fn end(self, root: Slot<V>) {
         self.hand_over();
         let mut records = lock(&self.lineage.records);
-        // Before the version is struck off: its nodes lead to older ones, at whose stamps this looks, and which another thread
-        // may free as soon as no version is left that could see them.
+        // Walk the nodes before the record is removed. The walk reads the stamps of older nodes, which another thread
+        // may free as soon as no version can see them.
         let values = records.childless(self.stamp).map(|parent| free_made(root, parent));
         let mut garbage = records.end(self.stamp);
         records.spares.absorb(mem::take(&mut lock(&self.notes).spares));
@@ -191,8 +188,7 @@ impl<V> Version<V> {
         self.lineage.free(garbage);
     }
 
-    /// Hands over what it replaced, so that it can be freed by others, and the nodes that it has no use for. Frees what nobody
-    /// sees any more.
+    /// Hands the replaced items and the free nodes over to the lineage. Frees the items that no version can see.
     pub(super) fn hand_over(&self) {
         let mut notes = lock(&self.notes);
         if notes.replaced.is_empty() {
@@ -212,7 +208,7 @@ impl<V> Version<V> {
         self.lineage.free(gone);
     }
 
-    /// A node of this length, if one was given back lately.
+    /// A free node of this length, if there is one.
     pub(super) fn spare(&mut self, length: usize) -> Option<Blank<V>> {
         self.notes().spares.take(length)
     }
@@ -221,7 +217,7 @@ impl<V> Version<V> {
         self.notes.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// This version uses a branch no more.
+    /// Releases a branch's node: at once if this version made it, or else when no older version can see it.
     #[inline]
     pub(super) fn discard_branch(&mut self, branch: Branch<V>) {
         let node = branch.node;
@@ -232,7 +228,7 @@ impl<V> Version<V> {
         }
     }
 
-    /// This version uses a long text no more.
+    /// Releases a long text, like [`Version::discard_branch`].
     pub(super) fn discard_text(&mut self, text: TextLink) {
         let born = text.born();
         if born.stamp() == self.stamp { text.free() } else { self.retire(Retired::Text(text, born)) }
@@ -251,7 +247,7 @@ impl<V> Version<V> {
 }
 
 impl<V: Value> Version<V> {
-    /// This version uses a value no more: gives it, or what is as good.
+    /// Releases a value and returns it. Returns a clone if an older version may still see the value.
     pub(super) fn take_value(&mut self, value: Kept<V>, born: ShortStamp) -> V {
         if born.stamp() == self.stamp {
             return value.into_inner();
@@ -262,8 +258,8 @@ impl<V: Value> Version<V> {
     }
 }
 
-/// Frees all nodes and long texts that are reachable from a root and were made after `parent`, and gives the values. What is younger stands
-/// above what is older, so it is found without looking into the older. Without recursion, however deep the tree is.
+/// Frees the nodes and long texts below `root` that are younger than `parent`, and returns the values that are. A node
+/// is never older than its children, so the walk skips old subtrees. It does not recurse.
 fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
     let mut values = Vec::new();
     let mut waiting = vec![root];
@@ -291,15 +287,15 @@ fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
     values
 }
 
-/// All versions of which one was made of another.
+/// The shared bookkeeping of all versions with a common ancestor.
 struct Lineage<V> {
     records: Mutex<Records<V>>,
-    /// [`Value::touch`], for a tree that is dropped: it does not know that it holds values.
+    /// [`Value::touch`]. It is stored here because the tree's `Drop` has no `Value` bound.
     touch: fn(&V) -> usize,
 }
 
 impl<V> Lineage<V> {
-    /// Frees garbage. Each reference count waits for its memory alone, so that of several is asked for first.
+    /// Frees garbage. Items are prefetched in groups, so that their cache misses overlap.
     fn free(&self, garbage: Garbage<V>) {
         for batch in garbage {
             let mut left = batch.into_iter();
@@ -324,21 +320,21 @@ struct Records<V> {
     spares: FreeList<V>,
 }
 
-/// Invariants: children are younger; an ended version has two children or more; whatever is listed as replaced was made by
-/// the parent or before it.
+/// One version in its lineage. Invariants: children are younger, and an ended version has at least two. Each item in
+/// `replaced` was made by the parent or earlier.
 struct Record<V> {
-    /// The version it was made of, or before all.
+    /// The parent version, or [`Stamp::BEFORE_ALL`].
     parent: Stamp,
     children: Vec<Stamp>,
     ended: bool,
-    /// What this version, or one that became part of it, replaced.
+    /// The items that this version replaced, including those of the versions merged into it.
     replaced: Vec<Batch<V>>,
 }
 
-/// What nobody sees any more.
+/// Items that no version can see.
 type Garbage<V> = Vec<Vec<Retired<V>>>;
 
-/// Nothing panics under these locks but by a broken invariant.
+/// Locks a mutex and ignores poisoning. Only a broken invariant panics under these locks.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -348,7 +344,7 @@ impl<V> Records<V> {
         self.versions.get_mut(&stamp).expect("a version has its record until it has ended")
     }
 
-    /// Begins a version made of another.
+    /// Records a new child of `parent`, and returns its stamp.
     fn begin(&mut self, parent: Stamp) -> Stamp {
         self.newest = self.newest.next();
         let stamp = self.newest;
@@ -357,14 +353,13 @@ impl<V> Records<V> {
         stamp
     }
 
-    /// The parent of a version of which none was made: what is reachable from its root and younger than that is seen by
-    /// nobody else.
+    /// The parent of a version that has no children. Only that version sees its items that are younger than the parent.
     fn childless(&mut self, stamp: Stamp) -> Option<Stamp> {
         let record = self.record(stamp);
         record.children.is_empty().then_some(record.parent)
     }
 
-    /// Ends a version, whose own nodes are freed already if none was made of it.
+    /// Ends a version. If it has no children, the caller has already freed its nodes.
     fn end(&mut self, stamp: Stamp) -> Garbage<V> {
         let mut garbage = Vec::new();
         let record = self.record(stamp);
@@ -376,7 +371,7 @@ impl<V> Records<V> {
             }
             return garbage;
         }
-        // What it replaced is still its parent's, so it is not freed here.
+        // The replaced items still belong to the parent, so they are not freed here.
         self.versions.remove(&stamp);
         if let Some(left) = self.versions.get_mut(&parent) {
             left.children.retain(|child| *child != stamp);
@@ -387,9 +382,8 @@ impl<V> Records<V> {
         garbage
     }
 
-    /// Takes nodes for copies out of what nobody sees any more, as far as there is room for them. The rest is to be freed once
-    /// the lineage is not locked any more: it may be a great many, and whoever writes next waits for the lock. So no more are
-    /// looked at than one batch of writes replaces.
+    /// Moves nodes from the garbage to the free list. The next writer waits for the lock meanwhile, so at most
+    /// [`LOOKED_AT`] items are examined. The caller frees the rest after unlocking.
     fn keep_some(&mut self, garbage: &mut Garbage<V>) {
         let mut looks = LOOKED_AT;
         for retired in garbage {
@@ -406,7 +400,7 @@ impl<V> Records<V> {
         }
     }
 
-    /// Makes one of an ended version and its only child.
+    /// Merges an ended version into its only child.
     fn join(&mut self, stamp: Stamp, garbage: &mut Garbage<V>) {
         let Record { parent, children, replaced, .. } =
             self.versions.remove(&stamp).expect("a version has its record until it has ended");
@@ -427,7 +421,7 @@ impl<V> Records<V> {
     }
 }
 
-/// Keeps what the version `parent` or an older one made, and puts the rest to the garbage. Mostly whole batches go or stay.
+/// Keeps the items made by `parent` or earlier, and moves the rest to the garbage. Most batches need no splitting.
 fn sift<V>(batches: Vec<Batch<V>>, parent: Stamp, garbage: &mut Garbage<V>) -> Vec<Batch<V>> {
     let mut kept = Vec::with_capacity(batches.len());
     for mut batch in batches {
@@ -449,7 +443,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_long_held_version_alone_could_see_is_not_gone_through_while_others_wait() {
+    fn the_search_of_garbage_under_the_lock_is_bounded() {
         let version = Version::first(u64::touch);
         let node = || NodeLink::new(blank(1), [&[Slot::Vacant], &[], &[], &[]]);
         let batch = || (0..HANDED_OVER).map(|_| Retired::Node(node(), Stamp::FIRST.to_born())).collect();

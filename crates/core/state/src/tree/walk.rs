@@ -1,6 +1,5 @@
-//! A place in the tree that moves in order: the way down to it, and its key, rebuilt while it moves.
-//!
-//! Knows no bounds and no second end; ranges and differences are made of it.
+//! An unbounded cursor that moves through the tree in key order, and rebuilds the key as it moves. Ranges and diffs are
+//! built on it.
 
 use std::ptr;
 
@@ -8,11 +7,11 @@ use super::node::{Branch, Place, Slot};
 use super::prefetch::{Value, touch};
 use super::text::common;
 
-/// The room that a walk begins with, so that most walks allocate their frames and their key once.
+/// Initial capacities, so that most walks allocate their frames and their key once.
 const USUAL_FRAMES: usize = 12;
 const USUAL_KEY_BYTES: usize = 96;
 
-/// A branch on the way down, and which of its slots the way takes.
+/// A branch on the path from the root, and the index of the slot that the path takes.
 struct Frame<'a, V> {
     node: &'a Branch<V>,
     index: usize,
@@ -20,18 +19,18 @@ struct Frame<'a, V> {
     depth: usize,
 }
 
-/// A place in the tree. It stands at a slot, on the way to which the key was collected, or nowhere.
+/// A cursor at one slot of the tree. After it has moved past either end, it is *nowhere*.
 pub(super) struct Walk<'a, V> {
     root: &'a Slot<V>,
     frames: Vec<Frame<'a, V>>,
-    /// The key so far: up to and including the edge of the slot where it stands.
+    /// The key bytes from the root through the edge of the current slot.
     key: Vec<u8>,
     here: Option<Here<'a, V>>,
 }
 
-/// What a walk stands at.
+/// The subtree at the cursor.
 pub(super) enum Here<'a, V> {
-    /// A leaf: its slot, by whose address it is told from others, and its value.
+    /// A leaf: its slot, whose address identifies it, and its value.
     Leaf(&'a Slot<V>, &'a V),
     Branch(&'a Branch<V>),
 }
@@ -45,7 +44,7 @@ impl<V> Clone for Here<'_, V> {
 impl<V> Copy for Here<'_, V> {}
 
 impl<'a, V: Value> Walk<'a, V> {
-    /// Stands at the root, or nowhere if the tree is empty.
+    /// A cursor at the root, or nowhere if the tree is empty.
     pub(super) fn new(root: &'a Slot<V>) -> Self {
         let mut walk = Walk { root, frames: Vec::new(), key: Vec::new(), here: None };
         if root.branch().is_some() {
@@ -56,7 +55,7 @@ impl<'a, V: Value> Walk<'a, V> {
         walk
     }
 
-    /// The same place without the way to it, for a walk that never moves.
+    /// A copy of the position without its path. The copy must not move.
     pub(super) fn marker(&self) -> Self {
         Walk { root: self.root, frames: Vec::new(), key: self.key.clone(), here: self.here }
     }
@@ -65,7 +64,7 @@ impl<'a, V: Value> Walk<'a, V> {
         self.here
     }
 
-    /// The value where it stands, if at a leaf.
+    /// The current value, if the cursor is at a leaf.
     pub(super) fn leaf(&self) -> Option<&'a V> {
         match self.here {
             Some(Here::Leaf(_, value)) => Some(value),
@@ -73,7 +72,7 @@ impl<'a, V: Value> Walk<'a, V> {
         }
     }
 
-    /// Whether both stand at the same leaf of the same tree.
+    /// Whether both cursors are at the same leaf of the same tree.
     pub(super) fn meets(&self, other: &Self) -> bool {
         match (self.here, other.here) {
             (Some(Here::Leaf(here, _)), Some(Here::Leaf(there, _))) => ptr::eq(here, there),
@@ -81,33 +80,33 @@ impl<'a, V: Value> Walk<'a, V> {
         }
     }
 
-    /// The key of the leaf, or what all keys below the branch begin with.
+    /// The key of the current leaf, or the common prefix of the current branch.
     pub(super) fn key(&self) -> &[u8] {
         &self.key
     }
 
-    /// Goes to the first leaf of the subtree where it stands.
+    /// Moves to the first leaf of the current subtree.
     pub(super) fn first(&mut self) {
         while let Some(Here::Branch(node)) = self.here {
             self.enter(node, 0);
         }
     }
 
-    /// Goes to the last leaf of the subtree where it stands.
+    /// Moves to the last leaf of the current subtree.
     pub(super) fn last(&mut self) {
         while let Some(Here::Branch(node)) = self.here {
             self.enter(node, node.slots().len() - 1);
         }
     }
 
-    /// Goes to the first slot of the branch where it stands.
+    /// Moves to the first slot of the current branch.
     pub(super) fn descend(&mut self) {
         if let Some(Here::Branch(node)) = self.here {
             self.enter(node, 0);
         }
     }
 
-    /// Goes to the next subtree that is not part of the one where it stands; nowhere if there is none.
+    /// Moves to the subtree after the current one, or nowhere.
     pub(super) fn skip(&mut self) {
         while let Some(frame) = self.frames.last_mut() {
             if frame.index + 1 < frame.node.slots().len() {
@@ -119,7 +118,7 @@ impl<'a, V: Value> Walk<'a, V> {
         self.here = None;
     }
 
-    /// Goes to the last subtree before the one where it stands; nowhere if there is none.
+    /// Moves to the subtree before the current one, or nowhere.
     fn skip_back(&mut self) {
         while let Some(frame) = self.frames.last_mut() {
             if frame.index > 0 {
@@ -131,7 +130,7 @@ impl<'a, V: Value> Walk<'a, V> {
         self.here = None;
     }
 
-    /// Goes to the leaf of the subtree where it stands that has so many leaves before it there; nowhere if there is none.
+    /// Moves to the leaf with the zero-based index `before` in the current subtree, or nowhere.
     pub(super) fn nth(&mut self, mut before: usize) {
         while let Some(Here::Branch(node)) = self.here {
             let holds_it = |slot: &Slot<V>| {
@@ -149,7 +148,7 @@ impl<'a, V: Value> Walk<'a, V> {
         }
     }
 
-    /// Goes from a leaf to the next one. Fetches ahead what a scan comes to next.
+    /// Moves to the next leaf, and prefetches the children of each branch that it enters.
     pub(super) fn next(&mut self) {
         if let Some(frame) = self.frames.last_mut()
             && let Some(slot @ Slot::Leaf { text, value, .. }) = frame.node.slots().get(frame.index + 1)
@@ -174,8 +173,8 @@ impl<'a, V: Value> Walk<'a, V> {
         self.last();
     }
 
-    /// Goes to the first leaf whose key is `key` or greater (just greater unless `inclusive`); nowhere if there is none.
-    /// Starts from the nearest branch above the place where it stands that leads there.
+    /// Moves to the first leaf after `key` (or at `key`, if `inclusive`), or nowhere. The search starts at the deepest
+    /// branch that the current path shares with `key`.
     pub(super) fn seek(&mut self, key: &[u8], inclusive: bool) {
         let shared = common(&self.key, key);
         while self.frames.last().is_some_and(|frame| frame.depth > shared) {
@@ -183,7 +182,7 @@ impl<'a, V: Value> Walk<'a, V> {
         }
         match self.frames.pop() {
             Some(mut frame) => {
-                // A fan stands above its blade at the same depth, and the key may lie in another blade.
+                // A fan has the same depth as its blades, and the key may be in another blade.
                 if let Some(fan) = self.frames.pop_if(|above| above.depth == frame.depth) {
                     frame = fan;
                 }
@@ -220,7 +219,7 @@ impl<'a, V: Value> Walk<'a, V> {
         }
     }
 
-    /// Goes to the last leaf whose key is `key` or smaller (just smaller unless `inclusive`); nowhere if there is none.
+    /// Moves to the last leaf before `key` (or at `key`, if `inclusive`), or nowhere.
     pub(super) fn seek_before(&mut self, key: &[u8], inclusive: bool) {
         self.seek(key, !inclusive);
         if self.here.is_some() {
@@ -238,7 +237,7 @@ impl<'a, V: Value> Walk<'a, V> {
         self.stand(self.root);
     }
 
-    /// Goes into a slot of the branch where it stands.
+    /// Moves into a slot of the current branch.
     fn enter(&mut self, node: &'a Branch<V>, index: usize) {
         self.frames.push(Frame { node, index, depth: self.key.len() });
         self.turn();
@@ -256,7 +255,7 @@ impl<'a, V: Value> Walk<'a, V> {
         self.stand(&frame.node.slots()[frame.index]);
     }
 
-    /// Stands at a slot, the text of its edge added to the key.
+    /// Makes `slot` the current slot, and appends its text to the key.
     fn stand(&mut self, slot: &'a Slot<V>) {
         match slot {
             Slot::Vacant | Slot::ByteList(_) => {}

@@ -1,7 +1,7 @@
-//! The persistent tree against its oracles: `BTreeMap` for what it holds, `imbl::OrdMap` for what its snapshots hold.
+//! The persistent tree and its snapshots against `imbl::OrdMap` as an oracle.
 //!
-//! Every invariant of the tree is asserted after every operation. Keys are drawn from few bytes and repeated prefixes,
-//! so that they often begin with each other and part late; and crowds of them fill branches up to all 256 ways.
+//! All invariants are asserted after every operation. Keys use few bytes and repeated prefixes, so they often share
+//! long prefixes. Bulk insertions fill branches with up to 256 key bytes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,15 +16,15 @@ type Oracle = imbl::OrdMap<Vec<u8>, u32>;
 enum Operation {
     Insert(Vec<u8>, u32),
     Remove(Vec<u8>),
-    /// Removes the key that stands at this share (of 65536) of all.
+    /// Removes the key at this relative position, in units of 1/65536.
     RemoveAt(u16),
-    /// Puts keys of so many bytes from one on, below a prefix, or removes what is there of them.
+    /// Inserts or removes keys with consecutive last bytes: prefix, first byte, count, and whether to insert.
     Crowd(Vec<u8>, u8, u8, bool),
     /// Takes a snapshot.
     Hold,
-    /// Compares a snapshot with what its oracle held, and the present with it by `diff`, then drops it.
+    /// Compares a snapshot with its oracle, checks its `diff` with the current tree, and drops it.
     Drop(u16),
-    /// Lets a snapshot take the present's place.
+    /// Rolls back to a snapshot.
     Return(u16),
     Range(Bound<Vec<u8>>, Bound<Vec<u8>>, Vec<bool>),
     Prefix(Vec<u8>),
@@ -34,15 +34,15 @@ enum Operation {
 fn key() -> impl Strategy<Value = Vec<u8>> {
     let byte = prop_oneof![Just(0), Just(1), Just(b'a'), Just(b'b'), Just(0xfe), Just(0xff)];
     prop_oneof![
-        // Short keys that begin with each other.
+        // Short keys that are prefixes of each other.
         4 => vec(byte.clone(), 0..7),
         // Every byte below a few prefixes, so that branches become fans and flat again.
         4 => (0usize..3, any::<u8>(), vec(byte.clone(), 0..2))
             .prop_map(|(depth, way, end)| [vec![b'f'; depth], vec![way], end].concat()),
-        // Long common prefixes that part around the limits of slots, and far beyond.
+        // Common prefixes with lengths around the inline limits of slots, and far beyond.
         3 => (prop_oneof![0usize..25, 205usize..240, 420usize..460], vec(byte.clone(), 0..3))
             .prop_map(|(length, end)| [vec![b'p'; length], end].concat()),
-        // Long ends behind short beginnings.
+        // Long suffixes after short prefixes.
         2 => (vec(byte, 0..3), 0usize..500)
             .prop_map(|(start, length)| [start, vec![b'e'; length]].concat()),
         1 => vec(any::<u8>(), 0..40),

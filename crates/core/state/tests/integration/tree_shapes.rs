@@ -1,4 +1,5 @@
-//! Shapes of the persistent tree that random keys rarely make: as wide and as deep as keys allow, and shared by threads.
+//! Shapes of the persistent tree that random keys rarely make: as wide and as deep as keys allow, and shared by
+//! threads.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
@@ -10,9 +11,9 @@ use std::thread::{self, ThreadId};
 use conclave_state::tree::{Tree, Value};
 use test_kit::Random;
 
-/// How long the long key is at whose every byte another key parts from it.
+/// The depth of the deep tree, which branches at every byte of its longest key.
 const DEEP: usize = 8 * 1024;
-/// A stack that has no room for a frame for each of these layers, however small.
+/// A stack size in bytes that is too small for one frame per level.
 const SHALLOW_STACK: usize = 16 * DEEP;
 
 /// Every prefix of a long key is a key, and at every byte another key parts from it.
@@ -133,7 +134,7 @@ fn values_live_exactly_as_long_as_a_tree_holds_them() {
         tree.remove(&key.to_be_bytes());
     }
     drop(snapshot);
-    // What a tree replaced it keeps to itself at most until it is cloned, or has replaced some thousands.
+    // Replaced values are freed only once the tree is cloned, or has replaced a few thousand.
     drop(tree.clone());
     assert_eq!(Arc::strong_count(&value), 501);
     for key in 0..1000u32 {
@@ -155,7 +156,7 @@ fn unshared_nodes_are_changed_in_place_and_clones_share() {
     assert!(tree.same(&snapshot));
     tree.insert(&5u32.to_be_bytes(), Arc::new(0));
     assert!(!tree.same(&snapshot));
-    // One node on each layer was copied, and with it the places of the values beside the one that changed; no node has more.
+    // One node on each level was copied. So only the values in the changed value's node have new addresses.
     let copied = (0..10_000u32)
         .filter(|key| {
             let value = tree.get(&key.to_be_bytes()).expect("it is there");
@@ -165,7 +166,7 @@ fn unshared_nodes_are_changed_in_place_and_clones_share() {
     assert!((1..=64).contains(&copied), "copied {copied} values");
 }
 
-/// Readers on other threads hold snapshots while a writer goes on; the last reference goes on any of them.
+/// Readers on other threads hold snapshots during writes. Any thread may drop the last reference.
 #[test]
 fn snapshots_are_read_and_dropped_on_other_threads() {
     let mut tree = Tree::new();
@@ -192,8 +193,8 @@ fn snapshots_are_read_and_dropped_on_other_threads() {
     });
 }
 
-/// As many ways as nodes of every kind have and one more or less, with as many leaves of each byte as stand beside each other and
-/// one more: loaded, or grown in another order, and taken apart again.
+/// Covers branch widths and run lengths around each limit. Each tree is bulk-loaded, also built by insertions, and
+/// emptied.
 #[test]
 fn loaded_trees_are_like_grown_ones_at_every_width() {
     let mut trees = 0;
@@ -235,7 +236,7 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
     assert_eq!(trees, 154);
 }
 
-/// Many keys of few lengths over all bytes, coming and going, so that fans fill up, are dealt anew and get flat again.
+/// Inserts and removes many short keys, so that fans fill up, are rebuilt, and become single nodes again.
 #[test]
 fn crowds_come_and_go() {
     for (seed, bytes, longest) in [(1u64, 256, 2), (2, 256, 3), (3, 40, 4), (4, 3, 12), (5, 256, 1)] {
@@ -246,7 +247,7 @@ fn crowds_come_and_go() {
         for step in 0..30_000 {
             let length = below(longest + 1);
             let mut key: Vec<u8> = (0..length).map(|_| u8::try_from(below(bytes)).expect("it is a byte")).collect();
-            // Some ends are too long for a slot, and stand beside some that are not.
+            // Mix in suffixes that are too long for a slot.
             if below(16) == 0 {
                 key.extend([0; 30]);
             }
@@ -270,7 +271,7 @@ fn crowds_come_and_go() {
     }
 }
 
-/// What stands directly in a directory is found by seeking behind each entry's own descendants, however many these are.
+/// One seek skips all descendants of a child.
 #[test]
 fn the_children_of_a_directory_are_listed_by_seeking_from_one_to_the_next() {
     const DESCENDANTS: u32 = 2_000;
@@ -302,7 +303,7 @@ thread_local! {
     static COMPARED: Cell<usize> = const { Cell::new(0) };
 }
 
-/// A value that counts how often any is compared.
+/// A value that counts comparisons.
 #[derive(Clone)]
 struct Compared(u32);
 
@@ -336,39 +337,39 @@ fn a_difference_looks_only_at_nodes_that_are_not_shared() {
     assert!((CHANGED.len()..=20 * CHANGED.len()).contains(&compared), "compared {compared} of {KEYS} values");
 }
 
-/// A value that tells on which thread it goes.
+/// A value that records the thread that drops it.
 #[derive(Clone)]
-struct Told(Arc<Mutex<HashMap<ThreadId, usize>>>);
+struct DropRecorder(Arc<Mutex<HashMap<ThreadId, usize>>>);
 
-impl Drop for Told {
+impl Drop for DropRecorder {
     fn drop(&mut self) {
-        *self.0.lock().expect("nobody panics").entry(thread::current().id()).or_default() += 1;
+        *self.0.lock().expect("no thread panics").entry(thread::current().id()).or_default() += 1;
     }
 }
 
-impl Value for Told {}
+impl Value for DropRecorder {}
 
-/// Whoever drops a root pays for it only if nobody else has it: the thread that serves lets go, another one frees.
+/// Dropping a shared root is cheap, so a serving thread can leave the freeing to another thread.
 #[test]
 fn all_is_freed_by_the_thread_that_has_the_last_reference() {
     const KEYS: u32 = 20_000;
-    let told = Arc::new(Mutex::new(HashMap::new()));
+    let drops = Arc::new(Mutex::new(HashMap::new()));
     let mut tree = Tree::new();
     for key in 0..KEYS {
-        tree.insert(&key.to_be_bytes(), Told(Arc::clone(&told)));
+        tree.insert(&key.to_be_bytes(), DropRecorder(Arc::clone(&drops)));
     }
     let published = tree.clone();
     let elsewhere = tree.clone();
     let (go, gone) = channel::<()>();
     let freer = thread::spawn(move || {
-        gone.recv().expect("the other thread tells");
+        gone.recv().expect("the main thread sends");
         drop(elsewhere);
         thread::current().id()
     });
     drop(tree);
     drop(published);
-    assert!(told.lock().expect("nobody panics").is_empty(), "letting go frees nothing");
+    assert!(drops.lock().expect("no thread panics").is_empty(), "letting go frees nothing");
     go.send(()).expect("the thread waits");
     let freer = freer.join().expect("dropping does not panic");
-    assert_eq!(*told.lock().expect("nobody panics"), HashMap::from([(freer, KEYS as usize)]));
+    assert_eq!(*drops.lock().expect("no thread panics"), HashMap::from([(freer, KEYS as usize)]));
 }

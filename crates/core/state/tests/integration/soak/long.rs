@@ -1,4 +1,4 @@
-//! The soak: random walks over the tree beside its oracles, for as long as it is told.
+//! The soak test: random operations on the tree and its oracles, for a given time.
 //!
 //! `cargo xtask soak state [-- <first seed> <minutes>]`; a walk that fails prints its seed, and `<seed> 0` replays it.
 #![expect(clippy::print_stdout, reason = "what a soak has done is its output")]

@@ -1,8 +1,8 @@
 //! A long random walk over the tree, beside its oracles: `BTreeMap` for the present, `imbl::OrdMap` for every snapshot.
 //!
-//! Snapshots are held and dropped in any order and on other threads, gone back to, and written to themselves, so that
-//! versions branch. Keys are of the kinds that hurt: empty, with long beginnings in common, of all 256 bytes, of 0x00 and
-//! 0xff. In the end not one value may be left, and none may have been dropped twice.
+//! Snapshots are dropped in any order and on other threads, restored, and written to, so that versions branch. Keys
+//! cover the hard cases: empty, long common prefixes, all 256 bytes, 0x00 and 0xff. In the end, each value must have
+//! been dropped exactly once.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,7 +20,7 @@ const HELD: usize = 24;
 /// How many dropped snapshots wait at most for the thread that drops them.
 const WAITING: usize = 8;
 
-/// A value that knows how many of its kind are alive.
+/// A value that counts its live instances.
 pub(crate) struct Counted {
     number: u64,
     alive: Arc<AtomicI64>,
@@ -53,7 +53,7 @@ impl PartialEq for Counted {
 
 impl Value for Counted {}
 
-/// What a walk has done.
+/// The numbers of operations in a walk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) inserts: u64,
@@ -68,7 +68,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// Adds what another walk did.
+    /// Adds the counts of another walk.
     pub(crate) fn add(&mut self, other: &Counts) {
         self.inserts += other.inserts;
         self.removals += other.removals;
@@ -107,8 +107,8 @@ type Held = (Tree<Counted>, Oracle);
 /// One walk.
 struct Walk {
     random: Random,
-    /// Which kinds of keys this walk likes.
-    taste: u64,
+    /// Selects the kind of key that this walk uses most.
+    preferred_kind: u64,
     tree: Tree<Counted>,
     present: BTreeMap<Vec<u8>, u64>,
     oracle: Oracle,
@@ -118,14 +118,14 @@ struct Walk {
     counts: Counts,
 }
 
-/// Walks so many steps from a seed, over at most so many keys. Panics where the tree and its oracles differ.
+/// Runs `steps` random operations on about `keys` keys. Panics if the tree and its oracles differ.
 pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
     let alive = Arc::new(AtomicI64::new(0));
     let (dropper, dropped) = sync_channel::<Tree<Counted>>(WAITING);
     let thread: JoinHandle<()> = std::thread::spawn(move || dropped.into_iter().for_each(drop));
     let mut walk = Walk {
         random: Random::new(seed),
-        taste: 0,
+        preferred_kind: 0,
         tree: Tree::new(),
         present: BTreeMap::new(),
         oracle: Oracle::new(),
@@ -134,9 +134,9 @@ pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
         dropper,
         counts: Counts::default(),
     };
-    walk.taste = walk.random.number();
+    walk.preferred_kind = walk.random.number();
     for step in 0..steps {
-        // It grows, and it shrinks, with some of either all the time.
+        // Phases of growth and shrinking alternate. Both have insertions and removals.
         let growing = (step / (2 * keys as u64)).is_multiple_of(2) && walk.present.len() < keys;
         walk.step(growing);
     }
@@ -144,7 +144,7 @@ pub(crate) fn walk(seed: u64, steps: u64, keys: usize) -> Counts {
     let counts = walk.counts;
     drop(walk);
     thread.join().expect("dropping trees does not panic");
-    assert_eq!(alive.load(Ordering::SeqCst), 0, "values that nobody holds are alive, or were dropped twice");
+    assert_eq!(alive.load(Ordering::SeqCst), 0, "values leaked, or were dropped twice");
     counts
 }
 
@@ -156,8 +156,8 @@ impl Walk {
         let any = |walk: &mut Walk, length: usize| -> Vec<u8> {
             (0..length).map(|_| u8::try_from(walk.random.index(256)).expect("it is a byte")).collect()
         };
-        // Half of a walk's keys are of the one kind that it likes.
-        let kind = if self.random.index(2) == 0 { self.taste } else { self.random.number() };
+        // Half of the keys are of the walk's preferred kind.
+        let kind = if self.random.index(2) == 0 { self.preferred_kind } else { self.random.number() };
         match kind % 6 {
             0 => {
                 let length = self.random.index(9);
@@ -194,8 +194,8 @@ impl Walk {
     fn step(&mut self, growing: bool) {
         match self.random.index(200) {
             0..=1 => self.hold(),
-            2..=3 => self.let_go(),
-            4 => self.go_back(),
+            2..=3 => self.drop_snapshot(),
+            4 => self.roll_back(),
             5 => self.branch(),
             6..=8 => self.range(),
             9 if self.random.index(20) == 0 => self.compare_all(),
@@ -203,7 +203,7 @@ impl Walk {
                 let key = self.key();
                 self.insert(key);
             }
-            // What is there is written over or goes.
+            // Overwrite or remove an existing key.
             _ => {
                 let Some(key) = self.known() else { return };
                 if self.random.index(3) == 0 { self.insert(key) } else { self.remove(&key) }
@@ -232,12 +232,12 @@ impl Walk {
         self.counts.snapshots += 1;
         self.held.push((self.tree.clone(), self.oracle.clone()));
         if self.held.len() > HELD {
-            self.let_go();
+            self.drop_snapshot();
         }
     }
 
     /// Drops a snapshot, here or on another thread.
-    fn let_go(&mut self) {
+    fn drop_snapshot(&mut self) {
         if self.held.is_empty() {
             return;
         }
@@ -249,8 +249,8 @@ impl Walk {
         }
     }
 
-    /// A snapshot takes the place of the present.
-    fn go_back(&mut self) {
+    /// Sometimes rolls back to a snapshot.
+    fn roll_back(&mut self) {
         if self.held.is_empty() || self.random.index(4) != 0 {
             return;
         }
@@ -263,7 +263,7 @@ impl Walk {
         self.oracle = oracle;
     }
 
-    /// A snapshot is written to itself.
+    /// Writes to a snapshot, so that the versions branch.
     fn branch(&mut self) {
         if self.held.is_empty() {
             return;
@@ -307,7 +307,7 @@ impl Walk {
         }
     }
 
-    /// What the present and a snapshot differ in.
+    /// Checks the `diff` between the current tree and a snapshot.
     fn difference(&mut self, tree: &Tree<Counted>, oracle: &Oracle) {
         self.counts.differences += 1;
         let mut found = tree.diff(&self.tree);
@@ -325,7 +325,7 @@ impl Walk {
         assert_eq!(count, changed + gone);
     }
 
-    /// Everything that is held, key by key, and every invariant.
+    /// Compares the tree and all snapshots with their oracles, and checks their invariants.
     fn compare_all(&mut self) {
         self.counts.comparisons += 1;
         let present = (&self.tree, &self.oracle);
