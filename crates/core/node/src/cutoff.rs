@@ -1,6 +1,6 @@
 //! Handles that never see a state behind a chosen point. It may not know what marks that point.
 //!
-//! Invariant: **a handle from [`Handle::until`] shows no state that meets its condition, and no later one.** The core thread tests the
+//! Invariant: **a handle from `Handle::until` shows no state that meets its condition, and no later one.** The core thread tests the
 //! conditions before it publishes a state. So a front end reads no tables that are half replaced, however late its tasks stop.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use state::State;
 use tokio::sync::Notify;
 
-use crate::{Handle, View};
+use crate::View;
 
 /// The end of what some handles see.
 pub(crate) struct Cutoff {
@@ -23,7 +23,32 @@ pub(crate) struct Cutoff {
 #[derive(Default)]
 pub(crate) struct Cutoffs(Mutex<Vec<Weak<Cutoff>>>);
 
+impl Cutoff {
+    /// Resolves once the state has met the condition.
+    pub(crate) async fn wait(&self) {
+        let reached = self.reached.notified();
+        if self.last.get().is_none() {
+            reached.await;
+        }
+    }
+}
+
 impl Cutoffs {
+    /// Registers a cutoff. Returns `None` if the published state meets the condition already.
+    pub(crate) fn add(
+        &self,
+        published: &ArcSwap<View>,
+        condition: impl Fn(&State) -> bool + Send + Sync + 'static,
+    ) -> Option<Arc<Cutoff>> {
+        let mut waiting = self.lock();
+        if condition(&published.load()) {
+            return None;
+        }
+        let cutoff = Arc::new(Cutoff { condition: Box::new(condition), last: OnceLock::new(), reached: Notify::new() });
+        waiting.push(Arc::downgrade(&cutoff));
+        Some(cutoff)
+    }
+
     /// Publishes a view, and returns the one before it.
     pub(crate) fn publish(&self, published: &ArcSwap<View>, view: Arc<View>) -> Arc<View> {
         let mut waiting = self.lock();
@@ -47,39 +72,4 @@ impl Cutoffs {
 /// The last view of a handle with this cutoff, once the cutoff is reached.
 pub(crate) fn last_view(cutoff: Option<&Arc<Cutoff>>) -> Option<&Arc<View>> {
     cutoff?.last.get()
-}
-
-impl Handle {
-    /// A handle for the time until the state meets a condition. From then on its view stays the last one before, and its requests
-    /// fail as on a member that stops. The core thread tests the condition in each turn, so it must be cheap.
-    ///
-    /// `None`: the state meets the condition already.
-    #[must_use]
-    pub fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) -> Option<Handle> {
-        let mut waiting = self.shared.cutoffs.lock();
-        if condition(&self.shared.view.load()) {
-            return None;
-        }
-        let cutoff = Arc::new(Cutoff { condition: Box::new(condition), last: OnceLock::new(), reached: Notify::new() });
-        waiting.push(Arc::downgrade(&cutoff));
-        let mut handle = self.clone();
-        handle.cutoff = Some(cutoff);
-        Some(handle)
-    }
-
-    /// Resolves once the state has met the condition of [`Handle::until`]. For other handles it never does.
-    pub async fn cut_off(&self) {
-        let Some(cutoff) = &self.cutoff else { return std::future::pending().await };
-        let reached = cutoff.reached.notified();
-        if cutoff.last.get().is_none() {
-            reached.await;
-        }
-    }
-
-    /// Resolves once the state meets a condition, as cheap as that of [`Handle::until`].
-    pub async fn wait_for_state(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) {
-        if let Some(handle) = self.until(condition) {
-            handle.cut_off().await;
-        }
-    }
 }

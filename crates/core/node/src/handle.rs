@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -15,41 +14,22 @@ use tokio::sync::{oneshot, watch};
 
 use crate::activity::{Activity, Meter, Stopwatch};
 use crate::cutoff::{Cutoff, Cutoffs, last_view};
+use crate::diary::DiaryStore;
 use crate::hub::{Hub, Mailbox};
+use crate::inbox::{Class, Inbox, QueuedEvent};
 use crate::memory::{Memory, Share};
 use crate::pending::Pending;
+use crate::questions::Questions;
 use crate::reach::Reach;
-use crate::shell::diary::DiaryStore;
-use crate::shell::inbox::{Class, Inbox, QueuedEvent};
-use crate::shell::questions::Questions;
 use crate::slow_readers::SlowReaders;
 use crate::timings::Timings;
 use crate::traffic::Traffic;
+use crate::view::View;
 use crate::{
     Diary, Failure, Limits, Members, MembershipChange, NodeId, PeerTraffic, ProtocolId, Reason, Refused, Status,
 };
 use member::join::{JoinAnswer, JoinRequest};
 use member::{Answer, Archived, Event, Histogram, Remaining, RequestTag, StreamId};
-
-/// The committed state at one moment, shared by all readers. Reading it takes no lock and delays nobody.
-pub struct View {
-    /// The tables.
-    pub state: State,
-    /// The last entry applied to them.
-    pub index: u64,
-    /// The term this member was in.
-    pub term: u64,
-    /// Who belongs to the ensemble after that entry.
-    pub members: Arc<Members>,
-}
-
-impl Deref for View {
-    type Target = State;
-
-    fn deref(&self) -> &State {
-        &self.state
-    }
-}
 
 /// The answer to a request that was decided (a protocol's refusal is an answer too).
 #[derive(Clone)]
@@ -132,7 +112,7 @@ impl Shared {
             diary,
             next_tag: AtomicU64::new(1),
             // Leaders remember streams that ended badly for a while, beyond the restart of a member.
-            next_stream: AtomicU64::new(crate::shell::random() >> 1 | 1),
+            next_stream: AtomicU64::new(crate::random() >> 1 | 1),
         })
     }
 }
@@ -162,12 +142,12 @@ impl Shared {
 /// The door to the member. Cheap to clone; every front end and every connection has one.
 #[derive(Clone)]
 pub struct Handle {
-    pub(crate) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     share: Share,
     /// See [`Handle::until`].
-    pub(crate) cutoff: Option<Arc<Cutoff>>,
+    cutoff: Option<Arc<Cutoff>>,
     /// See [`Handle::client`].
-    pub(crate) meter: Option<Arc<Meter>>,
+    meter: Option<Arc<Meter>>,
 }
 
 impl Handle {
@@ -197,6 +177,50 @@ impl Handle {
             cutoff: self.cutoff.clone(),
             meter: None,
         }
+    }
+
+    /// The handle of a client's connection: as [`Handle::connection`], and its slow requests are listed with this client.
+    #[must_use]
+    pub fn client(&self, protocol: ProtocolId, meter: &Arc<Meter>) -> Handle {
+        self.track(protocol, meter);
+        let mut handle = self.connection(protocol);
+        handle.meter = Some(Arc::clone(meter));
+        handle
+    }
+
+    /// The meter of this handle's client.
+    #[must_use]
+    pub fn meter(&self) -> Option<&Arc<Meter>> {
+        self.meter.as_ref()
+    }
+
+    /// A handle for the time until the state meets a condition. From then on its view stays the last one before, and its requests
+    /// fail as on a member that stops. The core thread tests the condition in each turn, so it must be cheap.
+    ///
+    /// `None`: the state meets the condition already.
+    #[must_use]
+    pub fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) -> Option<Handle> {
+        let cutoff = self.shared.cutoffs.add(&self.shared.view, condition)?;
+        let mut handle = self.clone();
+        handle.cutoff = Some(cutoff);
+        Some(handle)
+    }
+
+    /// Resolves once the state has met the condition of [`Handle::until`]. For other handles it never does.
+    pub async fn cut_off(&self) {
+        let Some(cutoff) = &self.cutoff else { return std::future::pending().await };
+        cutoff.wait().await;
+    }
+
+    /// Resolves once the state meets a condition, as cheap as that of [`Handle::until`].
+    pub async fn wait_for_state(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) {
+        if let Some(handle) = self.until(condition) {
+            handle.cut_off().await;
+        }
+    }
+
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
+        &self.shared
     }
 
     /// This connection's share of `limits.client_memory_bytes`.

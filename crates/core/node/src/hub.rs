@@ -24,7 +24,6 @@ pub use self::guard::Guards;
 pub use self::mailbox::{Delivery, Mailbox, Watched};
 pub use self::notice::Notice;
 use self::registry::Capacity;
-use crate::handle::{Shared, View};
 pub use state::interest::Interest;
 
 /// Knows who watches what, and hands out what changed. It has no task of its own: the follower of the published states calls it.
@@ -102,13 +101,8 @@ impl Hub {
         self.show(view).filter(|group| !self.dispatchers[*group].pass(view)).count() == 0
     }
 
-    /// Follows the published states until the member stops.
-    pub(crate) async fn run(shared: Arc<Shared>, published: watch::Receiver<Arc<View>>) {
-        shared.hub.clone().follow(published).await;
-    }
-
     /// Gives each protocol one step for each state. A protocol that needs more goes on in a thread of its own.
-    async fn follow<V>(self: Arc<Self>, mut published: watch::Receiver<Arc<V>>)
+    pub(crate) async fn follow<V>(self: Arc<Self>, mut published: watch::Receiver<Arc<V>>)
     where
         V: Deref<Target = State> + Send + Sync + 'static,
     {

@@ -4,10 +4,11 @@
 //! [`Handle`].
 
 mod activity;
-mod applied;
 mod cutoff;
+mod diary;
 mod handle;
 mod hub;
+mod inbox;
 mod inspect;
 mod memory;
 mod numbering;
@@ -15,6 +16,8 @@ mod open_files;
 mod options;
 mod pending;
 mod port;
+mod questions;
+mod random;
 mod reach;
 mod restart;
 mod shell;
@@ -23,13 +26,13 @@ mod slow_readers;
 mod throttle;
 mod timings;
 mod traffic;
+mod view;
 
 pub use activity::{
     ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, Counts, LimitRefusal, LimitRefusals, Meter, OpenConnection,
     Operation, RecentActivity, RequestStages, SLOWEST_MAX, SlowOutcome, SlowRequest, WatchCount,
 };
-pub use applied::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
-pub use handle::{Changed, Handle, Renewed, Reply, View};
+pub use handle::{Changed, Handle, Renewed, Reply};
 pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
@@ -47,9 +50,13 @@ pub use member::{
     decode_record, encode_frame, encode_missing, encode_records, id_of,
 };
 pub use member::{PeerAnswer, Topic};
+pub use random::random;
+pub use shell::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
+pub use view::View;
 // Faults of members that still answer heartbeats.
 pub use member::{DataLoss, DiskUsage, Finding, FindingKind};
 // What each protocol uses of the quota.
+pub use diary::{DIARY_FOLDER, copy_diary, read_diary};
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
@@ -57,20 +64,19 @@ pub use open_files::FileBudget;
 pub use options::{Encryption, Options};
 pub use pending::Pending;
 pub use port::BoundPort;
+pub use questions::{Answers, QUESTION_BYTES_MAX};
 pub use restart::Unconfirmed;
-pub use shell::diary::read_diary;
-pub use shell::questions::{Answers, QUESTION_BYTES_MAX};
 pub use shell::{
-    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, random, resident_bytes, start,
-    start_with, use_small_pages,
+    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, resident_bytes, start, start_with,
+    use_small_pages,
 };
 // The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
 // read with it.
 pub use shell::{
-    DIARY_FOLDER, DamagedSegments, FORMER_FOLDER, IncomingSnapshot, IntactEntries, LOG_FOLDER, LogIndex, LogWriter,
-    PEERS_FOLDER, PartialSnapshot, Promises, Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots,
-    TransferAttempts, check_stream, copy_diary, former_folders, load_stream, recover_from, snapshot_head,
-    snapshot_pieces, unfinished_recovery,
+    DamagedSegments, FORMER_FOLDER, IncomingSnapshot, IntactEntries, LOG_FOLDER, LogIndex, LogWriter, PEERS_FOLDER,
+    PartialSnapshot, Promises, Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots,
+    TransferAttempts, check_stream, former_folders, load_stream, recover_from, snapshot_head, snapshot_pieces,
+    unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
 pub use slow_readers::{Eviction, Reading, held_bytes};

@@ -4,8 +4,8 @@ use log::identity::{Identity, IdentityError, read_identity, renumber};
 use log::{Folder, FolderError};
 use member::id_of;
 
-use crate::shell::{LOG_FOLDER, random};
-use crate::{NodeId, Options};
+use crate::shell::LOG_FOLDER;
+use crate::{NodeId, Options, random};
 
 /// Why a member cannot take the number that it was given.
 #[derive(Debug, thiserror::Error)]

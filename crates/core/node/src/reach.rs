@@ -48,7 +48,7 @@ impl Handle {
         } else if reach.unreached.remove(&protocol).is_none() {
             return;
         }
-        self.shared.inbox.post(Event::Unfit(!reach.unreached.is_empty()));
+        self.shared().inbox.post(Event::Unfit(!reach.unreached.is_empty()));
     }
 
     /// The lists of [`Handle::set_unreached`] that are not empty.
@@ -60,12 +60,12 @@ impl Handle {
     /// Hands the leadership over, unless this member has done that too often. `why` is a sentence for the diary, without its subject.
     pub fn give_way(&self, to: NodeId, why: String) {
         if self.is_confirmed_leader() && self.reach().allows_hand_over(Instant::now()) {
-            self.shared.inbox.post(Event::GiveWay { to, why });
+            self.shared().inbox.post(Event::GiveWay { to, why });
         }
     }
 
     fn reach(&self) -> MutexGuard<'_, Reach> {
-        self.shared.reach.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared().reach.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

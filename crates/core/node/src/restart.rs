@@ -30,7 +30,7 @@ impl Handle {
     /// Whether a leader has confirmed, since this member started, that its state has all that was committed before.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {
-        self.shared.caught_up.load(Ordering::Acquire)
+        self.shared().caught_up.load(Ordering::Acquire)
     }
 
     /// Waits until [`Handle::has_caught_up`], for as long as any request may take.
@@ -47,7 +47,7 @@ impl Handle {
     /// # Errors
     /// As [`Handle::caught_up`].
     pub async fn caught_up_soon(&self) -> Result<(), Unconfirmed> {
-        let is_overdue = || self.shared.started.elapsed() > self.limits().request_timeout;
+        let is_overdue = || self.shared().started.elapsed() > self.limits().request_timeout;
         if !self.has_caught_up() && self.status().leader.is_none() && is_overdue() {
             return Err(Unconfirmed(Failure::NotApplied(Reason::NoLeader)));
         }

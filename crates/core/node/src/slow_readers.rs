@@ -103,9 +103,9 @@ impl Handle {
     /// Counts a reader that keeps a state at the pace of its client. Without `limits.memory_bytes`, the result never resolves.
     #[must_use]
     pub fn slow_reader(&self, reading: Reading) -> Eviction {
-        let Some(memory_bytes) = self.shared.limits.memory_bytes else { return Box::pin(std::future::pending()) };
-        let rank = lock(&self.shared.slow_readers).add(reading);
-        Box::pin(Reader { shared: Arc::clone(&self.shared), rank }.evicted(memory_bytes, self.view().index))
+        let Some(memory_bytes) = self.shared().limits.memory_bytes else { return Box::pin(std::future::pending()) };
+        let rank = lock(&self.shared().slow_readers).add(reading);
+        Box::pin(Reader { shared: Arc::clone(self.shared()), rank }.evicted(memory_bytes, self.view().index))
     }
 }
 

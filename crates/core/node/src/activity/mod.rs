@@ -67,91 +67,76 @@ impl Activity {
 }
 
 impl Handle {
-    /// The handle of a client's connection: as [`Handle::connection`], and its slow requests are listed with this client.
-    #[must_use]
-    pub fn client(&self, protocol: ProtocolId, meter: &Arc<Meter>) -> Handle {
-        self.track(protocol, meter);
-        let mut handle = self.connection(protocol);
-        handle.meter = Some(Arc::clone(meter));
-        handle
-    }
-
     /// Lists a connection in [`Handle::recent_activity`] until [`Meter::close`]. [`Handle::client`] includes this.
     pub fn track(&self, protocol: ProtocolId, meter: &Arc<Meter>) {
-        meter.attach(protocol, &self.shared.activity);
-    }
-
-    /// The meter of this handle's client.
-    #[must_use]
-    pub fn meter(&self) -> Option<&Arc<Meter>> {
-        self.meter.as_ref()
+        meter.attach(protocol, &self.shared().activity);
     }
 
     /// [`Meter::count_refusal`] for this handle's client.
     pub fn count_refusal(&self) {
-        if let Some(meter) = &self.meter {
+        if let Some(meter) = self.meter() {
             meter.count_refusal();
         }
     }
 
     /// [`Meter::note_user`] for this handle's client.
     pub fn note_user(&self, user: Option<&str>) {
-        if let (Some(meter), Some(user)) = (&self.meter, user) {
+        if let (Some(meter), Some(user)) = (self.meter(), user) {
             meter.note_user(user);
         }
     }
 
     /// [`Meter::note_read`] for a read of this handle's client that asked no leader.
     pub fn note_local_read(&self, began: Instant, operation: impl FnOnce() -> Operation) {
-        if let Some(meter) = &self.meter {
+        if let Some(meter) = self.meter() {
             meter.note_read(began, began, operation);
         }
     }
 
     /// Counts watches of this handle's client until the result is dropped.
     pub fn count_watches(&self, watches: usize) -> WatchCount {
-        WatchCount::new(self.meter.clone(), watches)
+        WatchCount::new(self.meter().cloned(), watches)
     }
 
     /// The counts of all connections in the last [`ACTIVITY_PERIODS`] periods. Its time grows with the number of connections.
     #[must_use]
     pub fn recent_activity(&self) -> RecentActivity {
-        lock(&self.shared.activity.connections).read(Instant::now())
+        lock(&self.shared().activity.connections).read(Instant::now())
     }
 
     /// The open connections of a protocol from this ID on, the oldest first. The lock is held for one at a time.
     pub fn open_connections(&self, protocol: ProtocolId, first: u64) -> impl Iterator<Item = Arc<Meter>> {
-        let next = move |first| lock(&self.shared.activity.connections).next(protocol, first);
+        let next = move |first| lock(&self.shared().activity.connections).next(protocol, first);
         std::iter::successors(next(first), move |meter| next(meter.id.checked_add(1)?))
     }
 
     /// Their number.
     #[must_use]
     pub fn connection_count(&self, protocol: ProtocolId) -> usize {
-        lock(&self.shared.activity.connections).count(protocol)
+        lock(&self.shared().activity.connections).count(protocol)
     }
 
     /// Drops the oldest period of [`Handle::recent_activity`]. To be called after each [`ACTIVITY_PERIOD`].
     pub fn begin_activity_period(&self) {
-        lock(&self.shared.activity.connections).begin_period(Instant::now());
+        lock(&self.shared().activity.connections).begin_period(Instant::now());
     }
 
     /// The slowest requests of this member's clients in the last hour, the slowest first.
     #[must_use]
     pub fn slow_requests(&self) -> Vec<SlowRequest> {
-        lock(&self.shared.activity.requests).read(Instant::now())
+        lock(&self.shared().activity.requests).read(Instant::now())
     }
 
     /// The slowest entries that this member committed as leader in the last hour, the slowest first.
     #[must_use]
     pub fn slow_entries(&self) -> Vec<EntryTrace> {
-        lock(&self.shared.activity.entries).read(Instant::now())
+        lock(&self.shared().activity.entries).read(Instant::now())
     }
 
     /// The times of clients' writes, from [`Handle::submit`] to the answer.
     #[must_use]
     pub fn submissions(&self) -> Histogram {
-        self.shared.activity.submissions.read()
+        self.shared().activity.submissions.read()
     }
 }
 

@@ -107,7 +107,7 @@ impl Meter {
 impl Handle {
     /// [`Meter::note_limit`] for this handle's client. [`Handle::submit`] notes its own failures.
     pub fn note_limit(&self, limit: &str) {
-        if let Some(meter) = &self.meter {
+        if let Some(meter) = self.meter() {
             meter.note_limit(limit);
         }
     }
@@ -123,13 +123,13 @@ impl Handle {
     /// The limits that have refused this member's clients since its start, by protocol and name.
     #[must_use]
     pub fn limit_refusals(&self) -> Vec<LimitRefusal> {
-        lock(&self.shared.activity.refusals).values().flat_map(LimitRefusals::read).collect()
+        lock(&self.shared().activity.refusals).values().flat_map(LimitRefusals::read).collect()
     }
 
     /// The same for one protocol.
     #[must_use]
     pub fn limit_refusals_of(&self, protocol: ProtocolId) -> Vec<LimitRefusal> {
-        lock(&self.shared.activity.refusals).get(&protocol).map(LimitRefusals::read).unwrap_or_default()
+        lock(&self.shared().activity.refusals).get(&protocol).map(LimitRefusals::read).unwrap_or_default()
     }
 }
 

@@ -3,37 +3,16 @@
 //! The event loop reads the peers' messages, runs the member and writes its log. Connections are made and kept by tasks on the
 //! caller's tokio runtime.
 
-mod channel;
-mod core;
-pub(crate) mod diary;
+mod data_folder;
 mod event_loop;
-mod folder_lock;
-mod handshake;
-pub(crate) mod inbox;
-mod intact_entries;
-mod large_pages;
-mod layout;
-pub(crate) mod log_reader;
-mod log_repair;
-mod log_writer;
-mod memory_check;
-mod outbox;
-mod peer_identity;
-mod peer_set;
-pub(crate) mod questions;
-mod rate_limit;
+mod log;
+mod peers;
 mod recovery;
 mod scrub;
-mod scrub_round;
-mod snapshot_file;
-mod snapshot_recheck;
-mod snapshot_transfer;
 mod snapshots;
+mod system;
 #[cfg(test)]
 mod tests;
-mod transfer_retry;
-mod transport;
-mod usage;
 
 use std::io;
 use std::path::PathBuf;
@@ -46,34 +25,38 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::info;
 
-use self::core::{Clock, Core, Turns};
-pub use self::diary::{DIARY_FOLDER, copy_diary};
-use self::event_loop::EventLoop;
-use self::inbox::Inbox;
-pub use self::intact_entries::IntactEntries;
-use self::large_pages::LargePages;
-pub use self::large_pages::{forbid_large_pages, use_small_pages};
-pub use self::layout::LogIndex;
-use self::log_reader::LogReader;
-pub use self::log_repair::Promises;
-pub use self::log_writer::LogWriter;
-pub use self::recovery::{
-    FORMER_FOLDER, LOG_FOLDER, PEERS_FOLDER, Recovery, RecoveryError, SNAPSHOT_FOLDER, former_folders, recover_from,
-    unfinished_recovery,
+pub use self::data_folder::{
+    FORMER_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, former_folders, unfinished_recovery,
 };
+use self::event_loop::EventLoop;
+pub use self::event_loop::turn::Fatal;
+use self::event_loop::turn::{Clock, Core, Turns};
+pub use self::log::applied::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
+pub use self::log::intact_entries::IntactEntries;
+pub use self::log::layout::LogIndex;
+use self::log::reader::LogReader;
+pub use self::log::writer::LogWriter;
+use self::peers::snapshot_sender::SnapshotSender;
+use self::peers::transport::Transport;
+pub use self::recovery::error::RecoveryError;
+pub use self::recovery::log_repair::Promises;
+pub use self::recovery::{Recovery, recover_from};
 use self::scrub::Scrubber;
-pub use self::scrub_round::{DamagedSegments, ScrubRound, ScrubStep};
-use self::snapshot_transfer::Store;
-pub use self::snapshots::{
+pub use self::scrub::round::{DamagedSegments, ScrubRound, ScrubStep};
+pub use self::snapshots::folder::{
     IncomingSnapshot, SnapshotFile, Snapshots, check_stream, load_stream, snapshot_head, snapshot_pieces,
 };
-pub use self::transfer_retry::{PartialSnapshot, TransferAttempts};
-use self::transport::Transport;
-pub use self::usage::resident_bytes;
-use crate::applied::AppliedQueue;
+use self::snapshots::store::Store;
+pub use self::snapshots::transfer_retry::{PartialSnapshot, TransferAttempts};
+use self::system::large_pages::LargePages;
+pub use self::system::large_pages::{forbid_large_pages, use_small_pages};
+pub use self::system::threads::lower_priority;
+pub use self::system::usage::resident_bytes;
+use self::system::{threads, usage};
 use crate::handle::Shared;
-use crate::hub::Hub;
-use crate::{BoundPort, Handle, MemberRole, NodeId, Options, Protocol, Status, View};
+use crate::inbox::Inbox;
+use crate::{BoundPort, Handle, MemberRole, Options, Protocol, Status, View};
+use crate::{diary, random};
 use member::release::{NEWEST_VERSION, Release};
 use member::{Event, Member, Published};
 
@@ -127,21 +110,6 @@ pub enum StartError {
     EventLoop(io::Error),
 }
 
-/// Why a member stopped by itself.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fatal {
-    /// It cannot go on; started again, it may.
-    #[error("fatal error, shutting down: {0}")]
-    Failed(String),
-    /// It belongs to the ensemble no more, and never will again with this data folder.
-    #[error("{0}")]
-    Removed(String),
-    /// The ensemble gave it a number of its own. It is to be stopped, to take it ([`Options::take_number`]), and to start
-    /// again.
-    #[error("the ensemble assigned member number {}: restarting with it", .0.0)]
-    Numbered(NodeId),
-}
-
 /// A member that runs.
 pub struct Running {
     handle: Handle,
@@ -191,7 +159,7 @@ pub async fn start_with(
     let newest = recovered.consensus.last().index.0;
     let clock = Clock::start();
     let limits = options.limits;
-    let max_wait = options.timing.heartbeat.min(log_writer::RETRY_FULL_DISK_EVERY);
+    let max_wait = options.timing.heartbeat.min(log::writer::RETRY_FULL_DISK_EVERY);
     let release = Release::own(&protocols, NEWEST_VERSION);
     let member = Member::restore(
         options.of_member(archive.is_some()),
@@ -227,7 +195,7 @@ pub async fn start_with(
     transport.follow(&tokio::runtime::Handle::current(), &member.peers());
     transport.start(listener, &mut tasks);
     let (published, follow_published) = watch::channel(shared.view.load_full());
-    tasks.spawn(Hub::run(shared.clone(), follow_published));
+    tasks.spawn(shared.hub.clone().follow(follow_published));
 
     let sync_times = recovered.writer.times();
     let (fatal, watch_fatal) = watch::channel(None);
@@ -241,6 +209,7 @@ pub async fn start_with(
         fetches,
         log_index: recovered.writer.index(),
         transport: transport.clone(),
+        snapshot_sender: SnapshotSender::new(store.clone(), transport.clone(), shared.clone()),
         store,
         archive,
         diary: diary_sender,
@@ -253,7 +222,7 @@ pub async fn start_with(
     };
     let diary_thread = move || diary_store.keep(&orders);
     let scrub_thread = move || scrubber.run();
-    usage::start(&options.data, &shared)?;
+    usage::start(&options.data, &shared).map_err(StartError::Thread)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
     for event_loop in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
         let spawned = spawn("core", move || event_loop.run());
@@ -330,19 +299,5 @@ impl Running {
 }
 
 fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StartError> {
-    std::thread::Builder::new().name(name.into()).spawn(body).map_err(StartError::Thread)
-}
-
-/// Lets everything else on this machine go first, as far as the processor is concerned: for a thread whose work has time.
-pub fn lower_priority() {
-    const NICENESS: i32 = 10;
-    // Where the system does not allow it the work is done all the same.
-    let _ = os::set_thread_niceness(NICENESS);
-}
-
-/// The system's randomness, through the one door to it that the standard library has.
-#[must_use]
-pub fn random() -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(0)
+    threads::spawn(name, body).map_err(StartError::Thread)
 }

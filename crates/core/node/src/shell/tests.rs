@@ -11,10 +11,11 @@ use state::State;
 use test_kit::eventually;
 use test_kit::notes::{NOTES, protocols, small_limits};
 
-use super::diary;
-use super::inbox::Inbox;
-use crate::applied::applied_queue;
-use crate::handle::{Handle, Shared, View};
+use crate::diary;
+use crate::handle::{Handle, Shared};
+use crate::inbox::Inbox;
+use crate::shell::log::applied::applied_queue;
+use crate::view::View;
 use crate::{Limits, MemberAddress, NodeId, Now, Options, Status, Timing};
 
 /// The only member of an ensemble.
@@ -55,7 +56,7 @@ fn neither_channel_shows_an_older_status_than_the_other_one_has_shown() {
     let channels = [handle.status_changes(), handle.leadership_changes()];
     let publisher = std::thread::spawn(move || {
         (1..=TERMS)
-            .for_each(|term| handle.shared.publish_status(Status { term: first.term + term, ..(*first).clone() }));
+            .for_each(|term| handle.shared().publish_status(Status { term: first.term + term, ..(*first).clone() }));
     });
     let terms = channels.iter().cycle().map(|channel| channel.borrow().term);
     assert!(terms.take_while(|_| !publisher.is_finished()).is_sorted());

@@ -1,0 +1,37 @@
+//! Names of the folders within a member's data folder.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The folder of the log within the data folder.
+pub const LOG_FOLDER: &str = "log";
+/// The folder of the snapshots within the data folder.
+pub const SNAPSHOT_FOLDER: &str = "snapshots";
+/// The folder of what is known of the peers' folders.
+pub const PEERS_FOLDER: &str = "peers";
+
+/// The beginning of the name of a folder with the data from before a recovery. The seconds since 1970 follow.
+pub const FORMER_FOLDER: &str = "before-";
+/// The file in [`SNAPSHOT_FOLDER`] that keeps a state which state repair has replaced.
+pub(super) const DIVERGED_FILE: &str = "diverged.aside";
+
+/// Where `conclave member recover-majority` makes the new folders of a member.
+#[must_use]
+pub fn unfinished_recovery(data: &Path) -> PathBuf {
+    data.join("recovered.unfinished")
+}
+
+/// The folders with the data from before each recovery, the newest last.
+///
+/// # Errors
+/// The data folder cannot be read.
+pub fn former_folders(data: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(data)? {
+        let entry = entry?;
+        let seconds = entry.file_name().to_str().and_then(|name| name.strip_prefix(FORMER_FOLDER)?.parse::<u64>().ok());
+        found.extend(seconds.map(|seconds| (seconds, entry.path())));
+    }
+    found.sort();
+    Ok(found.into_iter().map(|(_, folder)| folder).collect())
+}

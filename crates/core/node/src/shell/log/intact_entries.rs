@@ -1,0 +1,138 @@
+//! An index of the intact entries in segments that may be damaged anywhere. It may not know who needs them.
+//!
+//! Each record names the id of the entry before its own. So it is of use without its neighbours, and in any order.
+
+use std::ops::ControlFlow;
+
+use log::aside::SegmentFile;
+use log::{Storage, StorageError};
+use member::{Batch, DurableMark, Logged, decode_logged};
+use raft::{Body, Entries, Fetch, Index, LogId, Membership, Span, Spans, Write};
+
+use super::collector::Collector;
+
+/// Bytes of the log from one remembered place to the next. A read skips up to this much.
+pub(super) const PLACE_EVERY: u64 = 64 << 10;
+
+/// The intact entries of some segments of one folder. It takes memory for each 64 KiB of them, and for each term and hole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IntactEntries {
+    files: Vec<IndexedFile>,
+    /// The ids of all entries.
+    pub spans: Spans,
+    /// The newest membership, and the entry from which on it is known.
+    pub membership: Option<(LogId, Membership)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct IndexedFile {
+    file: SegmentFile,
+    /// Entries, with the offset of the record that holds the first of them.
+    places: Vec<(Span, u64)>,
+    /// The end of the log when the segment was sealed, if that is certain.
+    last: Option<LogId>,
+    /// The live log has come that far again.
+    is_passed: bool,
+}
+
+impl IntactEntries {
+    /// Reads these segments from their first byte to their last.
+    ///
+    /// # Errors
+    /// The storage's own.
+    pub fn index<S: Storage>(storage: &mut S, files: Vec<SegmentFile>) -> Result<IntactEntries, StorageError> {
+        let mut all = IntactEntries::default();
+        for file in files {
+            let mut places = Vec::new();
+            let mut end = None::<DurableMark>;
+            let is_sealed = file.scan(storage, 0, &mut |place, record| {
+                if let Some(Logged::Write(write)) = decode_logged(record.bytes) {
+                    all.add(&write, place.offset, &mut places);
+                    end.get_or_insert_default().add(&write);
+                }
+                ControlFlow::Continue(())
+            })?;
+            let last = end.filter(|_| is_sealed).map(|end| end.last);
+            all.files.push(IndexedFile { file, places, last, is_passed: false });
+        }
+        Ok(all)
+    }
+
+    fn add(&mut self, write: &Write<Batch>, offset: u64, places: &mut Vec<(Span, u64)>) {
+        if let Some(base) = &write.base {
+            self.add_membership(base.last, &base.membership);
+        }
+        let mut previous = write.previous;
+        for entry in &write.append {
+            let span = Span { previous, last: LogId::new(entry.term, previous.index.next()) };
+            match places.last_mut() {
+                Some((near, at))
+                    if near.last == previous && previous.term == entry.term && offset < *at + PLACE_EVERY =>
+                {
+                    near.last = span.last;
+                }
+                _ => places.push((span, offset)),
+            }
+            if let Body::Membership(membership) = &entry.body {
+                self.add_membership(span.last, membership);
+            }
+            self.spans.add(span);
+            previous = span.last;
+        }
+    }
+
+    fn add_membership(&mut self, id: LogId, membership: &Membership) {
+        if self.membership.as_ref().is_none_or(|(newest, _)| *newest < id) {
+            self.membership = Some((id, membership.clone()));
+        }
+    }
+
+    /// The places of an entry. It has several if it was cut and written again, or if the log was damaged twice.
+    pub(in crate::shell) fn find(&self, id: LogId) -> Vec<(SegmentFile, u64)> {
+        let places = self.files.iter().flat_map(|file| file.places.iter().map(move |place| (file, place)));
+        places.filter(|(_, (span, _))| span.holds(id)).map(|(file, (_, offset))| (file.file.clone(), *offset)).collect()
+    }
+
+    /// Reads the first entry of `fetch`, and some of those that follow it.
+    ///
+    /// # Errors
+    /// No segment gives the first entry.
+    pub fn read<S: Storage>(&self, storage: &mut S, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        read_at(storage, &self.find(fetch.first), fetch)
+    }
+
+    /// The live log has got a record. A segment is passed once the log holds its last entry, or a snapshot covers that place.
+    /// Each other entry of the segment comes before that one, or a leader had cut it.
+    pub(in crate::shell) fn note_written(&mut self, write: &Write<Batch>) {
+        let covered = write.base.as_ref().map_or(Index::ZERO, |base| base.last.index);
+        for file in &mut self.files {
+            let Some(last) = file.last else { continue };
+            let position = last.index.0.checked_sub(write.previous.index.0 + 1);
+            let entry = position.and_then(|position| write.append.get(usize::try_from(position).ok()?));
+            file.is_passed |= last.index <= covered || entry.is_some_and(|entry| entry.term == last.term);
+        }
+    }
+
+    /// Takes the segments that are not needed any more: the passed ones, or all once the live log `is_whole`.
+    pub(in crate::shell) fn take_unneeded(&mut self, is_whole: bool) -> Vec<SegmentFile> {
+        self.files.extract_if(.., |file| is_whole || file.is_passed).map(|file| file.file).collect()
+    }
+}
+
+/// Reads from the first of these places that gives the first entry.
+pub(in crate::shell) fn read_at<S: Storage>(
+    storage: &mut S,
+    places: &[(SegmentFile, u64)],
+    fetch: &Fetch,
+) -> Result<Entries<Batch>, String> {
+    let mut problem = "no log file holds it".to_owned();
+    for (file, offset) in places {
+        let mut collector = Collector::new(fetch);
+        let read = file.scan(storage, *offset, &mut |_, record| collector.add(record));
+        if let Some(entries) = collector.finish() {
+            return Ok(entries);
+        }
+        problem = read.map_or_else(|failure| failure.to_string(), |_| problem);
+    }
+    Err(problem)
+}

@@ -1,0 +1,77 @@
+//! Reading of entries that have left memory. It has a thread and files of its own, so neither the core thread nor a sync waits for
+//! it. It may not know what the entries are for.
+//!
+//! An entry is found by its index and its term. So records that were cut are skipped, although they still stand in the segments.
+
+use std::path::PathBuf;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+
+use log::{Folder, OpenError, Storage, read_records};
+use member::{Batch, Event};
+use raft::{Entries, Fetch, Reader};
+
+use super::collector::Collector;
+use super::intact_entries;
+use super::layout::LogIndex;
+use crate::handle::Shared;
+
+/// A failed read is repeated this often, with pauses: the process may lack a file descriptor for a moment.
+const RETRIES: usize = 5;
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+impl LogIndex {
+    /// Reads the first entry of `fetch` and the following ones, to the end of the record in which they reach its weight.
+    ///
+    /// # Errors
+    /// The first entry is cut, purged or damaged, or the storage fails.
+    pub fn read<S: Storage>(&self, storage: &mut S, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        if matches!(fetch.reader, Reader::SetAside(_)) {
+            let places = self.lock().set_aside.find(fetch.first);
+            return intact_entries::read_at(storage, &places, fetch);
+        }
+        let (from, last) = self.find(fetch.first.index).ok_or("it is purged")?;
+        let mut collector = Collector::new(fetch);
+        let read = read_records(storage, from, last, |_, record| collector.add(record));
+        if let Err(OpenError::Damaged { file, .. }) = &read {
+            log::generation_of(file).into_iter().for_each(|generation| self.note_damage(generation));
+        }
+        let why = || read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into());
+        collector.finish().ok_or_else(why)
+    }
+}
+
+/// The log of a running member, for reading.
+#[derive(Clone)]
+pub(crate) struct LogReader {
+    pub(crate) folder: PathBuf,
+    pub(crate) index: LogIndex,
+}
+
+impl LogReader {
+    pub(crate) fn read(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        let mut read = self.read_once(fetch);
+        for _ in 0..RETRIES {
+            let is_purged =
+                !matches!(fetch.reader, Reader::SetAside(_)) && self.index.find(fetch.first.index).is_none();
+            if read.is_ok() || is_purged {
+                break;
+            }
+            std::thread::sleep(RETRY_AFTER);
+            read = self.read_once(fetch);
+        }
+        read
+    }
+
+    fn read_once(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
+        let mut folder = Folder::inspect(&self.folder).map_err(|problem| problem.to_string())?;
+        self.index.read(&mut folder, fetch)
+    }
+
+    /// Serves the member until its core thread ends. At most two reads wait for each peer, and three for the member itself.
+    pub(in crate::shell) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
+        for fetch in fetches {
+            shared.inbox.post(Event::Fetched { fetch, entries: self.read(&fetch) });
+        }
+    }
+}

@@ -1,0 +1,510 @@
+//! Handshake between two members, and the texts of its refusals. It may not know what is said afterwards.
+//!
+//! The dialler sends the magic bytes, the version of the greeting and who it is; the other answers with one byte and what
+//! belongs to it. Numbers are little-endian.
+//!
+//! Version 3: purpose, numbers, and texts with a length of two bytes. The answer is 0 for welcome, 1 for refused or 2 for removed,
+//! each of the latter two with the reason as text.
+//!
+//! Version 4: a length (4), then the same fields and the dialler's release. What follows is of later releases. The answer is 16 for
+//! welcome, with the length and the release of the one who answers, or 17 and 18 in place of 1 and 2.
+//!
+//! Commit 82c7595 knows version 3 only, and refuses every other one with the answer 1. The dialler then greets it again with
+//! version 3. Both speak what both understand: see [`member::release`].
+
+use std::collections::BTreeMap;
+use std::io;
+
+use bytes::Bytes;
+use member::codec::{Reader, Writer};
+use member::initial_revision::is_mark;
+use member::release::{FIRST_VERSION, Release};
+use raft::{Lane, NodeId};
+use tls::MaybeTls;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::identity::PeerIdentityError;
+use super::peer_set::UNKNOWN_PEERS_MAX;
+use member::id_of;
+
+const MAGIC: [u8; 4] = *b"CNCL";
+/// The greeting that every release understands.
+const FIRST: u16 = 3;
+/// The greeting that tells releases.
+const NEWEST: u16 = 4;
+/// Bytes of such a greeting, and of the release in an answer.
+const GREETING_MAX: usize = 16 * 1024;
+
+/// Answers: those of the first greeting, and what is added to them in answers to the newest one.
+const WELCOME: u8 = 0;
+const REFUSED: u8 = 1;
+const REMOVED: u8 = 2;
+const TO_NEWEST: u8 = 16;
+const TEXT_MAX: usize = 512;
+
+/// How every release begins the refusal of a member that it knows with another data folder.
+pub(super) const OTHER_FOLDER: &str = "data folder of member";
+
+/// How requests of HTTP begin: probes and tools of other systems look for pages on the ports of members.
+const HTTP: [[u8; 4]; 6] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"DELE", *b"OPTI"];
+const END_OF_HEAD: &[u8] = b"\r\n\r\n";
+/// So many bytes of such a request are taken.
+const REQUEST_MAX: u64 = 8 * 1024;
+
+/// What a connection is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Messages of one lane.
+    Lane(Lane),
+    /// One snapshot.
+    Snapshot,
+}
+
+/// Who dials, whom, and for what.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Handshake {
+    /// The ensemble's name.
+    pub(super) ensemble: String,
+    /// The ensemble's number; 0 while the dialler does not know it.
+    pub(super) ensemble_id: u64,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) purpose: Purpose,
+    /// The number of the dialler's data folder: see `peer_identity`.
+    pub(super) folder: u64,
+    /// The dialler's name, for one who never heard of it.
+    pub(super) name: String,
+    /// Where the dialler is dialled in turn, for one who never heard of it.
+    pub(super) address: String,
+    /// What the dialler understands.
+    pub(super) release: Release,
+}
+
+/// Why a connection between members did not come about, or ended.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HandshakeError {
+    #[error("{0}")]
+    Broken(#[from] io::Error),
+    #[error("handshake timed out")]
+    Late,
+    #[error("not a Conclave member: is a client using the peer port?")]
+    Foreign,
+    #[error("HTTP request on the peer port")]
+    Http,
+    #[error("TLS handshake failed: {0}")]
+    Handshake(io::Error),
+    #[error("the peer uses TLS, but this member has no certificate: set peers.tls_certificate")]
+    Encrypted,
+    #[error("member {} does not use TLS: configure it, or set peers.tls_optional for the transition", .0.0)]
+    Plain(NodeId),
+    #[error("unsupported greeting {0} (supported: {FIRST} and {NEWEST}): start a newer version of this member")]
+    Version(u16),
+    /// The one who answers knows the first greeting only.
+    #[error("the peer runs an older version: {0}")]
+    Older(String),
+    #[error("version mismatch: the version of member {} {why}. Upgrade that member", id_of(*.from))]
+    Release { from: NodeId, why: String },
+    #[error(
+        "wrong member: the peer expected member {} of ensemble {:?}, this is member {} of ensemble {:?}. Check members.peer",
+        handshake.to.0, handshake.ensemble, own.0, ensemble
+    )]
+    Stranger { handshake: Box<Handshake>, own: NodeId, ensemble: String },
+    #[error("member {} connected to itself: duplicate members.peer, or a second process with the same ID", .0.0)]
+    Itself(NodeId),
+    #[error("unknown member {} of ensemble {:?}: add it with `conclave member add`", .0.from.0, .0.ensemble)]
+    NotAMember(Box<Handshake>),
+    #[error("unknown member {} of ensemble {:?}: too many unknown members are connected (limit {UNKNOWN_PEERS_MAX})", .0.from.0, .0.ensemble)]
+    TooManyUnknownPeers(Box<Handshake>),
+    #[error("member {} was removed from ensemble {:?}", .0.from.0, .0.ensemble)]
+    Removed(Box<Handshake>),
+    #[error(
+        "ensemble ID mismatch: member {} has {:016x}, this member has {own:016x}. They were bootstrapped separately. Check \
+         members.peer. If it is right, find the members that have your data, and empty the data folders of the others",
+        handshake.from.0, handshake.ensemble_id
+    )]
+    OtherEnsemble { handshake: Box<Handshake>, own: u64 },
+    #[error(
+        "backup or first_revision mismatch with member {}: all members of a new cluster need the same restored backup, or the \
+         same first_revision. Correct the wrong member, beginning with an empty data folder", id_of(*.0)
+    )]
+    OtherBeginning(NodeId),
+    #[error(
+        "{OTHER_FOLDER} {} changed: {why}. If its disk was lost, remove the member and add it again with an empty data \
+         folder",
+        id_of(*from)
+    )]
+    NotItself { from: NodeId, why: PeerIdentityError },
+    #[error("cannot accept member {} yet: {why}. Check the disk of the member that refuses", id_of(*from))]
+    Unsaved { from: NodeId, why: PeerIdentityError },
+    #[error(
+        "member number mismatch: member {} is number {} here, and number {} in the ensemble. If the member was removed before, \
+         start it with an empty data folder", id_of(*own), own.0, number.0
+    )]
+    Numbered { own: NodeId, number: NodeId },
+    #[error("this member was removed from the ensemble: {0}")]
+    Expelled(String),
+    #[error("connection refused by the peer: {0}")]
+    Refused(String),
+}
+
+impl HandshakeError {
+    /// Only another folder tells the peer that this member has data. After a failed write, it just tries again.
+    pub(super) fn unmet(from: NodeId, why: PeerIdentityError) -> HandshakeError {
+        match why {
+            PeerIdentityError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
+            PeerIdentityError::Unwritten(_) => HandshakeError::Unsaved { from, why },
+        }
+    }
+}
+
+impl Handshake {
+    /// Whether the dialler looks for a newer member at this member's address, in an ensemble that exists. That member has this
+    /// member's id, unless this one takes `any_id`.
+    pub(super) fn gives_number_to(&self, own: NodeId, any_id: bool) -> bool {
+        let is_meant = id_of(self.to) == id_of(own) || (any_id && self.knows_ensemble());
+        self.to > own && is_meant && self.ensemble_id != 0
+    }
+
+    /// Whether the dialler belongs to an ensemble that exists.
+    pub(super) fn knows_ensemble(&self) -> bool {
+        self.ensemble_id != 0 && !is_mark(self.ensemble_id)
+    }
+
+    fn encode(&self, newest: bool) -> Vec<u8> {
+        let mut bytes = MAGIC.to_vec();
+        if newest {
+            let mut writer = Writer::default();
+            writer.u8(self.purpose.code());
+            for number in [self.from.0, self.to.0, self.folder, self.ensemble_id] {
+                writer.u64(number);
+            }
+            [&self.ensemble, &self.name, &self.address].into_iter().for_each(|text| writer.text(text));
+            self.release.write(&mut writer);
+            bytes.extend_from_slice(&NEWEST.to_le_bytes());
+            put_counted(&mut bytes, writer);
+        } else {
+            bytes.extend_from_slice(&FIRST.to_le_bytes());
+            bytes.push(self.purpose.code());
+            for number in [self.from.0, self.to.0, self.folder, self.ensemble_id] {
+                bytes.extend_from_slice(&number.to_le_bytes());
+            }
+            for text in [&self.ensemble, &self.name, &self.address] {
+                put_text(&mut bytes, text);
+            }
+        }
+        bytes
+    }
+
+    /// Greets, and waits to be welcomed. Gives the release of the one who answers.
+    ///
+    /// # Errors
+    /// [`HandshakeError::Older`] if it understands the first greeting only, and `newest` was tried.
+    pub(super) async fn send(&self, stream: &mut MaybeTls, newest: bool) -> Result<Release, HandshakeError> {
+        stream.write_all(&self.encode(newest)).await?;
+        stream.flush().await?;
+        const NEW_WELCOME: u8 = TO_NEWEST + WELCOME;
+        const NEW_REFUSED: u8 = TO_NEWEST + REFUSED;
+        const NEW_REMOVED: u8 = TO_NEWEST + REMOVED;
+        match stream.read_u8().await? {
+            NEW_WELCOME => {
+                let mut reader = Reader::new(get_counted(stream).await?);
+                Release::read(&mut reader).ok_or(HandshakeError::Foreign)
+            }
+            REFUSED if newest => Err(HandshakeError::Older(get_text(stream).await?)),
+            WELCOME => Ok(Release::first()),
+            REFUSED | NEW_REFUSED => Err(HandshakeError::Refused(get_text(stream).await?)),
+            REMOVED | NEW_REMOVED => Err(HandshakeError::Expelled(get_text(stream).await?)),
+            _ => Err(HandshakeError::Foreign),
+        }
+    }
+
+    /// Hears who dials.
+    pub(super) async fn receive(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
+        let mut magic = [0; 4];
+        stream.read_exact(&mut magic).await?;
+        if HTTP.contains(&magic) {
+            return Err(HandshakeError::Http);
+        }
+        if magic != MAGIC {
+            return Err(HandshakeError::Foreign);
+        }
+        match stream.read_u16_le().await? {
+            FIRST => Handshake::receive_first(stream).await,
+            NEWEST => {
+                let mut reader = Reader::new(get_counted(stream).await?);
+                Handshake::read(&mut reader).ok_or(HandshakeError::Foreign)
+            }
+            version => {
+                // What else it says is taken unread: a connection that is closed on it is reset, and the refusal lost with it.
+                let _ = stream.read(&mut [0; 4 * TEXT_MAX]).await?;
+                Err(HandshakeError::Version(version))
+            }
+        }
+    }
+
+    async fn receive_first(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
+        let purpose = Purpose::of(stream.read_u8().await?).ok_or(HandshakeError::Foreign)?;
+        let from = NodeId(stream.read_u64_le().await?);
+        let to = NodeId(stream.read_u64_le().await?);
+        let folder = stream.read_u64_le().await?;
+        let ensemble_id = stream.read_u64_le().await?;
+        let ensemble = get_text(stream).await?;
+        let name = get_text(stream).await?;
+        let address = get_text(stream).await?;
+        let release = Release::first();
+        Ok(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
+    }
+
+    /// What stands behind the release is of later ones, and not for this one.
+    fn read(reader: &mut Reader) -> Option<Handshake> {
+        let purpose = Purpose::of(reader.u8()?)?;
+        let from = reader.node()?;
+        let to = reader.node()?;
+        let folder = reader.u64()?;
+        let ensemble_id = reader.u64()?;
+        let ensemble = reader.text()?;
+        let name = reader.text()?;
+        let address = reader.text()?;
+        let release = Release::read(reader)?;
+        Some(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
+    }
+
+    /// Answers a greeting with a welcome.
+    pub(super) async fn welcome(stream: &mut MaybeTls, greeted_by: &Release, own: &Release) -> io::Result<()> {
+        if greeted_by.newest == FIRST_VERSION {
+            stream.write_u8(WELCOME).await?;
+        } else {
+            let mut writer = Writer::default();
+            own.write(&mut writer);
+            let mut bytes = vec![TO_NEWEST + WELCOME];
+            put_counted(&mut bytes, writer);
+            stream.write_all(&bytes).await?;
+        }
+        stream.flush().await
+    }
+
+    /// Answers a greeting with a refusal and its reason. `first`: it was the first greeting, or one that is not understood.
+    pub(super) async fn refuse(stream: &mut MaybeTls, problem: &HandshakeError, first: bool) -> io::Result<()> {
+        let code = if matches!(problem, HandshakeError::Removed(_)) { REMOVED } else { REFUSED };
+        let mut bytes = vec![if first { code } else { TO_NEWEST + code }];
+        put_text(&mut bytes, &problem.to_string());
+        stream.write_all(&bytes).await?;
+        stream.flush().await
+    }
+}
+
+impl Purpose {
+    fn code(self) -> u8 {
+        match self {
+            Purpose::Lane(Lane::Control) => 0,
+            Purpose::Lane(Lane::Bulk) => 1,
+            Purpose::Snapshot => 2,
+        }
+    }
+
+    fn of(code: u8) -> Option<Purpose> {
+        [Purpose::Lane(Lane::Control), Purpose::Lane(Lane::Bulk), Purpose::Snapshot]
+            .into_iter()
+            .find(|purpose| purpose.code() == code)
+    }
+}
+
+fn put_counted(bytes: &mut Vec<u8>, writer: Writer) {
+    let length = u32::try_from(writer.length()).expect("names and addresses are bounded");
+    bytes.extend_from_slice(&length.to_le_bytes());
+    writer.finish().iter().for_each(|part| bytes.extend_from_slice(part));
+}
+
+async fn get_counted(stream: &mut MaybeTls) -> Result<Bytes, HandshakeError> {
+    let length = stream.read_u32_le().await? as usize;
+    if length > GREETING_MAX {
+        return Err(HandshakeError::Foreign);
+    }
+    let mut bytes = vec![0; length];
+    stream.read_exact(&mut bytes).await?;
+    Ok(bytes.into())
+}
+
+/// Tells whoever speaks HTTP to the port for members that there is no page, and where clients are served.
+pub(super) async fn reject_http(stream: &mut MaybeTls, clients: &BTreeMap<String, String>) -> io::Result<()> {
+    let rest = drain_request(stream).await?;
+    let served: Vec<String> = clients.iter().map(|(protocol, address)| format!("{protocol} at {address}")).collect();
+    let served = served.join(", ");
+    let body = format!("This is the peer port. Clients connect to: {served}.\n");
+    let head = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n";
+    stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes()).await?;
+    stream.shutdown().await?;
+    // A connection that is closed on bytes nobody has read is reset, and the answer lost with it: what still comes
+    // (the body of a request) is taken until the other side has heard and hangs up.
+    tokio::io::copy(&mut stream.take(rest), &mut tokio::io::sink()).await?;
+    Ok(())
+}
+
+/// Takes the head of a request, in however many pieces it comes, and says how many bytes may follow it.
+async fn drain_request(stream: &mut MaybeTls) -> io::Result<u64> {
+    let mut head = Vec::new();
+    let mut rest = stream.take(REQUEST_MAX);
+    while !head.windows(END_OF_HEAD.len()).any(|bytes| bytes == END_OF_HEAD) {
+        if rest.read_buf(&mut head).await? == 0 {
+            break;
+        }
+    }
+    Ok(rest.limit())
+}
+
+/// Longer texts are cut: names are bounded by the configuration, and the rest is for people.
+fn put_text(bytes: &mut Vec<u8>, text: &str) {
+    let mut end = text.len().min(TEXT_MAX);
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    let length = u16::try_from(end).expect("bounded by TEXT_MAX");
+    bytes.extend_from_slice(&length.to_le_bytes());
+    bytes.extend_from_slice(&text.as_bytes()[..end]);
+}
+
+async fn get_text(stream: &mut MaybeTls) -> Result<String, HandshakeError> {
+    let length = usize::from(stream.read_u16_le().await?);
+    if length > TEXT_MAX {
+        return Err(HandshakeError::Foreign);
+    }
+    let mut text = vec![0; length];
+    stream.read_exact(&mut text).await?;
+    String::from_utf8(text).map_err(|_| HandshakeError::Foreign)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use state::TableId;
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
+    #[test]
+    fn a_full_disk_at_the_first_meeting_is_not_taken_for_a_changed_data_folder() {
+        let says_changed = |why| HandshakeError::unmet(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
+        assert!(says_changed(PeerIdentityError::OtherFolder { known: 1, found: 2 }));
+        assert!(!says_changed(PeerIdentityError::Unwritten(std::io::ErrorKind::StorageFull.into())));
+    }
+
+    /// Sends a request piece by piece, of which only the last may be answered, and returns the answer.
+    async fn answer_to(pieces: &[&[u8]], last: &[u8]) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let member = tokio::spawn(async move {
+            let mut stream = MaybeTls::Plain(listener.accept().await.unwrap().0);
+            assert!(matches!(Handshake::receive(&mut stream).await, Err(HandshakeError::Http)));
+            reject_http(&mut stream, &BTreeMap::from([("notes".to_owned(), "localhost:9000".to_owned())]))
+                .await
+                .unwrap();
+        });
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        for piece in pieces {
+            stream.write_all(piece).await.unwrap();
+            let answered = timeout(Duration::from_millis(5), stream.readable()).await.is_ok();
+            assert!(!answered, "before the request was whole");
+        }
+        stream.write_all(last).await.unwrap();
+        let mut answer = String::new();
+        timeout(LOCK_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+        drop(stream);
+        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
+        answer
+    }
+
+    fn greeting() -> Handshake {
+        Handshake {
+            ensemble: "e".into(),
+            ensemble_id: 0x0102,
+            from: NodeId(1),
+            to: NodeId(2),
+            purpose: Purpose::Lane(Lane::Bulk),
+            folder: 0x0304,
+            name: "m1".into(),
+            address: "h:1".into(),
+            release: Release { name: "1.0".into(), oldest: 3, newest: 4, tables: [TableId(0x80)].into() },
+        }
+    }
+
+    /// If one of these fails, members of two versions do not understand each other.
+    #[test]
+    fn greetings_are_encoded_so() {
+        let hex = |newest| -> String { greeting().encode(newest).iter().map(|byte| format!("{byte:02x}")).collect() };
+        let numbers = "0100000000000000020000000000000004030000000000000201000000000000";
+        assert_eq!(hex(false), format!("434e434c030001{numbers}01006502006d310300683a31"));
+        let texts = "0100000065020000006d3103000000683a31";
+        let release = "030000000400000003000000312e300100000080";
+        assert_eq!(hex(true), format!("434e434c04004700000001{numbers}{texts}{release}"));
+    }
+
+    /// Greets a member that hears the greeting and answers by `answer`.
+    async fn greet<F>(newest: bool, answer: fn(MaybeTls) -> F) -> Result<Release, HandshakeError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let member = tokio::spawn(async move { answer(MaybeTls::Plain(listener.accept().await.unwrap().0)).await });
+        let mut stream = MaybeTls::Plain(TcpStream::connect(address).await.unwrap());
+        let greeted = timeout(LOCK_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
+        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
+        greeted
+    }
+
+    #[tokio::test]
+    async fn members_tell_each_other_their_releases() {
+        let welcomed = |newest| async move {
+            greet(newest, |mut stream| async move {
+                let heard = Handshake::receive(&mut stream).await.unwrap();
+                let is_first = heard.release.newest == FIRST_VERSION;
+                let release = if is_first { Release::first() } else { greeting().release };
+                assert_eq!(heard, Handshake { release, ..greeting() });
+                Handshake::welcome(&mut stream, &heard.release, &greeting().release).await.unwrap();
+            })
+            .await
+            .unwrap()
+        };
+        assert_eq!(welcomed(true).await, greeting().release);
+        assert_eq!(welcomed(false).await, Release::first(), "the first greeting has no place for it");
+    }
+
+    #[tokio::test]
+    async fn a_member_of_the_first_version_is_known_by_its_refusal() {
+        let refused = greet(true, |mut stream| async move {
+            // What commit 82c7595 does with a version that it does not know.
+            let mut begin = [0; 6];
+            stream.read_exact(&mut begin).await.unwrap();
+            assert_eq!(begin[4..], [4, 0]);
+            let _ = stream.read(&mut [0; 4 * TEXT_MAX]).await.unwrap();
+            let mut answer = vec![1];
+            put_text(&mut answer, "it speaks version 4 of the peer protocol, this member speaks 3");
+            stream.write_all(&answer).await.unwrap();
+            stream.flush().await.unwrap();
+        });
+        assert!(matches!(refused.await, Err(HandshakeError::Older(_))));
+        let removed = greet(true, |mut stream| async move {
+            let heard = Box::new(Handshake::receive(&mut stream).await.unwrap());
+            Handshake::refuse(&mut stream, &HandshakeError::Removed(heard), false).await.unwrap();
+        });
+        assert!(matches!(removed.await, Err(HandshakeError::Expelled(why)) if why.contains("was removed")));
+    }
+
+    #[tokio::test]
+    async fn a_request_of_http_is_heard_out_before_it_is_answered() {
+        let short: [&[u8]; 4] = [b"GET ", b"/version HTTP/1.1\r\n", b"Host: here\r", b"\n\r"];
+        let with_a_body: [&[u8]; 1] = [b"POST /leases HTTP/1.1\r\nContent-Length: 4\r\n\r"];
+        let endless: [&[u8]; 1] = [b"GET "];
+        let full = vec![b'x'; usize::try_from(REQUEST_MAX).unwrap()];
+        for (pieces, last) in [(&short[..], &b"\n"[..]), (&with_a_body, b"\nbody"), (&endless, &full)] {
+            let answer = answer_to(pieces, last).await;
+            assert!(answer.starts_with("HTTP/1.1 404 Not Found\r\n"), "{answer}");
+            assert!(answer.ends_with("Clients connect to: notes at localhost:9000.\n"), "{answer}");
+        }
+    }
+}

@@ -1,0 +1,508 @@
+//! Peer transport: two outbound connections to each peer (one per lane), and two inbound ones from it. It may not know what the
+//! messages mean.
+//!
+//! A peer is *connected* while all four stand. When one breaks, all four are closed and made anew: what was under
+//! way is lost as a whole, and the member hears of it as one event. Who the peers are, the member says, again whenever
+//! that changes.
+//!
+//! Invariant: **a message reaches the member only once the way back is open.** Both ends count their fourth connection at different
+//! times, and an answer without a way would be lost on a connection that stands.
+
+mod admission;
+mod reading;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use log::Folder;
+use raft::{Lane, NodeId};
+use tls::MaybeTls;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, info, warn};
+
+use self::reading::Inbounds;
+pub(in crate::shell) use self::reading::READ_BYTES;
+use super::channel::{self, Route};
+use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, reject_http};
+use super::identity::PeerIdentities;
+use super::outbox::Outbox;
+use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
+use crate::handle::Shared;
+use crate::questions::PeerSender;
+use crate::shell::snapshots::store::Store;
+use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Slot, Slots};
+use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
+use member::wire::encode_frame;
+use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
+
+/// A greeting must come within this time.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The first pause between two attempts; it doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// A lane that has nothing to say says so this often, and is given up after [`SILENCE_MAX`] without a word:
+/// a peer whose machine vanished closes nothing.
+const PING_EVERY: Duration = Duration::from_secs(1);
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+
+/// Connections to a member that was removed stay so long, so that it hears of it.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// All peers of this member.
+pub(in crate::shell) struct Transport {
+    own: MemberAddress,
+    ensemble: String,
+    /// Whether this member was to be added to an ensemble that exists.
+    joins: bool,
+    /// The number of this member's own data folder.
+    folder: u64,
+    /// What this member understands.
+    release: Release,
+    identities: Arc<tokio::sync::Mutex<PeerIdentities<Folder>>>,
+    /// Limits the warnings about refused peers, which dial again and again.
+    refusals: LogThrottle,
+    encryption: Option<Encryption>,
+    /// Where the configuration says that members are, by id: tried when they are not where the ensemble knows them.
+    hints: BTreeMap<u64, String>,
+    peer_set: ArcSwap<PeerSet>,
+    /// Whoever replaces the circle holds this.
+    replacing: Mutex<()>,
+    /// The tasks of all connections: those that keep them up, and those that hear peers.
+    tasks: Mutex<JoinSet<()>>,
+    /// Bounds the connections that are not known to be a peer's yet.
+    pub(in crate::shell) handshakes: Arc<Slots>,
+    inbounds: Inbounds,
+    store: Store,
+    shared: Arc<Shared>,
+}
+
+/// A connection whose handshake is accepted.
+type Identified = (MaybeTls, Arc<Peer>, Purpose, Release);
+
+/// The era of a connection, and the news of its end.
+struct Generation {
+    number: u64,
+    changes: watch::Receiver<u64>,
+}
+
+impl Transport {
+    pub(in crate::shell) fn new(
+        options: &Options,
+        own: MemberAddress,
+        folder: u64,
+        release: Release,
+        identities: PeerIdentities<Folder>,
+        store: Store,
+        shared: Arc<Shared>,
+    ) -> Arc<Transport> {
+        let others = options.members.iter().filter(|member| member.id != options.id);
+        Arc::new(Transport {
+            own,
+            ensemble: options.ensemble.clone(),
+            joins: options.join,
+            folder,
+            release,
+            encryption: options.encryption.clone(),
+            identities: Arc::new(identities.into()),
+            refusals: LogThrottle::default(),
+            hints: others.map(|member| (id_of(member.id), member.peer.clone())).collect(),
+            peer_set: ArcSwap::default(),
+            replacing: Mutex::default(),
+            tasks: Mutex::default(),
+            handshakes: Slots::new("peer", FileBudget::of_process().peer_handshakes),
+            inbounds: Inbounds::default(),
+            store,
+            shared,
+        })
+    }
+
+    /// Starts listening; ends with the runtime's tasks being aborted.
+    pub(in crate::shell) fn start(self: &Arc<Self>, listener: TcpListener, tasks: &mut JoinSet<()>) {
+        self.shared.questions.transport.get_or_init(|| Arc::<Self>::downgrade(self));
+        tasks.spawn(self.clone().listen(listener));
+    }
+
+    /// These are the members from now on: whoever was removed is dialled no more, and refused when it dials.
+    pub(in crate::shell) fn follow(self: &Arc<Self>, runtime: &Handle, said: &Peers) {
+        let _alone = self.replacing.lock().expect("no holder of the circle panics");
+        self.replace(runtime, self.peer_set.load().follow(self.own.id, said));
+        // One that connected before the level rose may be too old for it.
+        for peer in self.peer_set.load().peers.values() {
+            let mut connections = peer.lock();
+            if connections.release.as_ref().is_some_and(|release| said.level.check(release).is_err()) {
+                self.close_all(peer, &mut connections);
+            }
+        }
+    }
+
+    /// From now on these are the peers. To be called under the lock.
+    fn replace(self: &Arc<Self>, runtime: &Handle, peer_set: PeerSet) {
+        let before = self.peer_set.swap(Arc::new(peer_set));
+        let present = self.peer_set.load();
+        for peer in before.without(&present) {
+            let transport = self.clone();
+            let peer = peer.clone();
+            let farewell = async move {
+                sleep(CLOSE_TIMEOUT).await;
+                transport.disconnect(&peer);
+            };
+            self.tasks().spawn_on(farewell, runtime);
+        }
+        for peer in present.without(&before) {
+            let dial = |lane| self.tasks().spawn_on(self.clone().dial(peer.clone(), lane), runtime);
+            *peer.tasks() = LANES.map(dial).into();
+        }
+    }
+
+    /// Ends all connections: the member stops. When this is through, nobody of them holds its data folder any more. To be called
+    /// when nobody listens any more.
+    pub(in crate::shell) async fn close_down(&self) {
+        let mut tasks = std::mem::take(&mut *self.tasks());
+        tasks.shutdown().await;
+        // A thread may still be saving the folder of a peer.
+        let _ = timeout(HANDSHAKE_TIMEOUT, self.identities.lock()).await;
+    }
+
+    fn disconnect(&self, peer: &Peer) {
+        peer.tasks().drain(..).for_each(|task| task.abort());
+        self.close_all(peer, &mut peer.lock());
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
+        let mut tasks = self.tasks.lock().expect("no holder of the tasks panics");
+        while tasks.try_join_next().is_some() {}
+        tasks
+    }
+
+    fn peer(&self, id: NodeId) -> Option<Arc<Peer>> {
+        self.peer_set.load().peers.get(&id).cloned()
+    }
+
+    /// Sends messages, in order for each peer and lane. Without a connection they are dropped: whoever sends knows what
+    /// that means.
+    pub(in crate::shell) fn send(&self, messages: &[(NodeId, PeerMessage)]) {
+        if messages.is_empty() {
+            return;
+        }
+        let peer_set = self.peer_set.load();
+        let limit = self.shared.limits.peer_queue_bytes;
+        for (to, message) in messages {
+            let Some(peer) = peer_set.peers.get(to) else { continue };
+            let frame = || {
+                let parts = encode_frame(message);
+                self.shared.traffic.with(*to).count_sent(&parts);
+                parts
+            };
+            if peer.lanes[&message.lane()].push(frame, limit) {
+                let name = &peer.address().name;
+                warn!("slow peer {name}: limits.peer_queue_bytes = {limit} exceeded, reconnecting");
+                self.close_all(peer, &mut peer.lock());
+            }
+        }
+        peer_set.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
+    }
+
+    /// A connection of its own to a peer, on which a snapshot may be sent.
+    pub(super) async fn dial_for_snapshot(&self, to: NodeId) -> Result<MaybeTls, HandshakeError> {
+        let peer = self.peer(to).ok_or_else(|| io::Error::other("unknown member"))?;
+        let mut problem = HandshakeError::Late;
+        for route in self.routes(&peer) {
+            match self.greet(&peer, &route, Purpose::Snapshot).await {
+                Err(unreached @ (HandshakeError::Broken(_) | HandshakeError::Handshake(_) | HandshakeError::Late)) => {
+                    problem = unreached;
+                }
+                greeted => return greeted.map(|(stream, _)| stream),
+            }
+        }
+        Err(problem)
+    }
+
+    /// How to try a peer: where the ensemble knows it, where it says it is, and where the configuration says it is.
+    fn routes(&self, peer: &Peer) -> Vec<Route> {
+        let mut addresses = vec![peer.address().peer.clone()];
+        for other in peer.announced().into_iter().chain(self.hints.get(&id_of(peer.id)).cloned()) {
+            if !addresses.contains(&other) {
+                addresses.push(other);
+            }
+        }
+        channel::routes(addresses.into_iter(), self.encryption.as_ref())
+    }
+
+    /// A peer's name, for people.
+    pub(in crate::shell) fn name(&self, id: NodeId) -> String {
+        self.peer(id).map_or_else(|| format!("member {}", id.0), |peer| peer.address().name.clone())
+    }
+
+    async fn listen(self: Arc<Self>, listener: TcpListener) {
+        loop {
+            match listener.accept().await {
+                Ok((stream, address)) => {
+                    let transport = self.clone();
+                    let slot = self.handshakes.take(address.ip()).await;
+                    self.tasks().spawn(async move {
+                        if let Err(problem) = transport.hear(stream, slot).await {
+                            debug!("peer connection from {address} ended: {problem}");
+                        }
+                    });
+                }
+                Err(problem) => {
+                    warn!("peer connection failed: {problem}");
+                    sleep(PAUSE_MIN).await;
+                }
+            }
+        }
+    }
+
+    /// The handshake of a connection that came in. `None`: it is no peer's, and was told so.
+    async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
+        let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
+        let handshake = match timeout(HANDSHAKE_TIMEOUT, Handshake::receive(&mut stream))
+            .await
+            .map_err(|_| HandshakeError::Late)?
+        {
+            Err(HandshakeError::Http) => {
+                let told = timeout(HANDSHAKE_TIMEOUT, reject_http(&mut stream, &self.own.client)).await;
+                told.map_err(|_| HandshakeError::Late)??;
+                return Ok(None);
+            }
+            Err(problem @ HandshakeError::Version(_)) => {
+                return self.refuse(&mut stream, problem, true).await.map(|()| None);
+            }
+            received => received?,
+        };
+        let release = handshake.release.clone();
+        let must_encrypt = self.encryption.as_ref().is_some_and(|encryption| !encryption.optional);
+        let admitted = if must_encrypt && matches!(stream, MaybeTls::Plain(_)) {
+            Err(HandshakeError::Plain(handshake.from))
+        } else {
+            self.admit(handshake).await
+        };
+        match admitted {
+            Ok((peer, purpose)) => Ok(Some((stream, peer, purpose, release))),
+            Err(problem) => self.refuse(&mut stream, problem, release.newest == FIRST_VERSION).await.map(|()| None),
+        }
+    }
+
+    /// One connection on which a peer speaks.
+    async fn hear(self: Arc<Self>, socket: TcpStream, slot: Slot) -> Result<(), HandshakeError> {
+        let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::Late)??;
+        drop(slot);
+        let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
+        Handshake::welcome(&mut stream, &release, &self.release).await?;
+        let lane = match purpose {
+            Purpose::Lane(lane) => lane,
+            Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
+        };
+        let mut generation = self.stands(&peer, lane, Direction::Inbound, release, || {});
+        peer.there.notify_waiters();
+        let ended = tokio::select! {
+            ended = self.read_frames(&peer, lane, generation.number, stream) => ended,
+            _ = generation.changes.changed() => return Ok(()),
+        };
+        self.close(&peer, &generation);
+        ended.map_err(HandshakeError::Broken)
+    }
+
+    /// Keeps up the connection on which this member speaks to a peer on one lane.
+    async fn dial(self: Arc<Self>, peer: Arc<Peer>, lane: Lane) {
+        let mut pause = PAUSE_MIN;
+        let mut last_problem = String::new();
+        let mut attempt = 0;
+        loop {
+            let routes = self.routes(&peer);
+            let route = &routes[attempt % routes.len()];
+            attempt += 1;
+            match self.greet(&peer, route, Purpose::Lane(lane)).await {
+                Ok((stream, release)) => {
+                    attempt = 0;
+                    pause = PAUSE_MIN;
+                    last_problem.clear();
+                    self.say(&peer, lane, stream, release).await;
+                }
+                Err(problem) => {
+                    self.tell_of_failure(peer.id, &problem);
+                    let problem =
+                        format!("cannot connect to member {} at {}: {problem}", peer.address().name, route.address);
+                    if problem != last_problem && lane == Lane::Control {
+                        info!("{problem}");
+                        last_problem = problem;
+                    }
+                }
+            }
+            // Whoever is there is dialled at once, but not again and again.
+            let _ = timeout(pause, peer.there.notified()).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// Tells the member why a peer could not be dialled.
+    fn tell_of_failure(&self, peer: NodeId, problem: &HandshakeError) {
+        let inbox = &self.shared.inbox;
+        let refusal = match problem {
+            HandshakeError::Expelled(_) => return inbox.post(Event::Removed { by: peer }),
+            HandshakeError::Refused(why) => Some(why.clone()),
+            _ => None,
+        };
+        if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
+            inbox.post(Event::PeerHasData { peer, has_data: true });
+            inbox.post(Event::FolderRefused { by: peer });
+        }
+        inbox.post(Event::DialFailed { peer, refusal });
+    }
+
+    /// A connection to a peer that welcomed this member, and what the peer understands.
+    async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(MaybeTls, Release), HandshakeError> {
+        let level = self.peer_set.load().said.level.clone();
+        let greeted = match self.greet_as(peer, route, purpose, true).await {
+            Err(HandshakeError::Older(_)) if level.version == FIRST_VERSION => {
+                self.greet_as(peer, route, purpose, false).await
+            }
+            greeted => greeted,
+        };
+        let (stream, release) = greeted?;
+        match level.check(&release) {
+            Ok(()) => Ok((stream, release)),
+            Err(why) => Err(HandshakeError::Release { from: peer.id, why }),
+        }
+    }
+
+    async fn greet_as(
+        &self,
+        peer: &Peer,
+        route: &Route,
+        purpose: Purpose,
+        newest: bool,
+    ) -> Result<(MaybeTls, Release), HandshakeError> {
+        let mut stream = channel::dial(route, self.encryption.as_ref()).await?;
+        let handshake = Handshake {
+            ensemble: self.ensemble.clone(),
+            ensemble_id: self.peer_set.load().said.ensemble_id,
+            from: self.own.id,
+            to: peer.id,
+            purpose,
+            folder: self.folder,
+            name: self.own.name.clone(),
+            address: self.own.peer.clone(),
+            release: self.release.clone(),
+        };
+        let greeted = timeout(HANDSHAKE_TIMEOUT, handshake.send(&mut stream, newest)).await;
+        let release = greeted.map_err(|_| HandshakeError::Late)??;
+        Ok((stream, release))
+    }
+
+    async fn say(&self, peer: &Peer, lane: Lane, stream: MaybeTls, release: Release) {
+        let (socket, encryptor) = stream.into_sender();
+        let stream = Arc::new(socket);
+        let outbox = &peer.lanes[&lane];
+        let mut generation =
+            self.stands(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, encryptor));
+        tokio::select! {
+            // The peer never speaks here: whatever this ends with, the connection has ended.
+            () = ended(&stream) => {}
+            _ = outbox.serve(&stream, PING_EVERY) => {}
+            _ = generation.changes.changed() => {}
+        }
+        self.close(peer, &generation);
+    }
+
+    /// The member knows of the connection to this peer: from now on messages are taken. Not before, so that nothing
+    /// that belongs behind lost messages is sent on a new connection.
+    pub(in crate::shell) fn open(&self, to: NodeId) {
+        let Some(peer) = self.peer(to) else { return };
+        let mut connections = peer.lock();
+        let level = &self.peer_set.load().said.level;
+        if connections.release.as_ref().is_some_and(|release| level.check(release).is_err()) {
+            // The level rose while it connected.
+            self.close_all(&peer, &mut connections);
+        } else if *peer.connected.borrow() {
+            peer.lanes.values().for_each(Outbox::open);
+        }
+    }
+
+    /// One of the four connections stands; it is to be closed when the generation that this gives is over. `attach` is done
+    /// before anybody else can close or open anything.
+    fn stands(
+        &self,
+        peer: &Peer,
+        lane: Lane,
+        direction: Direction,
+        release: Release,
+        attach: impl FnOnce(),
+    ) -> Generation {
+        let mut connections = peer.lock();
+        if !connections.established.insert((lane, direction)) {
+            // The peer dials anew before its old connection was seen to break.
+            self.close_all(peer, &mut connections);
+            connections.established.insert((lane, direction));
+        }
+        attach();
+        if connections.established.len() == LANES.len() * 2 && !*peer.connected.borrow() {
+            self.shared.inbox.post(Event::PeerRelease { peer: peer.id, release: release.clone() });
+            self.shared.inbox.post(Event::Connected(peer.id));
+            peer.connected.send_replace(true);
+        }
+        connections.release = Some(release);
+        let changes = peer.generation.subscribe();
+        let number = *changes.borrow();
+        Generation { number, changes }
+    }
+
+    /// Closes all four connections of a peer, unless those of this generation are closed already.
+    fn close(&self, peer: &Peer, generation: &Generation) {
+        let mut connections = peer.lock();
+        if *peer.generation.borrow() == generation.number {
+            self.close_all(peer, &mut connections);
+        }
+    }
+
+    /// To be called under the lock, so that whatever stands from then on belongs to the next generation.
+    fn close_all(&self, peer: &Peer, connections: &mut Connections) {
+        peer.lanes.values().for_each(Outbox::close);
+        // First this, then the news: nothing that a reader still has comes behind it.
+        peer.generation.send_modify(|generation| *generation += 1);
+        *connections = Connections::default();
+        if peer.connected.send_replace(false) {
+            self.shared.traffic.with(peer.id).count_disconnected();
+            self.shared.questions.connection_lost(peer.id);
+            self.shared.inbox.post(Event::ConnectionLost(peer.id));
+        }
+    }
+}
+
+impl PeerSender for Transport {
+    /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never breaks a connection.
+    fn offer(&self, to: NodeId, message: &PeerMessage) -> Result<(), PeerAnswer> {
+        let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
+        let outbox = &peer.lanes[&message.lane()];
+        let parts = encode_frame(message);
+        // Under this lock, no older release can connect in between.
+        let connections = peer.lock();
+        if !outbox.has_room(self.shared.limits.peer_queue_bytes / 8) {
+            return Err(PeerAnswer::Silent);
+        }
+        if connections.release.as_ref().is_none_or(|release| release.newest < QUESTIONS_VERSION) {
+            return Err(PeerAnswer::TooOld);
+        }
+        self.shared.traffic.with(to).count_sent(&parts);
+        outbox.push(|| parts, usize::MAX);
+        outbox.flush();
+        Ok(())
+    }
+}
+
+/// Resolves when the other side says something or closes.
+async fn ended(stream: &TcpStream) {
+    while stream.readable().await.is_ok() {
+        match stream.try_read(&mut [0]) {
+            Err(spurious) if spurious.kind() == io::ErrorKind::WouldBlock => {}
+            _ => return,
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! Recovery at the start: reads the identity, the snapshots and the log of the data folder, and replays them for Raft and the
+//! state. It may not know how records lie in segments, nor what is done about damage (see `log_repair`).
+
+pub(super) mod error;
+mod folder_lock;
+pub(super) mod log_repair;
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+
+use log::identity::{Identity, IdentityError, LogRefused, open_log, read_identity};
+use log::{Folder, Log, OpenError, Place, Record, Sequence, Storage};
+use raft::{Index, Recovered, SnapshotMeta};
+use state::{State, TableSpec};
+use tracing::{info, warn};
+
+use self::error::{RecoveryError, check_history, not_understood};
+use self::folder_lock::once_unlocked;
+use self::log_repair::Damage;
+use crate::shell::data_folder::{LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfinished_recovery};
+use crate::shell::log::layout::Layout;
+use crate::shell::log::writer::LogWriter;
+use crate::shell::peers::identity::PeerIdentities;
+use crate::shell::snapshots::folder::{Snapshots, needs_log};
+use crate::{Batch, LogReplay, Options, Protocol};
+use member::wire::GROUP;
+use member::{DurableMark, Logged, decode_logged};
+
+/// For a member whose disk does not give a snapshot.
+const READ_AGAIN: &str = "Restart the member once the disk is readable. If the file is lost, move it out of the folder: the member \
+                          then copies the data from its peers. Restore a single member from a backup";
+/// For a member that has a snapshot of another version.
+const OTHER_VERSION: &str = "Start the version that wrote it";
+
+/// A member as its disk remembers it.
+pub struct Recovery<S: Storage> {
+    /// Writes the log on.
+    pub writer: LogWriter<S>,
+    /// The snapshots.
+    pub snapshots: Snapshots<S>,
+    /// What consensus begins with.
+    pub consensus: Recovered<Batch>,
+    /// The state that goes with it.
+    pub state: State,
+    /// What was wrong with the disk and what was done about it, for the diary.
+    pub findings: Vec<String>,
+}
+
+/// Whether the old log is set aside and the new one has not taken its place.
+fn is_half_done(data: &Path) -> bool {
+    !data.join(LOG_FOLDER).exists() && unfinished_recovery(data).join(LOG_FOLDER).exists()
+}
+
+/// Opens the folders of a member and reads them.
+pub(super) fn recover(
+    options: &Options,
+    name: &str,
+    protocols: &[Arc<dyn Protocol>],
+    salt: u32,
+) -> Result<Recovery<Folder>, RecoveryError> {
+    if is_half_done(&options.data) {
+        return Err(RecoveryError::HalfFounded { folder: options.data.clone() });
+    }
+    let log = Folder::open(&options.data.join(LOG_FOLDER))?;
+    let snapshots = once_unlocked(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
+    recover_from(log, snapshots, options, name, protocols, salt)
+}
+
+/// Checks whose the folders are, and reads log and snapshot. Where they really are only errors tell.
+///
+/// A damaged log is built again from the newest snapshot and its intact records. If acknowledged entries are lost, and there are
+/// peers to fetch them from, the member begins with [`Recovered::missing`].
+///
+/// # Errors
+/// [`RecoveryError`] tells what is wrong, for people.
+pub fn recover_from<S: Storage>(
+    mut log: S,
+    mut snapshots: S,
+    options: &Options,
+    name: &str,
+    protocols: &[Arc<dyn Protocol>],
+    salt: u32,
+) -> Result<Recovery<S>, RecoveryError> {
+    let folder = options.data.join(LOG_FOLDER);
+    let specs: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
+    let segment_size = options.limits.segment_bytes;
+    let reserve = options.limits.reserve_segments;
+    let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
+    let start = Start { folder: &folder, options, name, log_options };
+    start.check_log_exists(&mut log, &mut snapshots)?;
+    let opened = start.open(log);
+    if let Err(LogRefused { error, storage: None }) = opened {
+        return Err(start.refused(error));
+    }
+    let (mut snapshots, newest, mut findings) = open_snapshots(snapshots, &options.data.join(SNAPSHOT_FOLDER), &specs)?;
+    let mut damage = None;
+    let opened = match opened {
+        Ok(opened) => opened,
+        Err(refused) => start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?,
+    };
+    tell(&opened.1, &mut findings);
+    let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
+    let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
+    check_history(&options.data, newest.as_ref().map(|(meta, _)| meta), consensus.committed)?;
+    findings.extend(damage.map(|what| log_repair::report(&what, &consensus)));
+    consensus.term_starts = snapshots.term_starts();
+    let base = consensus.base.last.index;
+    let state = match newest {
+        Some((meta, state)) if meta.last.index >= base => {
+            consensus.loaded = Some(meta);
+            state
+        }
+        _ => State::new(&specs),
+    };
+    let mut writer = LogWriter::new(log, layout, options.limits.segment_bytes);
+    writer.remove_set_aside();
+    Ok(Recovery { writer, snapshots, consensus, state, findings })
+}
+
+/// Opens what is known of the peers' data folders, with what was wrong with it.
+pub(super) fn peers_folder(
+    options: &Options,
+    asks_to_join: bool,
+) -> Result<(PeerIdentities<Folder>, Option<String>), RecoveryError> {
+    let folder = options.data.join(PEERS_FOLDER);
+    let opened = PeerIdentities::open(Folder::open(&folder)?);
+    let (mut identities, problem) = opened.map_err(|source| RecoveryError::Peers { folder, source })?;
+    if asks_to_join {
+        // A member that it met may have been restored since, under the same number with another folder.
+        identities.forget();
+    }
+    Ok((identities, problem))
+}
+
+type Found = Option<(SnapshotMeta, State)>;
+/// A log, what Raft begins with, and where the records stand.
+type Folded<S> = (Recovered<Batch>, Layout, Log<S>);
+
+fn open_snapshots<S: Storage>(
+    storage: S,
+    path: &Path,
+    specs: &[TableSpec],
+) -> Result<(Snapshots<S>, Found, Vec<String>), RecoveryError> {
+    let refused = |source| RecoveryError::Snapshots { folder: path.to_owned(), source };
+    let mut snapshots = Snapshots::open(storage, specs.to_vec()).map_err(refused)?;
+    let (newest, problems) = snapshots.newest().map_err(refused)?;
+    let findings: Vec<String> =
+        problems.into_iter().map(|problem| format!("skipped damaged snapshot: {problem}")).collect();
+    findings.iter().for_each(|finding| warn!("{finding}"));
+    if let Some((meta, _)) = &newest {
+        info!("newest snapshot: entry {}", meta.last);
+    }
+    Ok((snapshots, newest, findings))
+}
+
+/// What every step of a start needs to know.
+struct Start<'a> {
+    folder: &'a Path,
+    options: &'a Options,
+    name: &'a str,
+    log_options: log::LogOptions,
+}
+
+impl Start<'_> {
+    fn open<S: Storage>(&self, log: S) -> Result<log::Opened<S>, LogRefused<S>> {
+        let Options { ensemble, id, .. } = self.options;
+        let identity = Identity { ensemble: ensemble.clone(), member: id.0, name: self.name.into() };
+        open_log(log, &identity, self.log_options.clone())
+    }
+
+    /// The identity lies beside the log. Without both, a folder with snapshots would pass for a new one, and serve old data.
+    fn check_log_exists<S: Storage>(&self, log: &mut S, snapshots: &mut S) -> Result<(), RecoveryError> {
+        let folder = self.options.data.join(SNAPSHOT_FOLDER);
+        let names = snapshots.list().map_err(|source| RecoveryError::Snapshots { folder, source })?;
+        let is_lost =
+            |log: &mut S| matches!(read_identity(log), Ok(None)) && matches!(log::verify(log), Err(OpenError::Lost));
+        if names.iter().any(|name| needs_log(name)) && is_lost(log) {
+            return Err(self.refused(OpenError::Lost.into()));
+        }
+        Ok(())
+    }
+
+    fn refused(&self, error: IdentityError) -> RecoveryError {
+        let folder = self.folder.to_owned();
+        match error {
+            IdentityError::Log(lost @ OpenError::Lost) => {
+                RecoveryError::Damaged { folder, damage: lost.to_string(), advice: log_repair::JOIN_AS_NEW }
+            }
+            error => RecoveryError::Log { folder, source: error.into() },
+        }
+    }
+
+    /// Before a log is replaced: what that costs depends on the snapshots, and a disk that does not answer for a
+    /// moment is no reason to let go of anything.
+    fn check_read<S: Storage>(&self, snapshots: &Snapshots<S>) -> Result<(), RecoveryError> {
+        let Some((file, problem)) = snapshots.unread() else { return Ok(()) };
+        let other_version = problem.kind() == io::ErrorKind::Unsupported;
+        Err(RecoveryError::Unread {
+            folder: self.options.data.join(SNAPSHOT_FOLDER),
+            file: file.to_owned(),
+            problem: problem.to_string(),
+            advice: if other_version { OTHER_VERSION } else { READ_AGAIN },
+        })
+    }
+
+    fn repair(&self) -> log_repair::LogRepair<'_> {
+        log_repair::LogRepair { folder: self.folder, options: self.options, log_options: &self.log_options }
+    }
+
+    /// Replaces a log that was refused for its damage, and opens the new one. `found` gets the damage in words.
+    fn replace_damaged_log<S: Storage>(
+        &self,
+        refused: LogRefused<S>,
+        snapshots: &Snapshots<S>,
+        newest: &Found,
+        found: &mut Option<String>,
+    ) -> Result<log::Opened<S>, RecoveryError> {
+        let LogRefused { error, storage: Some(storage) } = refused else { return Err(self.refused(refused.error)) };
+        let IdentityError::Log(
+            damage @ (OpenError::Damaged { .. } | OpenError::MissingSegment { .. } | OpenError::NotOurs { .. }),
+        ) = error
+        else {
+            return Err(self.refused(error));
+        };
+        self.check_read(snapshots)?;
+        self.replace_log(storage, found.insert(damage.to_string()), newest)
+    }
+
+    fn replace_log<S: Storage>(&self, mut log: S, what: &str, newest: &Found) -> Result<log::Opened<S>, RecoveryError> {
+        self.repair().replace_log(&mut log, &Damage { what, snapshot: newest.as_ref().map(|(meta, _)| meta) })?;
+        self.open(log).map_err(|refused| self.refused(refused.error))
+    }
+
+    /// Folds what the log holds. A log that begins in the middle, at a place that no whole snapshot reaches, is replaced.
+    fn fold_or_start_anew<S: Storage>(
+        &self,
+        log: Log<S>,
+        snapshots: &Snapshots<S>,
+        newest: &Found,
+        found: &mut Option<String>,
+    ) -> Result<Folded<S>, RecoveryError> {
+        let (consensus, layout, log) = self.fold(log)?;
+        let base = consensus.base.last;
+        let reached = newest.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index);
+        if base.index <= reached {
+            return Ok((consensus, layout, log));
+        }
+        self.check_read(snapshots)?;
+        let what = format!("the log starts after entry {base}, and no intact snapshot covers the entries before");
+        let storage = log.close().map_err(|failure| self.failed(failure))?;
+        self.fold(self.replace_log(storage, found.insert(what), newest)?.0)
+    }
+
+    /// Continues a repair with the entries that this member has itself.
+    fn append_intact_entries<S: Storage>(&self, folded: Folded<S>) -> Result<Folded<S>, RecoveryError> {
+        let (consensus, layout, log) = folded;
+        if consensus.missing.is_none() {
+            return Ok((consensus, layout, log));
+        }
+        let mut writer = LogWriter::new(log, layout, self.options.limits.segment_bytes);
+        // Files that the snapshot covers make room for the copies.
+        writer.remove_set_aside();
+        log_repair::append_intact_entries(&mut writer, &consensus).map_err(|failure| self.failed(failure))?;
+        self.fold(writer.into_log())
+    }
+
+    /// Folds the records into what consensus begins with, and remembers where they stand. Only the newest entries stay in memory.
+    fn fold<S: Storage>(&self, mut log: Log<S>) -> Result<Folded<S>, RecoveryError> {
+        let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
+        let mut layout = Layout::default();
+        let mut sequence = Sequence(0);
+        let set_aside = self.repair().index(log.storage(), |file| file.is_aside)?;
+        let spans = set_aside.spans.clone();
+        let membership = set_aside.membership.clone();
+        layout.index.lock().set_aside = set_aside;
+        let read = log.replay(|place, record| {
+            sequence = place.sequence;
+            fold_record(&mut fold, &mut layout, place, record).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        });
+        let folded = match read.map_err(|problem| self.refused(problem.into()))? {
+            Some(why) => Err(why),
+            None => fold.finish().map_err(|unfoldable| unfoldable.to_string()),
+        };
+        let folded = folded.map_err(|why| not_understood(self.folder, sequence, why))?;
+        let committed = DurableMark::decode(log.last_note().to_vec().into()).unwrap_or_default().committed;
+        layout.promise.committed = committed;
+        let set_aside_membership = membership.filter(|(id, _)| *id <= committed).map(|(_, membership)| membership);
+        let missing = layout.missing();
+        Ok((Recovered { missing, set_aside: spans, set_aside_membership, committed, ..folded }, layout, log))
+    }
+
+    fn failed(&self, error: log::AppendError) -> RecoveryError {
+        let failure = match error {
+            log::AppendError::Failed(failure) | log::AppendError::Full { failure, .. } => failure,
+            // The entry was written with a larger `limits.segment_bytes`.
+            large @ log::AppendError::TooLarge { .. } => {
+                let folder = self.folder.to_owned();
+                let advice = "Raise limits.segment_bytes";
+                return RecoveryError::Damaged { folder, damage: large.to_string(), advice };
+            }
+        };
+        self.refused(OpenError::from(failure).into())
+    }
+}
+
+fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
+    if let Some(cut) = &report.cut {
+        let file = &cut.file;
+        let offset = cut.offset;
+        let records = cut.records;
+        info!("truncated the log after a crash: {records} unacknowledged records, {file} from byte {offset}");
+    }
+    if report.identity_mended {
+        let finding = "repaired the corrupt `identity` file: the rest of it matches this member";
+        warn!("{finding}");
+        findings.push(finding.to_owned());
+    }
+    for file in &report.mended {
+        let finding = format!("repaired the header of {file} from its copy");
+        warn!("{finding}");
+        findings.push(finding);
+    }
+    info!("log opened: {} segments, newest record {}", report.segments, report.last);
+}
+
+/// Lets one record take effect, or says why it cannot.
+pub(super) fn fold_record(
+    fold: &mut LogReplay,
+    layout: &mut Layout,
+    place: Place,
+    record: Record,
+) -> Result<(), String> {
+    if record.group != GROUP {
+        return Err(format!("unknown group {}", record.group));
+    }
+    match decode_logged(record.bytes).ok_or("unknown format")? {
+        Logged::Missing(lost) => layout.add_missing(place.sequence, lost),
+        Logged::Write(write) => {
+            layout.add(place, &write);
+            fold.add(write).map_err(|unfoldable| unfoldable.to_string())?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,506 @@
+//! Snapshots over a folder in memory: kept if they are whole, two at a time unless the disk is full.
+
+use log::Operation;
+use log::memory::{MemoryFile, MemoryStorage, MisdirectedWrite};
+use raft::{LogId, Membership, NodeId, Term};
+use state::{History, LeaseId, TableId};
+
+use super::*;
+use crate::shell::data_folder::DIVERGED_FILE;
+
+const TABLE: TableId = TableId(0x10);
+
+fn specs() -> Vec<TableSpec> {
+    vec![TableSpec { id: TABLE, name: "test", history: History::Kept }]
+}
+
+fn meta(index: u64) -> SnapshotMeta {
+    let membership = Membership::of_voters([NodeId(1), NodeId(2), NodeId(3)]);
+    SnapshotMeta { last: LogId::new(Term(2), Index(index)), membership }
+}
+
+fn state(rows: u32) -> State {
+    let mut state = State::new(&specs());
+    for row in 0..rows {
+        let mut transaction = state.begin(1);
+        transaction.put(TABLE, &row.to_be_bytes(), b"value", LeaseId::NONE);
+        transaction.finish();
+    }
+    state
+}
+
+fn order(index: u64, rows: u32) -> SnapshotRequest {
+    SnapshotRequest { meta: meta(index), state: state(rows), alone: false }
+}
+
+#[test]
+fn the_newest_snapshot_comes_back_and_older_ones_go() {
+    let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    for index in [10, 20, 30] {
+        snapshots.save(&order(index, 100)).expect("saves");
+    }
+    let (found, problems) = snapshots.newest().expect("reads");
+    let (found_meta, found_state) = found.expect("there is one");
+    assert_eq!((found_meta, problems.len()), (meta(30), 0));
+    assert_eq!(found_state.hash(), state(100).hash());
+    assert_eq!(snapshots.names().expect("lists").len(), KEEP);
+}
+
+#[test]
+fn a_snapshot_is_written_over_the_one_that_is_not_needed_any_more() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    // Each is shorter than what it is written over, of which nothing may stay.
+    for (index, rows) in [(10, 400), (20, 300), (30, 200), (40, 100)] {
+        snapshots.save(&order(index, rows)).expect("saves");
+    }
+    let kept = [name_of(Index(30)), name_of(Index(40))];
+    assert_eq!(storage.names(), [&kept[..], &[SPARE.into()]].concat());
+    let (found, problems) = snapshots.newest().expect("reads");
+    assert_eq!(found.map(|(meta, state)| (meta, state.hash())), Some((meta(40), state(100).hash())), "{problems:?}");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(50, 10) }).expect("saves");
+    assert_eq!(storage.names(), [name_of(Index(50))], "nothing else takes room on a full disk");
+}
+
+#[test]
+fn what_the_disk_lost_does_not_leave_the_snapshot_that_stood_there() {
+    for seed in 0..50 {
+        let storage = MemoryStorage::default();
+        let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+        for (index, rows) in [(10, 10), (20, 20), (30, 30)] {
+            snapshots.save(&order(index, rows)).expect("saves");
+        }
+        storage.misdirect_next(MisdirectedWrite { suffix: ".unfinished", from: 0, lands: None, late: false, seed });
+        let refused = snapshots.save(&order(40, 40)).expect_err("a write was lost");
+        assert_eq!(found(&storage), (Some(Index(30)), 0), "seed {seed}: {refused}");
+    }
+}
+
+#[test]
+fn where_a_sync_takes_long_the_next_one_is_of_more() {
+    let mut state = State::new(&specs());
+    for row in 0..2000_u32 {
+        let mut transaction = state.begin(1);
+        transaction.put(TABLE, &row.to_be_bytes(), &[7; 2000], LeaseId::NONE);
+        transaction.finish();
+    }
+    let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    let order = SnapshotRequest { meta: meta(10), state, alone: false };
+    let mut saving = snapshots.begin_saving(&order).expect("begins");
+    let mut next_sync = |milliseconds| {
+        saving.took(Duration::from_millis(milliseconds));
+        let before = synced_bytes(&saving);
+        while synced_bytes(&saving) == before {
+            assert!(snapshots.save_on(&mut saving).expect("saves"), "there is more");
+        }
+        synced_bytes(&saving) - before
+    };
+    let piece = 70 << 10;
+    for (took, least) in
+        [(0, SYNC_EVERY), (0, SYNC_EVERY), (4, 4 * SYNC_EVERY), (1000, SYNC_EVERY_MAX), (1, SYNC_EVERY)]
+    {
+        assert!((least..least + piece).contains(&next_sync(took)), "after {took} ms");
+    }
+}
+
+fn synced_bytes(saving: &Saving<MemoryFile>) -> u64 {
+    match saving.stage {
+        Stage::Writing { synced, .. } => synced,
+        Stage::Checking(_) => panic!("all of it is written"),
+    }
+}
+
+#[test]
+fn nothing_is_written_over_a_snapshot_that_is_being_sent() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.save(&order(10, 100)).expect("saves");
+    let sent = snapshots.newest_file().expect("reads").expect("there is one");
+    let whole = snapshots.read(&sent, 0, usize::MAX).expect("reads");
+    for index in [20, 30, 40, 50] {
+        snapshots.save(&order(index, 200)).expect("saves");
+        assert!(snapshots.read(&sent, 0, usize::MAX).expect("reads") == whole, "changed by the snapshot of {index}");
+    }
+    drop(sent);
+    snapshots.save(&order(60, 200)).expect("saves");
+    assert!(storage.names().contains(&SPARE.into()));
+}
+
+#[test]
+fn a_damaged_snapshot_is_passed_over_with_its_name() {
+    let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    snapshots.save(&order(10, 10)).expect("saves");
+    snapshots.save(&order(20, 20)).expect("saves");
+    let name = name_of(Index(20));
+    let file = snapshots.storage.open(&name).expect("opens");
+    let length = snapshots.storage.length(&file).expect("has a length");
+    for at in 0..length {
+        let mut byte = [0];
+        snapshots.storage.read_at(&file, at, &mut byte).expect("reads");
+        snapshots.storage.write_at(&file, at, &[IoSlice::new(&[byte[0] ^ 0x10])]).expect("writes");
+        let (found, problems) = snapshots.newest().expect("reads");
+        assert_eq!(found.map(|(meta, _)| meta.last.index), Some(Index(10)), "byte {at}");
+        assert!(problems[0].starts_with(&name), "byte {at}: {problems:?}");
+        snapshots.storage.write_at(&file, at, &[IoSlice::new(&byte)]).expect("writes");
+        snapshots.storage.rename(&format!("{name}{DAMAGED}"), &name).expect("was moved out of the way");
+    }
+}
+
+/// A folder with snapshots of entries 10 and 20, closed.
+fn two() -> MemoryStorage {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    for index in [10, 20] {
+        snapshots.save(&order(index, 10)).expect("saves");
+    }
+    storage
+}
+
+/// What a start finds there, and how many problems it tells.
+fn found(storage: &MemoryStorage) -> (Option<Index>, usize) {
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    let (found, problems) = snapshots.newest().expect("reads");
+    (found.map(|(meta, _)| meta.last.index), problems.len())
+}
+
+#[test]
+fn a_read_that_fails_once_costs_nothing() {
+    let storage = two();
+    let names = storage.names();
+    storage.fail_next(Operation::Read, io::ErrorKind::Other);
+    assert_eq!((found(&storage), storage.names()), ((Some(Index(20)), 0), names));
+}
+
+#[test]
+fn a_snapshot_that_cannot_be_read_is_passed_over_and_counts_again_once_it_can() {
+    let storage = two();
+    let names = storage.names();
+    storage.make_unreadable(&names[1], 100..200);
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    let (newest, problems) = snapshots.newest().expect("reads");
+    assert_eq!(newest.map(|(meta, _)| meta.last.index), Some(Index(10)));
+    assert!(problems[0].starts_with(&names[1]), "{problems:?}");
+    let sent = snapshots.newest_file().expect("reads").expect("there is one");
+    assert_eq!(sent.meta.last.index, Index(10), "nobody gets what cannot be read");
+    storage.make_unreadable(&names[0], 100..200);
+    assert_eq!((found(&storage), storage.names()), ((None, 2), names.clone()));
+    storage.make_readable(false);
+    assert_eq!((found(&storage), storage.names()), ((Some(Index(20)), 0), names));
+}
+
+#[test]
+fn a_snapshot_that_cannot_be_read_goes_once_a_newer_one_is_kept() {
+    let storage = two();
+    storage.make_unreadable(&name_of(Index(20)), 100..200);
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.newest().expect("reads");
+    snapshots.save(&order(30, 10)).expect("saves");
+    assert_eq!(storage.names(), [10, 30].map(|index| name_of(Index(index))));
+}
+
+#[test]
+fn a_snapshot_of_another_version_is_not_taken_for_a_damaged_one() {
+    let storage = two();
+    let name = name_of(Index(20));
+    storage.edit(&name, |bytes| {
+        bytes[4] = 2;
+        let end = 9 + u32::from_le_bytes(*bytes[5..].first_chunk().expect("a length")) as usize;
+        let checksum = crc32c::crc32c(&bytes[..end]);
+        bytes[end..end + 4].copy_from_slice(&checksum.to_le_bytes());
+    });
+    assert_eq!((found(&storage), storage.names().contains(&name)), ((Some(Index(10)), 1), true));
+}
+
+#[test]
+fn of_damaged_snapshots_none_goes_before_another_one_is_kept() {
+    let storage = two();
+    for name in storage.names() {
+        storage.edit(&name, |bytes| bytes[100] ^= 1);
+    }
+    assert_eq!(found(&storage), (None, 2));
+    let aside = [10, 20].map(|index| format!("{}{DAMAGED}", name_of(Index(index))));
+    assert_eq!(storage.names(), aside);
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.save(&order(30, 10)).expect("saves");
+    assert_eq!(storage.names(), [aside[1].clone(), name_of(Index(30))]);
+}
+
+#[test]
+fn a_state_whose_rows_changed_in_memory_is_no_snapshot() {
+    let storage = two();
+    let names = storage.names();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    let mut order = order(30, 10);
+    assert!(order.state.damage(TABLE, &3_u32.to_be_bytes(), 7, state::Damage::Decay), "there is such a row");
+    let refused = snapshots.save(&order).expect_err("no start could read it");
+    assert!(crate::shell::snapshots::file::is_decay(&refused), "{refused}");
+    assert_eq!(storage.names(), names, "those before it stay");
+}
+
+/// What a start found may be in the system's cache alone: on its word the log is let go, so it must outlive a loss of power.
+#[test]
+fn what_a_start_found_is_there_after_a_loss_of_power_wherever_the_process_before_it_died() {
+    // The second time the snapshot is written over an old one.
+    for before in [&[10][..], &[10, 20, 30]] {
+        die_while_saving_behind(before);
+    }
+}
+
+fn die_while_saving_behind(before: &[u64]) {
+    for operations in 0.. {
+        let folder = MemoryStorage::default();
+        let mut snapshots = Snapshots::open(folder.clone(), specs()).expect("opens");
+        for &index in before {
+            snapshots.save(&order(index, 10)).expect("saves");
+        }
+        folder.halt_after(operations);
+        let saved = snapshots.save(&order(40, 20));
+        for seed in 0..20 {
+            let mut after = Snapshots::open(folder.fork().crash(seed), specs()).expect("opens");
+            for name in after.names().expect("lists") {
+                let held = after.read_whole(&name).map(|(meta, _)| name_of(meta.last.index));
+                assert_eq!(held.ok(), Some(name), "power lost after {operations} operations, seed {seed}");
+            }
+        }
+
+        let mut started = Snapshots::open(folder.kill(), specs()).expect("opens");
+        let newest =
+            |snapshots: &mut Snapshots<_>| snapshots.newest().expect("reads").0.map(|(meta, _)| meta.last.index);
+        let found = newest(&mut started);
+        assert!(found >= before.last().copied().map(Index), "dead after {operations} operations: {found:?}");
+        for seed in 0..20 {
+            let mut again = Snapshots::open(folder.fork().crash(seed), specs()).expect("opens");
+            assert_eq!(newest(&mut again), found, "dead after {operations} operations, seed {seed}");
+        }
+        if saved.is_ok() {
+            return;
+        }
+    }
+}
+
+#[test]
+fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&order(10, 1000)).expect("saves");
+    let file = sender.newest_file().expect("reads").expect("there is one");
+    for cut in [0, 1] {
+        let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+        let mut target = receiver.begin_receiving().expect("creates");
+        let mut at = 0;
+        while at + cut < file.length {
+            let most = usize::try_from((file.length - cut - at).min(1000)).expect("small");
+            let piece = sender.read(&file, at, most).expect("reads");
+            receiver.receive(&mut target, &piece).expect("writes");
+            at += piece.len() as u64;
+        }
+        let finished = receiver.finish_receiving(target, at);
+        assert_eq!(finished.is_ok(), cut == 0);
+        let kept = receiver.newest().expect("reads").0.map(|(meta, state)| (meta, state.hash()));
+        assert_eq!(kept, (cut == 0).then(|| (meta(10), state(1000).hash())));
+    }
+}
+
+/// Hands the pieces of the newest snapshot over, each after `before`, until it is across or refused. Gives what is received
+/// and how many pieces that took.
+fn carry(
+    sender: &mut Snapshots<MemoryStorage>,
+    receiver: &mut Snapshots<MemoryStorage>,
+    mut before: impl FnMut(usize, &mut IncomingSnapshot<MemoryFile>, &mut Vec<u8>),
+) -> (IncomingSnapshot<MemoryFile>, u64, usize) {
+    let file = sender.newest_file().expect("reads").expect("there is one");
+    let mut target = receiver.begin_receiving().expect("creates");
+    let mut at = 0;
+    let mut pieces = 0;
+    while at < file.length && !target.is_refused() {
+        let mut piece = sender.read(&file, at, 1000).expect("reads");
+        at += piece.len() as u64;
+        before(pieces, &mut target, &mut piece);
+        receiver.receive(&mut target, &piece).expect("writes");
+        pieces += 1;
+    }
+    (target, file.length, pieces)
+}
+
+#[test]
+fn a_long_block_is_not_read_before_all_of_it_is_there() {
+    let mut long = order(10, 0);
+    let mut transaction = long.state.begin(1);
+    transaction.put(TABLE, b"key", &vec![1; 100_000], LeaseId::NONE);
+    transaction.finish();
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&long).expect("saves");
+    let storage = MemoryStorage::default();
+    let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
+    // Any read between these two pieces would end the transfer.
+    let (target, length, _) = carry(&mut sender, &mut receiver, |piece, _, _| match piece {
+        10 => storage.fail_next(Operation::Read, io::ErrorKind::Other),
+        90 => storage.fail_nothing(),
+        _ => {}
+    });
+    assert_eq!(receiver.finish_receiving(target, length).expect("it is whole").1.hash(), long.state.hash());
+}
+
+#[test]
+fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&order(10, 10_000)).expect("saves");
+    for every in [1, 3, 10] {
+        let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+        let (target, length, _) = carry(&mut sender, &mut receiver, |number, target, _| {
+            if number % every == 0 {
+                target.pause();
+            }
+        });
+        let (found, kept) = receiver.finish_receiving(target, length).expect("it is whole");
+        assert_eq!((found, kept.hash()), (meta(10), state(10_000).hash()));
+    }
+}
+
+#[test]
+fn what_is_no_snapshot_is_refused_before_all_of_it_is_across() {
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&order(10, 10_000)).expect("saves");
+    let whole = sender.newest_file().expect("reads").expect("there is one").length.div_ceil(1000);
+    let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    let (target, length, pieces) = carry(&mut sender, &mut receiver, |number, _, piece| {
+        if number == 2 {
+            piece[500] ^= 1;
+        }
+    });
+    assert!((pieces as u64) < whole, "{pieces} of {whole}");
+    let refused = receiver.finish_receiving(target, length).map(|(meta, _)| meta).expect_err("a bit was changed");
+    assert!(refused.to_string().contains("at byte "), "{refused}");
+    assert!(receiver.newest().expect("reads").0.is_none());
+}
+
+#[test]
+fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&order(10, 10_000)).expect("saves");
+    let storage = MemoryStorage::default();
+    let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
+    storage.misdirect_next(MisdirectedWrite { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
+    let (target, length, _) = carry(&mut sender, &mut receiver, |_, _, _| {});
+    let kept = receiver.finish_receiving(target, length).map(|(meta, _)| meta);
+    assert!(!storage.corrupted_files().is_empty(), "a write went astray");
+    assert!(kept.is_err(), "the disk does not hold what was received");
+    assert!(receiver.newest().expect("reads").0.is_none());
+}
+
+#[test]
+fn what_a_peer_sends_is_not_kept_once_a_sync_of_it_has_failed() {
+    let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    sender.save(&order(10, 10_000)).expect("saves");
+    let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
+    let (mut target, length, pieces) = carry(&mut sender, &mut receiver, |number, target, _| {
+        if number == 5 {
+            target.refuse(io::ErrorKind::Other.into());
+        }
+    });
+    assert_eq!(pieces, 6, "the rest did not come");
+    target.pause();
+    assert!(receiver.finish_receiving(target, length).is_err());
+    assert!(receiver.newest().expect("reads").0.is_none());
+}
+
+/// Bytes of all files.
+fn used(storage: &MemoryStorage) -> u64 {
+    storage.names().iter().map(|name| storage.content(name).expect("it is there").len() as u64).sum()
+}
+
+#[test]
+fn a_snapshot_that_finds_no_room_takes_none_and_leaves_those_before_it() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.save(&order(10, 1000)).expect("saves");
+    snapshots.save(&order(20, 1000)).expect("saves");
+    let before = (storage.names(), used(&storage));
+    storage.set_capacity(Some(before.1 + 100));
+    let refused = snapshots.save(&order(30, 1000)).expect_err("there is no room");
+    assert!(log::is_full(&refused), "{refused}");
+    assert_eq!((storage.names(), used(&storage)), before);
+}
+
+#[test]
+fn the_older_snapshot_makes_room_if_it_must_and_the_newer_one_is_whole() {
+    for damaged in [false, true] {
+        let storage = MemoryStorage::default();
+        let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+        snapshots.save(&order(10, 1000)).expect("saves");
+        snapshots.save(&order(20, 1000)).expect("saves");
+        storage.set_capacity(Some(used(&storage) + 100));
+        if damaged {
+            storage.edit(&name_of(Index(20)), |bytes| bytes[500] ^= 1);
+        }
+        let saved = snapshots.save(&SnapshotRequest { alone: true, ..order(30, 1000) });
+        assert_eq!(saved.is_ok(), !damaged, "{saved:?}");
+        let left: Vec<u64> = if damaged { vec![10, 20] } else { vec![30] };
+        assert_eq!(storage.names(), left.into_iter().map(|index| name_of(Index(index))).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn on_a_full_disk_one_snapshot_stays_and_on_one_with_room_two() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.save(&order(10, 10)).expect("saves");
+    snapshots.save(&order(20, 10)).expect("saves");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(30, 10) }).expect("saves");
+    assert_eq!(storage.names(), [name_of(Index(30))]);
+    snapshots.save(&order(40, 10)).expect("saves");
+    assert_eq!(storage.names(), [30, 40].map(|index| name_of(Index(index))));
+}
+
+#[test]
+fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    for index in [10, 20, 30] {
+        snapshots.save(&order(index, 100)).expect("saves");
+    }
+    let file = snapshot_pieces(&meta(40), &state(1)).collect::<Vec<_>>().concat();
+    let mut receiving = snapshots.begin_receiving().expect("begins");
+    snapshots.receive(&mut receiving, &file).expect("writes");
+    receiving.alone = true;
+    snapshots.finish_receiving(receiving, file.len() as u64).expect("it is whole");
+    assert_eq!(storage.names(), [name_of(Index(40))]);
+}
+
+#[test]
+fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.keep_diverged(&order(15, 7)).expect("saves");
+    snapshots.keep_diverged(&order(16, 8)).expect_err("there is one");
+    snapshots.save(&SnapshotRequest { alone: true, ..order(10, 3) }).expect("saves");
+    let mut snapshots = Snapshots::open(storage.crash(1), specs()).expect("opens");
+    assert_eq!(snapshots.newest().expect("reads").0.map(|(meta, _)| meta), Some(meta(10)));
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(7).hash());
+}
+
+#[test]
+fn an_empty_file_stands_for_a_diverged_state_without_room_until_one_is_kept() {
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    snapshots.keep_diverged(&SnapshotRequest { alone: true, ..order(15, 7) }).expect_err("has no room");
+    assert_eq!(storage.crash(1).content(DIVERGED_FILE), Some(Vec::new()));
+    let storage = MemoryStorage::default();
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    storage.fail_next(Operation::Write, io::ErrorKind::StorageFull);
+    snapshots.keep_diverged(&order(15, 7)).expect_err("is full");
+    assert_eq!(storage.names(), [DIVERGED_FILE]);
+    snapshots.keep_diverged(&order(16, 8)).expect("saves");
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(8).hash());
+}
+
+#[test]
+fn the_starts_of_terms_outlive_a_crash_and_a_damaged_file_gives_none() {
+    let storage = MemoryStorage::default();
+    let starts = [LogId::new(Term(1), Index(1)), LogId::new(Term(4), Index(90))];
+    Snapshots::open(storage.clone(), specs()).expect("opens").save_term_starts(&starts).expect("saves");
+    let storage = storage.crash(1);
+    let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
+    assert_eq!(snapshots.term_starts(), starts);
+    storage.edit("term-starts", |bytes| bytes[8] ^= 1);
+    assert_eq!(snapshots.term_starts(), []);
+}

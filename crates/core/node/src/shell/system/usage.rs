@@ -1,0 +1,99 @@
+//! Measurement of the data folder and of the resident memory, for the member's budget and status. It decides nothing.
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use member::{DiskUsage, Event};
+
+use super::threads::spawn;
+use crate::handle::Shared;
+use crate::shell::data_folder::{DIVERGED_FILE, LOG_FOLDER, SNAPSHOT_FOLDER, former_folders};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Measures until the member is gone. Nobody waits for that thread, because the disk may hang.
+pub(in crate::shell) fn start(data: &Path, shared: &Arc<Shared>) -> io::Result<()> {
+    let data = data.to_owned();
+    let shared = Arc::downgrade(shared);
+    spawn("disk", move || run(&data, &shared)).map(drop)
+}
+
+fn run(data: &Path, shared: &Weak<Shared>) {
+    loop {
+        let measured = measure(data);
+        let Some(shared) = shared.upgrade() else { return };
+        // After an error the last budget stays, and the log still finds a full disk.
+        if let Ok(usage) = measured {
+            shared.inbox.post(Event::DiskMeasured(usage));
+        }
+        if shared.limits.memory_bytes.is_some_and(|limit| resident_bytes() > Some(limit / 3 * 2)) {
+            shared.inbox.post(Event::MemoryShort);
+        }
+        drop(shared);
+        std::thread::sleep(INTERVAL);
+    }
+}
+
+/// The resident memory of this process, if the system tells it.
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+fn measure(data: &Path) -> io::Result<DiskUsage> {
+    let log_folder = data.join(LOG_FOLDER);
+    let snapshot_folder = data.join(SNAPSHOT_FOLDER);
+    let log = Sizes::of(&log_folder)?;
+    let snapshots = Sizes::of(&snapshot_folder)?;
+    let mut set_aside_bytes = log.set_aside + snapshots.set_aside;
+    for former in former_folders(data)? {
+        // An operator may be deleting them.
+        let sizes = [LOG_FOLDER, SNAPSHOT_FOLDER].into_iter().filter_map(|part| Sizes::of(&former.join(part)).ok());
+        set_aside_bytes += sizes.map(|sizes| sizes.used + sizes.spare + sizes.set_aside).sum::<u64>();
+    }
+    Ok(DiskUsage {
+        log_bytes: log.used,
+        reserve_bytes: log.spare,
+        snapshot_bytes: snapshots.used + snapshots.spare,
+        set_aside_bytes,
+        has_diverged_state: snapshot_folder.join(DIVERGED_FILE).exists(),
+        free_bytes: free_bytes(&log_folder)?.min(free_bytes(&snapshot_folder)?),
+    })
+}
+
+fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(folder)?;
+    // Some file systems tell no size.
+    if disk.f_blocks == 0 {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Bytes of the files of one folder.
+#[derive(Default)]
+struct Sizes {
+    used: u64,
+    spare: u64,
+    set_aside: u64,
+}
+
+impl Sizes {
+    fn of(folder: &Path) -> io::Result<Sizes> {
+        let mut sizes = Sizes::default();
+        for file in std::fs::read_dir(folder)? {
+            let file = file?;
+            let sum = match file.path().extension().and_then(|end| end.to_str()) {
+                Some("spare") => &mut sizes.spare,
+                Some("aside" | "damaged") => &mut sizes.set_aside,
+                _ => &mut sizes.used,
+            };
+            *sum += file.metadata()?.len();
+        }
+        Ok(sizes)
+    }
+}

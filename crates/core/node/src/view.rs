@@ -1,0 +1,27 @@
+//! The published state that front ends read.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use member::Members;
+use state::State;
+
+/// The committed state at one moment, shared by all readers. Reading it takes no lock and delays nobody.
+pub struct View {
+    /// The tables.
+    pub state: State,
+    /// The last entry applied to them.
+    pub index: u64,
+    /// The term this member was in.
+    pub term: u64,
+    /// Who belongs to the ensemble after that entry.
+    pub members: Arc<Members>,
+}
+
+impl Deref for View {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
